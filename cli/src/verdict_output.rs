@@ -1,7 +1,6 @@
 //! A verdict of the gate at the terminal: its exit code and its words.
 
 use std::error::Error;
-use std::fmt::Write as _;
 
 use model::gate::{ReasonKind, Verdict};
 use proto::v1;
@@ -36,17 +35,26 @@ pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     };
     let sentence = terminal::wrap(&terminal::foreign(&verdict.sentence), 2, width);
     let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
+    let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     for reason in &verdict.reasons {
-        text.push_str(&told_of(reason, width));
+        // The first line has said it already; and beside a no, what would be well sounds like a yes.
+        let is_news = may && !verdict.sentence.contains(&reason.sentence);
+        if reason.weight() != v1::Weight::Note || is_news {
+            text.push_str(&told_of(reason, width));
+        }
     }
-    if verdict.valid_ms > 0 {
-        // Writing to a String cannot fail.
-        let _ = write!(text, "  valid for {} s", verdict.valid_ms / 1_000);
-        let id = terminal::foreign(&verdict.id);
-        let _ = match id.as_str() {
-            "" => writeln!(text),
-            id => writeln!(text, "; to see why: quorate replay {id}"),
-        };
+    let valid = format!("valid for {} s", verdict.valid_ms / 1_000);
+    let replay = format!("details: quorate replay {}", terminal::foreign(&verdict.id));
+    let last = [
+        (may && verdict.valid_ms > 0, valid),
+        (!verdict.id.is_empty(), replay),
+    ];
+    let last = last
+        .into_iter()
+        .filter_map(|(is_told, words)| is_told.then_some(words));
+    let last: Vec<String> = last.collect();
+    if !last.is_empty() {
+        text.push_str(&format!("  {}\n", last.join("; ")));
     }
     text
 }

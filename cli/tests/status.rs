@@ -365,8 +365,7 @@ fn the_collector_is_asked_with_the_file_in_the_home_directory() {
     expect![[r#"
         pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed, can lose none (pve-01 says so)
           ! pve-02 was never heard
-          1 open incident, and 1 more that is only an effect; `quorate incidents NUMBER`
-            opens one
+          1 open incident; details: `quorate incidents NUMBER`
           #7 critical: what is wrong in 7 (1 effect)
                                      LINK 0
           NODE    HEARD     QUORATE  1 2     BONDS

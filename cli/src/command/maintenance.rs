@@ -237,7 +237,7 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
         return text;
     }
     for missing in &lease.missing {
-        let line = format!("  missing: {}", terminal::foreign(missing));
+        let line = format!("  still to come: {}", terminal::foreign(missing));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
     if let Some(well_ms) = lease.well_for_ms {

@@ -227,7 +227,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
                 "it lasted {}",
                 lasting(closed.saturating_sub(one.opened_unix_ms))
             ),
-            None => "it is still so".to_owned(),
+            None => "still open".to_owned(),
         };
         // The first words are what began; later ones can be of its end.
         let first = one

@@ -146,8 +146,7 @@ fn uncertain(name: &NodeName) -> Reason {
 }
 
 fn down(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence =
-        format!("{name} is already out of the cluster; this would be the second node down");
+    let sentence = format!("{name} is already down or cut off; this would be the second node");
     let told = case.heard.iter().filter_map(|node| {
         let words = format!("{name} is not among the members");
         node.corosync()?;

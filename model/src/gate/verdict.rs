@@ -322,12 +322,12 @@ fn sentence(
         // The votes are said already.
         Answer::Warn if heaviest(reasons) == Some(ReasonKind::NoMargin) => {
             format!(
-                "WARN - think before you {command}: {}",
+                "WARN - {command} only if you must: {}",
                 first(Weight::Warning)
             )
         }
         Answer::Warn => format!(
-            "WARN - think before you {command}: {}; {}",
+            "WARN - {command} only if you must: {}; {}",
             first(Weight::Warning),
             votes()
         ),

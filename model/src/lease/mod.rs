@@ -353,7 +353,7 @@ impl Lease {
             self.number,
             self.names(),
             self.grant.action,
-            self.grant.owner,
+            self.grant.owner.rsplit('/').next().unwrap_or_default(),
             clock(self.began_unix_ms),
             self.grant.reason,
             clock(self.until_unix_ms()),

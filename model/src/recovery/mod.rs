@@ -251,9 +251,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
         && has_boot_id
         && !has_rebooted(scene, lease, name)
     {
-        sentences.push(format!(
-            "{name} still runs the kernel of before: it has not rebooted"
-        ));
+        sentences.push(format!("{name} has not rebooted yet"));
     }
     match is_member(scene, name) {
         Some(true) => {}
@@ -468,8 +466,7 @@ mod tests {
     fn a_node_that_did_not_reboot_is_not_back() {
         let mut world = world();
         let lease = held(&world, "pve-02");
-        expect!["pve-02 still runs the kernel of before: it has not rebooted"]
-            .assert_eq(&sentences(&world, &lease).join("\n"));
+        expect!["pve-02 has not rebooted yet"].assert_eq(&sentences(&world, &lease).join("\n"));
         world.reboot("pve-02");
         assert_eq!(sentences(&world, &lease), [""; 0]);
     }

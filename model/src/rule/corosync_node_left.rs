@@ -74,7 +74,7 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
         more => format!("{name} {what}: {}", more.join("; ")),
     };
     let remedy = match itself {
-        None => format!("Look at the console and the power of {name}. Do not reboot another node before it is back."),
+        None => format!("Look at the console and the power of {name}. Do not reboot another node before {name} is back."),
         Some(node) if node.corosync().is_none() => {
             format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`.")
         }

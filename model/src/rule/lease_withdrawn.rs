@@ -40,8 +40,8 @@ mod tests {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         assert!(world.found(RULE).is_empty());
-        let why = "pve-03 is already out of the cluster; this would be the second node down".to_owned();
+        let why = "pve-03 is already down or cut off; this would be the second node".to_owned();
         step(&mut world, LeaseStep::Withdrawn { why });
-        expect!["warning the cluster: do not take pve-02 down any more: pve-03 is already out of the cluster; this would be the second node down; lease 1 of pve-02 (reboot), taken by root@pve-02 at 2027-01-15 08:00 UTC: new kernel; planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: do not take pve-02 down any more: pve-03 is already down or cut off; this would be the second node; lease 1 of pve-02 (reboot), taken by root@pve-02 at 2027-01-15 08:00 UTC: new kernel; planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -247,7 +247,7 @@ fn finding(
     let remedy = if has_no_quorum {
         format!("Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`.")
     } else {
-        format!("Look at switch {switch}: power, console, uplinks, log. Do not reboot or update any node before it is back.")
+        format!("Look at switch {switch}: power, console, uplinks, log. Do not reboot or update any node before the switch is back.")
     };
     let found = Finding::new(severity, Thing::Switch(switch.to_owned()), sentence)
         .takes([Thing::Switch(switch.to_owned())])

@@ -593,7 +593,7 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
             )
         }
         _ => {
-            let sentence = format!("WARN - think before you reboot {name}: switch sw-b is down");
+            let sentence = format!("WARN - reboot {name} only if you must: switch sw-b is down");
             verdict(v1::Answer::Warn, &sentence, vec![one_path, note])
         }
     }
@@ -692,7 +692,7 @@ fn troubled_three() -> Sample {
     });
     for take_down in &mut sample.take_downs {
         let name = take_down.target.name().to_owned();
-        let why = "storage is already out of the cluster; this would be the second node down";
+        let why = "storage is already down or cut off; this would be the second node";
         take_down.answer = verdict(
             v1::Answer::NoGo,
             &format!("NO-GO - do not reboot {name}: {why}"),

@@ -135,21 +135,13 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     let (weak_points, mut causes): (Vec<&v1::Incident>, Vec<&v1::Incident>) =
         causes.partition(|one| is_weak_point(one));
     causes.sort_by_key(|one| severity::order(one));
-    let hidden = open().count() - causes.len() - weak_points.len();
     let mut line = match causes.len() {
         0 => "  no open incident".to_owned(),
         1 => "  1 open incident".to_owned(),
         many => format!("  {many} open incidents"),
     };
-    match hidden {
-        0 => {}
-        1 => line.push_str(", and 1 more that is only an effect"),
-        many => {
-            let _ = write!(line, ", and {many} more that are only effects");
-        }
-    }
     if !causes.is_empty() {
-        line.push_str("; `quorate incidents NUMBER` opens one");
+        line.push_str("; details: `quorate incidents NUMBER`");
     }
     text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     if status.incident_steps_waiting > 0 {
@@ -184,11 +176,9 @@ fn is_weak_point(one: &v1::Incident) -> bool {
 fn not_found_now(count: usize, width: usize, text: &mut String) {
     let line = match count {
         0 => return,
-        1 => "  1 more is not found now: it may be over soon, or cannot be looked at".to_owned(),
+        1 => "  1 more may be over, or cannot be seen now".to_owned(),
         many => {
-            format!(
-                "  {many} more are not found now: they may be over soon, or cannot be looked at"
-            )
+            format!("  {many} more may be over, or cannot be seen now")
         }
     };
     push(text, &line, INDENT * 2, width, DOUBTFUL);
@@ -212,7 +202,7 @@ fn incident(one: &v1::Incident, effects: usize, width: usize, text: &mut String)
     let said = [
         (one.acknowledgement.is_some(), " (acknowledged)"),
         (one.silence.is_some(), " (silenced)"),
-        (!one.is_found, " (not found now)"),
+        (!one.is_found, " (may be over)"),
     ];
     line.extend(
         said.iter()

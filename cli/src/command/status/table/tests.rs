@@ -281,7 +281,7 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
               not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
               this collector is an observer, and only looks on; the one that decides: unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
-              2 open incidents, and 2 more that are only effects; `quorate incidents NUMBER` opens one
+              2 open incidents; details: `quorate incidents NUMBER`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
                                                   LINK 0           LINK 1
@@ -313,8 +313,7 @@ fn on_eighty_columns_the_same_is_set_apart() {
               this collector is an observer, and only looks on; the one that decides:
                 unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
-              2 open incidents, and 2 more that are only effects; `quorate incidents NUMBER`
-                opens one
+              2 open incidents; details: `quorate incidents NUMBER`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
                       LINK 0    LINK 1
