@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::due::{Effects, effects, lasts, urgency};
+use super::due::{Effects, effects, lasts, too_old, urgency};
 use super::message::{MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, first_of, lasting, one_line};
 use super::policy::{Policy, Route};
 use super::weekly::weekly;
-use super::{
-    AlertStep, AlertTransition, Alerts, GIVEN_UP_AFTER_MS, MAX_OWED, Owed, Silence, Thread,
-};
+use super::{AlertStep, AlertTransition, Alerts, MAX_OWED, Owed, Silence, Thread};
 use crate::finding::Finding;
 use crate::incident::late;
 use crate::incident::{Incident, Incidents, Number, RETURN_MS};
@@ -75,19 +73,6 @@ pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<A
     let at_unix_ms = input.unix_ms;
     let transition = |step| AlertTransition { at_unix_ms, step };
     steps.into_iter().map(transition).collect()
-}
-
-/// What nobody took for so long is not worth a word any more, also where the receiver is not there any more.
-fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertStep> {
-    let is_old =
-        move |owed: &&Arc<Owed>| now > owed.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS);
-    alerts.owed().filter(is_old).flat_map(|owed| {
-        owed.to.iter().map(|receiver| AlertStep::GivenUp {
-            id: owed.id,
-            receiver: receiver.clone(),
-            why: "it did not arrive within seven days".to_owned(),
-        })
-    })
 }
 
 /// What is the same for several receivers is one message.

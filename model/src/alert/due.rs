@@ -1,7 +1,9 @@
 //! When an incident is told: at once, if it lasts, or never.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::finding::Severity;
 use crate::incident::{Incident, Incidents, Number};
 use crate::rule::{self, Urgency};
@@ -45,4 +47,17 @@ pub(super) fn lasts(open: &Incident, now: i64) -> bool {
     let returned = open.returns_unix_ms.back();
     let since = returned.copied().unwrap_or(open.opened_unix_ms);
     now >= since.saturating_add(waits_ms)
+}
+
+/// What nobody took for so long is not worth a word any more, also where the receiver is not there any more.
+pub(super) fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertStep> {
+    let is_old =
+        move |owed: &&Arc<Owed>| now > owed.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS);
+    alerts.owed().filter(is_old).flat_map(|owed| {
+        owed.to.iter().map(|receiver| AlertStep::GivenUp {
+            id: owed.id,
+            receiver: receiver.clone(),
+            why: "it did not arrive within seven days".to_owned(),
+        })
+    })
 }
