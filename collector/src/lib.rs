@@ -7,6 +7,7 @@ pub mod backup;
 pub mod clusters;
 mod command;
 mod config;
+pub mod database;
 pub mod declarations;
 mod exit;
 mod health;

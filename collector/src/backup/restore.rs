@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use super::age::{self, Age};
 use super::{DIR_MODE, FILE_MODE};
 use crate::identity::{CA_DIR, DATABASE as IDENTITY, Identities, IdentityError};
-use crate::ledger::sqlite::leave_a_gap;
+use crate::ledger::sql::leave_a_gap;
 use crate::ledger::{LEDGER, LedgerError};
 
 /// More incidents than are opened between two backups.

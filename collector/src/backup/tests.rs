@@ -11,7 +11,7 @@ use super::*;
 use crate::authority::Duty;
 use crate::identity::Identities;
 use crate::ledger::decision::{Decision, DecisionId, Revision, SpoolId, TakenEvent};
-use crate::ledger::sqlite::Sqlite;
+use crate::ledger::sql::SqlLedger;
 use crate::ledger::{AppendOutcome, EventsWanted, Ledger as _};
 
 fn now() -> Timestamp {
@@ -48,7 +48,7 @@ fn decision(number: u64) -> Arc<Decision> {
 }
 
 /// Appends until it is told to end; gives the last revision.
-async fn append(ledger: &Sqlite, from: Revision, is_over: &AtomicBool) -> Revision {
+async fn append(ledger: &SqlLedger, from: Revision, is_over: &AtomicBool) -> Revision {
     let mut at = from;
     while !is_over.load(Ordering::Relaxed) {
         let next = decision(at.next().0);
@@ -60,7 +60,7 @@ async fn append(ledger: &Sqlite, from: Revision, is_over: &AtomicBool) -> Revisi
     at
 }
 
-async fn numbers(ledger: &Sqlite) -> Vec<u64> {
+async fn numbers(ledger: &SqlLedger) -> Vec<u64> {
     let mut all = Vec::new();
     loop {
         let wanted = EventsWanted {
@@ -82,7 +82,7 @@ async fn a_backup_is_made_while_events_arrive_and_what_is_put_back_has_all_up_to
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     let identities = made(&state);
-    let ledger = Arc::new(Sqlite::open(&state.join(LEDGER)).unwrap());
+    let ledger = Arc::new(SqlLedger::open(&state.join(LEDGER)).unwrap());
     let mut before = Revision(0);
     for number in 1..=300 {
         let appended = ledger.append(&cluster(), before, 1, decision(number)).await;
@@ -119,7 +119,7 @@ async fn a_backup_is_made_while_events_arrive_and_what_is_put_back_has_all_up_to
         (identities.id(), identities.cas().unwrap())
     );
     assert!(back.epoch() > identities.epoch());
-    let ledger = Sqlite::open(&again.join(LEDGER)).unwrap();
+    let ledger = SqlLedger::open(&again.join(LEDGER)).unwrap();
     let snapshot = ledger.snapshot(&cluster()).await.unwrap();
     assert!(before <= snapshot.revision && snapshot.revision <= last);
     assert_eq!(
@@ -191,7 +191,7 @@ fn in_a_home_of_somebody_else_there_is_nothing_but_the_archive() {
     let dir = tempfile::tempdir().unwrap();
     let (state, home) = (dir.path().join("state"), dir.path().join("home"));
     made(&state);
-    let ledger = Sqlite::open(&state.join(LEDGER)).unwrap();
+    let ledger = SqlLedger::open(&state.join(LEDGER)).unwrap();
     drop(ledger);
     // The copy is looked at between two steps: one must not be enough.
     let ledger = rusqlite::Connection::open(state.join(LEDGER)).unwrap();

@@ -31,7 +31,7 @@ use crate::identity::Identities;
 use crate::keeper::CollectorRole;
 use crate::keeper::cache::Cache;
 use crate::ledger::LEDGER;
-use crate::ledger::sqlite_retention::Retention;
+use crate::ledger::retention::Retention;
 use crate::ledger::store::LedgerStore;
 use crate::notify::{DeliveryConfig, DeliveryService, Transport};
 use crate::process::log;

@@ -1,6 +1,6 @@
 //! The ledger: all that was decided or promised for a cluster, in one order, and kept over a power cut.
 //!
-//! One trait, so that a store for many collectors can take the place of SQLite; one set of rules, which
+//! It is in SQLite, or in PostgreSQL for several collectors. There is one set of rules, which
 //! `tests.rs` tries on every store. What agents can tell again is not in here.
 //!
 //! **The rules.** A revision is given once. An append names the revision that it builds on and is refused where the
@@ -9,16 +9,17 @@
 //! writer that finds its decision may acknowledge it. Nothing here reads a clock.
 
 pub mod decision;
-pub mod sqlite;
+pub mod sql;
 pub mod store;
 pub mod testing;
 pub mod writer;
 
-mod sqlite_history;
-mod sqlite_read;
-pub(crate) mod sqlite_retention;
-mod sqlite_schema;
-mod sqlite_steps;
+mod append;
+mod history;
+pub(crate) mod postgres_schema;
+mod read;
+pub(crate) mod retention;
+pub(crate) mod sqlite_schema;
 
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 
+use crate::database::sql::DatabaseError;
 use decision::{Decision, KeptEvent, KeptStep, LedgerRecord, LedgerState, Revision};
 
 /// The file of all ledgers, in the state directory.
@@ -85,7 +87,7 @@ pub enum LedgerError {
         source: rusqlite::Error,
     },
     #[error("the ledger cannot be read")]
-    Read { source: rusqlite::Error },
+    Read { source: DatabaseError },
     #[error("{} cannot be synced", path.display())]
     Sync {
         path: PathBuf,
@@ -99,8 +101,6 @@ pub enum LedgerError {
     NoAnswer { why: String },
     #[error("decisions up to {oldest} are not kept one by one any more: take the snapshot")]
     TooOld { oldest: Revision },
-    #[error("a row of the ledger is not understood: {what}")]
-    Row { what: String },
 }
 
 /// The state of a cluster: the sum of all its decisions.
@@ -187,6 +187,11 @@ pub trait Ledger: Send + Sync + 'static {
     ) -> Result<Vec<LedgerRecord>, LedgerError>;
 
     async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, LedgerError>;
+
+    /// The highest epoch that has written, or has taken the cluster.
+    async fn epoch(&self, cluster: &ClusterId) -> Result<u64, LedgerError> {
+        Ok(self.snapshot(cluster).await?.epoch)
+    }
 
     /// Events in the order of their places, at most [`MAX_EVENTS_READ`].
     async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError>;

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use rusqlite::{Connection, ErrorCode, OpenFlags};
+use rusqlite::{Connection, ErrorCode};
 
 use super::LedgerError;
 
@@ -121,7 +121,7 @@ pub(super) const STEPS: &[&str] = &[
 ];
 
 /// Opens the file for writing, in the newest form.
-pub(super) fn open(path: &Path) -> Result<Connection, LedgerError> {
+pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     let failed = |source: rusqlite::Error| match source.sqlite_error_code() {
         Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => damaged(path, &source),
         _ => LedgerError::Open {
@@ -131,7 +131,7 @@ pub(super) fn open(path: &Path) -> Result<Connection, LedgerError> {
     };
     let connection = Connection::open(path).map_err(failed)?;
     connection
-        .busy_timeout(super::sqlite::LOCK_TIMEOUT)
+        .busy_timeout(crate::database::sqlite::LOCK_TIMEOUT)
         .map_err(failed)?;
     let found = form(&connection).map_err(failed)?;
     let known = i64::try_from(STEPS.len()).unwrap_or(i64::MAX);
@@ -175,14 +175,6 @@ fn sync_log(path: &Path) -> Result<(), LedgerError> {
     File::open(&path)
         .and_then(|log| log.sync_all())
         .map_err(|source| LedgerError::Sync { path, source })
-}
-
-/// Opens it for reading only.
-pub(super) fn open_to_read(path: &Path) -> Result<Connection, rusqlite::Error> {
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(path, flags)?;
-    connection.busy_timeout(super::sqlite::LOCK_TIMEOUT)?;
-    Ok(connection)
 }
 
 fn damaged(path: &Path, error: &rusqlite::Error) -> LedgerError {

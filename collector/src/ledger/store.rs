@@ -11,8 +11,8 @@ use facts::identity::ClusterId;
 use tokio::sync::{Mutex, watch};
 
 use super::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
-use super::sqlite::Sqlite;
-use super::sqlite_retention::Retention;
+use super::retention::Retention;
+use super::sql::SqlLedger;
 use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
 use crate::exit::chain;
@@ -22,7 +22,7 @@ const AGAIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 enum StoreState {
-    Open(Arc<Sqlite>),
+    Open(Arc<SqlLedger>),
     /// `again`: when it is tried again, if ever.
     Closed {
         why: String,
@@ -79,7 +79,7 @@ impl LedgerStore {
         }
     }
 
-    async fn file(&self) -> Result<Arc<Sqlite>, LedgerError> {
+    async fn file(&self) -> Result<Arc<SqlLedger>, LedgerError> {
         let mut held = self.place.lock().await;
         if let StoreState::Closed { again, .. } = &*held
             && again.is_some_and(|at| at <= Instant::now())
@@ -103,16 +103,16 @@ impl LedgerStore {
 }
 
 /// It reads every page of the file.
-async fn open(path: &Path) -> Result<Sqlite, LedgerError> {
+async fn open(path: &Path) -> Result<SqlLedger, LedgerError> {
     let path = path.to_owned();
-    let opened = tokio::task::spawn_blocking(move || Sqlite::open(&path)).await;
+    let opened = tokio::task::spawn_blocking(move || SqlLedger::open(&path)).await;
     opened.unwrap_or_else(|error| {
         let why = error.to_string();
         Err(LedgerError::NoAnswer { why })
     })
 }
 
-fn place(opened: Result<Sqlite, LedgerError>) -> StoreState {
+fn place(opened: Result<SqlLedger, LedgerError>) -> StoreState {
     match opened {
         Ok(file) => StoreState::Open(Arc::new(file)),
         Err(error) => StoreState::Closed {
@@ -154,6 +154,10 @@ impl Ledger for LedgerStore {
 
     async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, LedgerError> {
         self.file().await?.snapshot(cluster).await
+    }
+
+    async fn epoch(&self, cluster: &ClusterId) -> Result<u64, LedgerError> {
+        self.file().await?.epoch(cluster).await
     }
 
     async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {

@@ -1,5 +1,6 @@
 //! What every store must do, tried on each of them.
 
+mod as_root;
 mod history;
 mod retention;
 
@@ -19,9 +20,11 @@ use model::lease::{self, Leases};
 use prost::Message as _;
 
 use super::decision::{Decision, DecisionId, Revision, SpoolId, TakenEvent};
-use super::sqlite::Sqlite;
+use super::sql::SqlLedger;
 use super::testing::{Faults, Memory};
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError};
+use crate::database::postgres::Postgres;
+use crate::database::sql::SqlAccess;
 
 const SPOOL: SpoolId = SpoolId([7; 16]);
 
@@ -104,14 +107,33 @@ fn wanted(after: u64, node: Option<&str>) -> EventsWanted {
     }
 }
 
+/// Names a PostgreSQL that the tests use in the place of SQLite.
+const STORE: &str = "QUORATE_TEST_STORE";
+
+fn new_ledger(dir: &Path) -> SqlLedger {
+    match std::env::var(STORE) {
+        Ok(url) => on_postgres(&url),
+        Err(_) => SqlLedger::open(&dir.join("ledger.db")).unwrap(),
+    }
+}
+
+/// In a schema of its own.
+fn on_postgres(url: &str) -> SqlLedger {
+    let schema = format!("test_{}", fastrand::u64(..));
+    let server = Postgres::new(&format!("{url}&options=-csearch_path%3D{schema}")).unwrap();
+    let made = server.transaction(SqlAccess::Write, |sql| {
+        sql.script(&format!("CREATE SCHEMA {schema}"))?;
+        super::postgres_schema::create_tables(sql)
+    });
+    made.unwrap();
+    SqlLedger::on_postgres(Arc::new(server)).unwrap()
+}
+
 /// Both stores, each new.
 async fn on_each<F: Future<Output = ()>>(run: impl Fn(Arc<dyn Ledger>) -> F) {
     run(Arc::new(Memory::new())).await;
     let dir = tempfile::tempdir().unwrap();
-    run(Arc::new(
-        Sqlite::open(&dir.path().join("ledger.db")).unwrap(),
-    ))
-    .await;
+    run(Arc::new(new_ledger(dir.path()))).await;
 }
 
 async fn numbers(ledger: &dyn Ledger, wanted: &EventsWanted) -> Vec<(u64, u64)> {
@@ -280,7 +302,7 @@ async fn a_file_of_a_newer_version_is_refused_with_the_reason() {
     let newer = rusqlite::Connection::open(&path).unwrap();
     newer.pragma_update(None, "user_version", 99).unwrap();
     drop(newer);
-    let error = Sqlite::open(&path).unwrap_err();
+    let error = SqlLedger::open(&path).unwrap_err();
     assert!(matches!(error, LedgerError::Newer { found: 99, .. }));
     let text = error.to_string();
     assert!(text.contains("was written by a newer version"), "{text}");
@@ -291,7 +313,7 @@ async fn a_damaged_file_is_refused_with_the_reason() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     std::fs::write(&path, vec![b'x'; 8192]).unwrap();
-    let error = Sqlite::open(&path).unwrap_err();
+    let error = SqlLedger::open(&path).unwrap_err();
     let chain = format!("{error}: {:?}", std::error::Error::source(&error));
     assert!(chain.contains("not a database"), "{chain}");
 }
@@ -300,7 +322,7 @@ async fn a_damaged_file_is_refused_with_the_reason() {
 async fn a_disk_that_takes_no_more_makes_appends_unknown_and_keeps_what_was_there() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
-    let ledger = Sqlite::open(&path).unwrap();
+    let ledger = SqlLedger::open(&path).unwrap();
     ledger
         .append(
             &cluster(1),
@@ -338,7 +360,7 @@ fn append_until_killed(path: &Path) {
         .build()
         .unwrap();
     runtime.block_on(async {
-        let ledger = Sqlite::open(path).unwrap();
+        let ledger = SqlLedger::open(path).unwrap();
         let start = ledger.snapshot(&cluster(1)).await.unwrap();
         let mut revision = start.revision;
         loop {
@@ -391,7 +413,7 @@ fn what_was_acknowledged_is_there_after_the_process_is_killed() {
             .build()
             .unwrap();
         runtime.block_on(async {
-            let ledger = Sqlite::open(&path).unwrap();
+            let ledger = SqlLedger::open(&path).unwrap();
             let kept = ledger.snapshot(&cluster(1)).await.unwrap().kept;
             let row = kept.spool(&NodeName::new("pve-01").unwrap(), SPOOL);
             assert!(row.up_to >= last, "{} of {last}", row.up_to);
@@ -487,7 +509,7 @@ async fn an_older_file_is_copied_before_its_form_is_changed_and_loses_nothing() 
     // A copy that a former attempt did not finish is not taken for one.
     let part = dir.path().join("ledger.db.form-1.part");
     std::fs::write(&part, "half").unwrap();
-    let ledger = Sqlite::open(&path).unwrap();
+    let ledger = SqlLedger::open(&path).unwrap();
     assert_eq!(numbers(&ledger, &wanted(0, None)).await, [(1, 1)]);
     let first = steps(1, vec![opened(1)]);
     let at = ledger.append(&cluster(1), Revision(1), 1, first).await;

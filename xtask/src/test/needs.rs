@@ -40,6 +40,7 @@ const PROGRAMS_OF_ALL: &[(&str, &str)] = &[
         "systemd-journal-remote",
     ),
     ("g++", "g++"),
+    ("pg_createcluster", "postgresql"),
     ("mmdebstrap", "mmdebstrap"),
     ("qemu-system-x86_64", "qemu-system-x86"),
 ];

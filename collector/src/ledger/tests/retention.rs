@@ -1,13 +1,13 @@
 //! What goes from the file when it is too old, too many or too large, and what stays.
 
-use crate::ledger::sqlite_retention::Retention;
+use crate::ledger::retention::Retention;
 
 use super::*;
 
 #[tokio::test]
 async fn events_that_are_too_old_or_too_many_go_and_their_keys_stay() {
     let dir = tempfile::tempdir().unwrap();
-    let ledger = Sqlite::open(&dir.path().join("ledger.db")).unwrap();
+    let ledger = new_ledger(dir.path());
     let events = (1..=10).map(|number| event("pve-01", number, number.cast_signed() * 1000));
     let all = decision(1, events.collect());
     ledger
@@ -32,7 +32,7 @@ async fn events_that_are_too_old_or_too_many_go_and_their_keys_stay() {
 #[tokio::test]
 async fn a_file_that_is_too_large_loses_the_oldest_events_of_the_largest_cluster() {
     let dir = tempfile::tempdir().unwrap();
-    let ledger = Sqlite::open(&dir.path().join("ledger.db")).unwrap();
+    let ledger = new_ledger(dir.path());
     let few = decision(1, vec![event("pve-01", 1, 5)]);
     ledger.append(&cluster(2), Revision(0), 1, few).await;
     for part in 0..12 {
@@ -60,7 +60,7 @@ async fn a_file_that_is_too_large_loses_the_oldest_events_of_the_largest_cluster
 async fn an_incident_goes_as_a_whole_once_it_is_over_for_long_and_its_number_is_not_given_again() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
-    let ledger = Sqlite::open(&path).unwrap();
+    let ledger = SqlLedger::open(&path).unwrap();
     let all = steps(
         1,
         vec![opened(1), opened(2), closed(1), opened(3), closed(3)],
@@ -97,7 +97,7 @@ fn huge(number: u64) -> TakenEvent {
 #[tokio::test]
 async fn few_huge_events_of_a_node_do_not_push_out_many_small_ones_of_others() {
     let dir = tempfile::tempdir().unwrap();
-    let ledger = Sqlite::open(&dir.path().join("ledger.db")).unwrap();
+    let ledger = new_ledger(dir.path());
     let small = |node| (1..=1_000).map(|number| event(node, number, 5)).collect();
     let of_others = decision(1, small("pve-01"));
     ledger.append(&cluster(2), Revision(0), 1, of_others).await;
@@ -126,7 +126,7 @@ async fn few_huge_events_of_a_node_do_not_push_out_many_small_ones_of_others() {
 async fn a_clock_that_jumps_ahead_leaves_the_history_and_time_that_passes_does_not() {
     const DAY_MS: i64 = 86_400_000;
     let dir = tempfile::tempdir().unwrap();
-    let ledger = Sqlite::open(&dir.path().join("ledger.db")).unwrap();
+    let ledger = new_ledger(dir.path());
     let kept = decision(1, vec![event("pve-01", 1, 0)]);
     ledger.append(&cluster(1), Revision(0), 1, kept).await;
     assert_eq!(ledger.believed(DAY_MS).await.unwrap(), DAY_MS);

@@ -1,0 +1,27 @@
+//! Either database, for code that works on both.
+
+use std::sync::Arc;
+
+use super::postgres::Postgres;
+use super::sql::{Sql, SqlAccess, SqlResult};
+use super::sqlite::SqliteFile;
+
+#[derive(Debug)]
+pub(crate) enum DatabaseEngine {
+    Sqlite(SqliteFile),
+    Postgres(Arc<Postgres>),
+}
+
+impl DatabaseEngine {
+    /// Does all of the work or nothing. After an error of the commit nobody knows which. Blocks.
+    pub(crate) fn transaction<T>(
+        &self,
+        access: SqlAccess,
+        work: impl FnOnce(&dyn Sql) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        match self {
+            Self::Sqlite(file) => file.transaction(access, work),
+            Self::Postgres(server) => server.transaction(access, work),
+        }
+    }
+}

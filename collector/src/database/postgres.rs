@@ -1,0 +1,222 @@
+//! Connections to the primary of a PostgreSQL. All calls block.
+//!
+//! A commit whose wait for the standby is cancelled is visible, but on one disk only. So nothing is cancelled here: a slow
+//! connection is dropped. And each read commits a change of its own, which reaches the standby after all that was read.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, mpsc};
+use std::time::Duration;
+
+use rusqlite::ToSql;
+use rusqlite::types::{ToSqlOutput, Value, ValueRef};
+use rustls_platform_verifier::BuilderVerifierExt as _;
+use tokio::runtime::Runtime;
+use tokio::task::AbortHandle;
+use tokio_postgres::config::{Host, LoadBalanceHosts, SslMode, TargetSessionAttrs};
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Row, Statement};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::sql::{DatabaseError, Sql, SqlAccess, SqlResult, SqlRow};
+
+/// For one statement, and for finding the primary.
+const TIMEOUT: Duration = Duration::from_secs(6);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_IDLE: usize = 4;
+/// A member that stands still in a transaction loses its locks before the others want its clusters.
+const SESSION: &str = "SET synchronous_commit = on; SET statement_timeout = 0;
+    SET idle_in_transaction_session_timeout = '4s'; SET tcp_user_timeout = '4s'";
+const END_OF_READ: &str = "INSERT INTO barrier VALUES (1); DELETE FROM barrier; COMMIT";
+
+/// Drives all connections, so that any thread can wait for one.
+static DRIVER: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder
+        .worker_threads(1)
+        .thread_name("postgres")
+        .enable_all()
+        .build()
+});
+
+/// A database, and the connections to it that are not in use.
+#[derive(Debug)]
+pub struct Postgres {
+    config: tokio_postgres::Config,
+    tls: rustls::ClientConfig,
+    idle: Mutex<Vec<PostgresConnection>>,
+}
+
+impl Postgres {
+    /// Does not connect yet. Over TCP the server needs a certificate that this machine trusts, unless the URL has `sslmode=disable`.
+    pub fn new(url: &str) -> Result<Self, DatabaseError> {
+        let mut config: tokio_postgres::Config = url.parse()?;
+        let is_socket = |host: &Host| matches!(host, Host::Unix(_));
+        let is_local =
+            config.get_hostaddrs().is_empty() && config.get_hosts().iter().all(is_socket);
+        let tls = rustls::ClientConfig::builder_with_provider(proto::tls::provider())
+            .with_safe_default_protocol_versions()?;
+        let (mode, tls) = if is_local || config.get_ssl_mode() == SslMode::Disable {
+            (
+                SslMode::Disable,
+                tls.with_root_certificates(rustls::RootCertStore::empty()),
+            )
+        } else {
+            (SslMode::Require, tls.with_platform_verifier()?)
+        };
+        config
+            .ssl_mode(mode)
+            .application_name("quorate-collector")
+            .connect_timeout(CONNECT_TIMEOUT)
+            // One host that hangs does not hide the others each time.
+            .load_balance_hosts(LoadBalanceHosts::Random)
+            .target_session_attrs(TargetSessionAttrs::ReadWrite);
+        Ok(Self {
+            config,
+            tls: tls.with_no_client_auth(),
+            idle: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn transaction<T>(
+        &self,
+        access: SqlAccess,
+        work: impl FnOnce(&dyn Sql) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        let (begin, end) = match access {
+            SqlAccess::Read => ("BEGIN ISOLATION LEVEL REPEATABLE READ", END_OF_READ),
+            SqlAccess::Write => ("BEGIN ISOLATION LEVEL READ COMMITTED", "COMMIT"),
+        };
+        let idle = {
+            let mut idle = self.idle();
+            idle.retain(|connection| !connection.client.is_closed());
+            idle.pop()
+        };
+        let connection = idle.map_or_else(|| self.connect(), Ok)?;
+        let done = connection.script(begin).and_then(|()| work(&connection));
+        let done = done.and_then(|done| connection.script(end).map(|()| done));
+        let mut idle = self.idle();
+        if done.is_err() {
+            // They lead to the same server.
+            idle.clear();
+        } else if idle.len() < MAX_IDLE {
+            idle.push(connection);
+        }
+        done
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<PostgresConnection>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn connect(&self) -> SqlResult<PostgresConnection> {
+        let (config, tls) = (
+            self.config.clone(),
+            MakeRustlsConnect::new(self.tls.clone()),
+        );
+        let connection = wait_for(async move {
+            let (client, socket) = config.connect(tls).await?;
+            Ok(PostgresConnection {
+                client: Arc::new(client),
+                socket: tokio::spawn(socket).abort_handle(),
+                prepared: RefCell::default(),
+            })
+        })?;
+        connection.script(SESSION)?;
+        Ok(connection)
+    }
+}
+
+#[derive(Debug)]
+struct PostgresConnection {
+    client: Arc<Client>,
+    socket: AbortHandle,
+    prepared: RefCell<HashMap<String, Statement>>,
+}
+
+impl Drop for PostgresConnection {
+    fn drop(&mut self) {
+        self.socket.abort();
+    }
+}
+
+impl PostgresConnection {
+    fn prepare(&self, statement: &str, types: Vec<Type>) -> SqlResult<Statement> {
+        if let Some(prepared) = self.prepared.borrow().get(statement) {
+            return Ok(prepared.clone());
+        }
+        let (client, text) = (Arc::clone(&self.client), statement.replace('?', "$"));
+        let prepared = wait_for(async move { client.prepare_typed(&text, &types).await })?;
+        self.prepared
+            .borrow_mut()
+            .insert(statement.to_owned(), prepared.clone());
+        Ok(prepared)
+    }
+}
+
+impl Sql for PostgresConnection {
+    fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>> {
+        let typed = parameters.iter().map(|value| parameter(*value));
+        let (types, values): (Vec<_>, Vec<_>) = typed.collect::<SqlResult<_>>()?;
+        let (client, statement) = (Arc::clone(&self.client), self.prepare(statement, types)?);
+        let rows = wait_for(async move {
+            let values = Vec::from_iter(values.iter().map(|value| &**value as _));
+            client.query(&statement, &values).await
+        })?;
+        rows.iter().map(row).collect()
+    }
+
+    fn script(&self, statements: &str) -> SqlResult<()> {
+        let (client, text) = (Arc::clone(&self.client), statements.to_owned());
+        wait_for(async move { client.batch_execute(&text).await })
+    }
+
+    /// Its files do not shrink when rows go.
+    fn used_bytes(&self) -> SqlResult<Option<u64>> {
+        Ok(None)
+    }
+}
+
+fn wait_for<T: Send + 'static>(
+    work: impl Future<Output = Result<T, tokio_postgres::Error>> + Send + 'static,
+) -> SqlResult<T> {
+    let driver = DRIVER.as_ref().map_err(|_| DatabaseError::Thread)?;
+    let (done, result) = mpsc::channel();
+    let task = driver.spawn(async move { drop(done.send(work.await)) });
+    let result = result.recv_timeout(TIMEOUT);
+    task.abort();
+    Ok(result.map_err(|_| DatabaseError::Timeout)??)
+}
+
+fn parameter(
+    value: &dyn ToSql,
+) -> SqlResult<(Type, Box<dyn tokio_postgres::types::ToSql + Send + Sync>)> {
+    let output = value.to_sql()?;
+    let value = match &output {
+        ToSqlOutput::Borrowed(value) => *value,
+        ToSqlOutput::Owned(value) => value.into(),
+        _ => ValueRef::Null,
+    };
+    match value {
+        ValueRef::Integer(number) => Ok((Type::INT8, Box::new(number))),
+        ValueRef::Text(text) => Ok((
+            Type::TEXT,
+            Box::new(String::from_utf8_lossy(text).into_owned()),
+        )),
+        ValueRef::Blob(bytes) => Ok((Type::BYTEA, Box::new(bytes.to_vec()))),
+        ValueRef::Null | ValueRef::Real(_) => Err(DatabaseError::row(
+            "a parameter is no integer, text or bytes",
+        )),
+    }
+}
+
+fn row(row: &Row) -> SqlResult<SqlRow> {
+    let values = row.columns().iter().enumerate().map(|(at, column)| {
+        Ok(match *column.type_() {
+            Type::INT8 => Value::from(row.try_get::<_, Option<i64>>(at)?),
+            Type::BYTEA => Value::from(row.try_get::<_, Option<Vec<u8>>>(at)?),
+            _ => Value::from(row.try_get::<_, Option<String>>(at)?),
+        })
+    });
+    values.collect::<SqlResult<_>>().map(SqlRow)
+}

@@ -1,0 +1,109 @@
+//! An open transaction of either engine. Values are SQLite's: integers, texts and bytes. Parameters are `?1`, `?2`.
+
+use rusqlite::ToSql;
+use rusqlite::types::{FromSql, Value};
+
+#[derive(Debug, thiserror::Error)]
+pub enum DatabaseError {
+    #[error(transparent)]
+    Sqlite(#[from] rusqlite::Error),
+    #[error("PostgreSQL")]
+    Postgres(#[from] tokio_postgres::Error),
+    #[error("PostgreSQL does not answer")]
+    Timeout,
+    #[error("cannot set up TLS to PostgreSQL")]
+    Tls(#[from] rustls::Error),
+    #[error("cannot start the thread for PostgreSQL")]
+    Thread,
+    #[error("a row is not understood")]
+    Row(#[source] Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl DatabaseError {
+    pub(crate) fn row(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        Self::Row(why.into())
+    }
+}
+
+pub(crate) type SqlResult<T> = Result<T, DatabaseError>;
+
+/// The kind of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SqlAccess {
+    /// It sees one moment, and only what is safe on the disks.
+    Read,
+    Write,
+}
+
+pub(crate) trait Sql {
+    fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>>;
+
+    /// Several statements without parameters.
+    fn script(&self, statements: &str) -> SqlResult<()>;
+
+    /// The bytes that are in use, where the engine can tell.
+    fn used_bytes(&self) -> SqlResult<Option<u64>>;
+
+    fn execute(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<()> {
+        self.query(statement, parameters).map(drop)
+    }
+
+    /// The first column of the first row; 0 if there is none.
+    fn count(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<u64> {
+        let rows = self.query(statement, parameters)?;
+        rows.first().map_or(Ok(0), |row| row.count(0))
+    }
+
+    /// Adds rows with few statements, of few shapes: each is a round trip, and each shape is kept prepared.
+    fn insert(&self, table: &str, mut rows: &[SqlRow]) -> SqlResult<()> {
+        let columns = rows.first().map_or(0, |row| row.0.len());
+        for size in [64, 8, 1] {
+            if rows.len() < size {
+                continue;
+            }
+            let row = |row| {
+                let marks = (1..=columns).map(|column| format!("?{}", row * columns + column));
+                format!("({})", Vec::from_iter(marks).join(","))
+            };
+            let values = Vec::from_iter((0..size).map(row)).join(",");
+            let statement = format!("INSERT INTO {table} VALUES {values}");
+            while let Some((some, rest)) = rows.split_at_checked(size) {
+                let values = some.iter().flat_map(|row| &row.0);
+                self.execute(
+                    &statement,
+                    &Vec::from_iter(values.map(|value| value as &dyn ToSql)),
+                )?;
+                rows = rest;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct SqlRow(pub(crate) Vec<Value>);
+
+impl SqlRow {
+    pub(crate) fn get<T: FromSql>(&self, column: usize) -> SqlResult<T> {
+        let value = self
+            .0
+            .get(column)
+            .ok_or_else(|| DatabaseError::row("a column is missing"))?;
+        T::column_result(value.into()).map_err(DatabaseError::row)
+    }
+
+    /// NULL is 0.
+    pub(crate) fn count(&self, column: usize) -> SqlResult<u64> {
+        let number: Option<i64> = self.get(column)?;
+        u64::try_from(number.unwrap_or_default()).map_err(DatabaseError::row)
+    }
+
+    pub(crate) fn json<T: serde::de::DeserializeOwned>(&self, column: usize) -> SqlResult<T> {
+        serde_json::from_str(&self.get::<String>(column)?).map_err(DatabaseError::row)
+    }
+}
+
+/// Numbers of SQL have a sign; ours never reach it.
+pub(crate) fn number(count: u64) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}

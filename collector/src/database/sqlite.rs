@@ -1,0 +1,64 @@
+//! One SQLite file: one connection writes, and each reader opens its own.
+
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use rusqlite::{Connection, OpenFlags, ToSql, TransactionBehavior};
+
+use super::sql::{Sql, SqlAccess, SqlResult, SqlRow};
+
+/// How long a lock of the file is waited for: a backup may hold one.
+pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(crate) struct SqliteFile {
+    pub(crate) path: PathBuf,
+    pub(crate) writer: Mutex<Connection>,
+}
+
+impl SqliteFile {
+    pub(super) fn transaction<T>(
+        &self,
+        access: SqlAccess,
+        work: impl FnOnce(&dyn Sql) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        if access == SqlAccess::Read {
+            let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+            let mut reader = Connection::open_with_flags(&self.path, flags)?;
+            reader.busy_timeout(LOCK_TIMEOUT)?;
+            return work(&*reader.transaction()?);
+        }
+        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let transaction = writer.transaction_with_behavior(TransactionBehavior::Immediate)?;
+        let done = work(&*transaction)?;
+        transaction.commit()?;
+        Ok(done)
+    }
+}
+
+impl Sql for Connection {
+    fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>> {
+        let mut statement = self.prepare_cached(statement)?;
+        let rows = statement.query_map(parameters, |row| SqlRow::try_from(row))?;
+        Ok(rows.collect::<Result<_, _>>()?)
+    }
+
+    fn script(&self, statements: &str) -> SqlResult<()> {
+        Ok(self.execute_batch(statements)?)
+    }
+
+    fn used_bytes(&self) -> SqlResult<Option<u64>> {
+        let used = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+        self.count(used, &[]).map(Some)
+    }
+}
+
+impl TryFrom<&rusqlite::Row<'_>> for SqlRow {
+    type Error = rusqlite::Error;
+
+    fn try_from(row: &rusqlite::Row<'_>) -> Result<Self, Self::Error> {
+        let values = (0..row.as_ref().column_count()).map(|column| row.get(column));
+        values.collect::<Result<_, _>>().map(Self)
+    }
+}

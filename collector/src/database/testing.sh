@@ -1,0 +1,60 @@
+# What testing.rs does to its three instances. It runs in their folder, as the user postgres.
+PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -1):$PATH
+export HOME="$PWD" LC_ALL=C PGHOST="$PWD" PGCTLTIMEOUT=300
+
+sql() { psql -XAtq -p "544$1" -d "${3:-quorate}" -c "$2"; }
+start() { pg_ctl -s -D "$1" -l "$1.log" -o "-p 544$1 -c cluster_name=pg$1" start >/dev/null; }
+# Without a checkpoint, and without a word to the standbys.
+crash() { pg_ctl -s -D "$1" -m immediate stop; }
+primary() { cat primary; }
+standbys() { printf '1\n2\n3\n' | grep -v "$(primary)"; }
+
+create() {
+    initdb -N -A trust -E UTF8 1 >/dev/null
+    echo "host all all all trust" >>1/pg_hba.conf
+    cat >>1/postgresql.conf <<END
+listen_addresses = '$address'
+unix_socket_directories = '$PWD'
+shared_buffers = 32MB
+wal_keep_size = 128MB
+wal_retrieve_retry_interval = 200ms
+synchronous_standby_names = 'ANY 1 (pg1, pg2, pg3)'
+END
+    echo 1 >primary
+    start 1
+    clone 2
+    clone 3
+    sql 1 "CREATE ROLE quorate LOGIN" postgres
+    sql 1 "CREATE DATABASE quorate OWNER quorate" postgres
+}
+
+follow() { echo "primary_conninfo = 'host=$PWD port=544$(primary)'" >"$1/postgresql.auto.conf"; }
+
+clone() {
+    rm -rf "$1"
+    pg_basebackup -N -c fast -p "544$(primary)" -D "$1"
+    touch "$1/standby.signal"
+    follow "$1"
+    start "$1"
+}
+
+# Promotes the standby that has more of the log, as Patroni does. Prints the old primary, which must be cloned anew.
+fail_over() {
+    old=$(primary)
+    crash "$old"
+    set -- $(for one in $(standbys); do
+        while [ "$(sql "$one" "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'")" = 1 ]; do sleep 0.1; done
+        sql "$one" "SELECT greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', $one"
+    done | sort -rn | cut -d'|' -f2)
+    pg_ctl -s -D "$1" promote
+    echo "$1" >primary
+    follow "$2"
+    pg_ctl -s -D "$2" reload
+    echo "$old"
+}
+
+destroy() {
+    [ -f primary ]
+    for one in 1 2 3; do crash $one || true; done
+    rm -rf "$PWD"
+}

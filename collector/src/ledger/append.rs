@@ -1,0 +1,147 @@
+//! How one decision is written.
+
+use std::collections::BTreeMap;
+
+use facts::identity::ClusterId;
+use facts::name::NodeName;
+use model::incident::IncidentStep;
+use rusqlite::params;
+
+use super::AppendOutcome;
+use super::decision::{Decision, LedgerState, Revision, TakenEvent};
+use super::read::{lock_head, spools};
+use super::retention::EventShare;
+use crate::database::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
+
+pub(super) fn append(
+    sql: &dyn Sql,
+    cluster: &ClusterId,
+    expected: Revision,
+    epoch: u64,
+    decision: &Decision,
+) -> SqlResult<AppendOutcome> {
+    let cluster = cluster.as_str();
+    let head = lock_head(sql, cluster)?;
+    if epoch < head.epoch {
+        return Ok(AppendOutcome::NotLeader { epoch: head.epoch });
+    }
+    if expected != head.revision {
+        return Ok(AppendOutcome::Conflict);
+    }
+    let revision = head.revision.next();
+    // The bits are what counts: they are compared for equality only.
+    let (writer, id) = (
+        decision.id.writer.cast_signed(),
+        decision.id.number.cast_signed(),
+    );
+    sql.execute(
+        "INSERT INTO decision VALUES (?1, ?2, ?3, ?4, ?5)",
+        params![cluster, number(revision.0), number(epoch), writer, id],
+    )?;
+    let last_place = insert_events(sql, cluster, &decision.events, head.last_place)?;
+    insert_steps(sql, cluster, decision)?;
+    let incidents = decision.transitions.iter().map(|step| step.number);
+    let last_incident = incidents.fold(head.last_incident, u64::max);
+    sql.execute(
+        "UPDATE head SET revision = ?2, epoch = ?3, last_place = ?4, last_incident = ?5 WHERE cluster = ?1",
+        params![cluster, number(revision.0), number(epoch), number(last_place), number(last_incident)],
+    )?;
+    Ok(AppendOutcome::Ok(revision))
+}
+
+/// Writes those that are new, and gives the last place.
+fn insert_events(
+    sql: &dyn Sql,
+    cluster: &str,
+    events: &[TakenEvent],
+    last_place: u64,
+) -> SqlResult<u64> {
+    if events.is_empty() {
+        return Ok(last_place);
+    }
+    let mut before = spools(sql, cluster)?;
+    let mut kept = LedgerState {
+        spools: before.clone(),
+        last_place,
+        ..LedgerState::default()
+    };
+    let mut shares: BTreeMap<&NodeName, EventShare> = BTreeMap::new();
+    let mut rows = Vec::with_capacity(events.len());
+    for event in events {
+        let Some(place) = kept.take(event) else {
+            continue;
+        };
+        shares
+            .entry(&event.node)
+            .or_default()
+            .add(event.body.len(), place);
+        rows.push(SqlRow(vec![
+            cluster.to_owned().into(),
+            number(place).into(),
+            event.node.as_str().to_owned().into(),
+            event.spool.0.to_vec().into(),
+            number(event.number).into(),
+            number(event.last).into(),
+            event.kept_unix_ms.into(),
+            event.body.clone().into(),
+        ]));
+    }
+    sql.insert("event", &rows)?;
+    for (node, share) in shares {
+        share.keep(sql, cluster, node)?;
+    }
+    for (key @ (node, spool), row) in &kept.spools {
+        if before.remove(key) != Some(*row) {
+            sql.execute(
+                "INSERT INTO spool VALUES (?1, ?2, ?3, ?4, ?5, ?6)
+                 ON CONFLICT (cluster, node, spool) DO UPDATE SET up_to = ?4, events = ?5, last_place = ?6",
+                params![cluster, node.as_str(), spool.0, number(row.up_to), number(row.events), number(row.last_place)],
+            )?;
+        }
+    }
+    for (node, spool) in before.keys() {
+        let forget = "DELETE FROM spool WHERE cluster = ?1 AND node = ?2 AND spool = ?3";
+        sql.execute(forget, params![cluster, node.as_str(), spool.0])?;
+    }
+    Ok(kept.last_place)
+}
+
+/// Steps of incidents, leases and alerts: each at the end of its own list.
+fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<()> {
+    let into = |table: &str, values: &str| {
+        format!(
+            "INSERT INTO {table} VALUES (?1, 1 + (SELECT COALESCE(MAX(place), 0) FROM {table} WHERE cluster = ?1), {values})"
+        )
+    };
+    for step in &decision.transitions {
+        let closes = matches!(step.step, IncidentStep::Closed { .. });
+        sql.execute(
+            &into("transition", "?2, ?3, ?4, ?5"),
+            params![
+                cluster,
+                number(step.number),
+                step.at_unix_ms,
+                closes,
+                json(step)?
+            ],
+        )?;
+    }
+    for step in &decision.leases {
+        sql.execute(&into("lease_step", "?2"), params![cluster, json(step)?])?;
+    }
+    for step in &decision.alerts {
+        let (message, head) = (
+            number(step.message()),
+            number(step.head().unwrap_or_default()),
+        );
+        sql.execute(
+            &into("alert_step", "?2, ?3, ?4, ?5"),
+            params![cluster, step.at_unix_ms, message, head, json(step)?],
+        )?;
+    }
+    Ok(())
+}
+
+fn json(step: &impl serde::Serialize) -> SqlResult<String> {
+    serde_json::to_string(step).map_err(DatabaseError::row)
+}

@@ -1,0 +1,93 @@
+//! What is read for whoever wants to know what happened: where the newest events stand, and the steps of incidents. Page by
+//! page: nothing here holds much more than what is asked for.
+
+use facts::name::NodeName;
+use rusqlite::params;
+
+use super::decision::KeptStep;
+use super::read::head;
+use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
+use crate::database::sql::{Sql, SqlResult, SqlRow, number};
+
+/// Each with the first step of its incident.
+const STEPS: &str = "
+    SELECT step.place, step.body,
+           (SELECT body FROM transition AS opening
+            WHERE opening.cluster = step.cluster AND opening.incident = step.incident
+            ORDER BY opening.place LIMIT 1)
+    FROM transition AS step";
+
+pub(super) fn steps(sql: &dyn Sql, cluster: &str, after: u64) -> SqlResult<Vec<KeptStep>> {
+    let select =
+        format!("{STEPS} WHERE cluster = ?1 AND place > ?2 ORDER BY place LIMIT {MAX_STEPS_READ}");
+    sql.query(&select, params![cluster, number(after)])?
+        .iter()
+        .map(step)
+        .collect()
+}
+
+pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> {
+    let (cluster, node) = (wanted.cluster.as_str(), wanted.node.as_ref());
+    let of_event = |row: &SqlRow| {
+        let of: String = row.get(2)?;
+        let fits = node.map(NodeName::as_str).is_none_or(|node| node == of);
+        Ok(fits.then_some(row.get(1)?))
+    };
+    let of_step = |row: &SqlRow| {
+        let kept = step(row)?;
+        Ok(node
+            .is_none_or(|node| kept.is_about(node))
+            .then_some(kept.step.at_unix_ms))
+    };
+    Ok(Newest {
+        events: marks(
+            sql,
+            wanted,
+            "SELECT place, kept_unix_ms, node FROM event",
+            of_event,
+        )?,
+        steps: marks(sql, wanted, STEPS, of_step)?,
+        last_event: head(sql, cluster)?.last_place,
+        last_step: sql.count(
+            "SELECT MAX(place) FROM transition WHERE cluster = ?1",
+            params![cluster],
+        )?,
+    })
+}
+
+/// Goes back through the rows that `select` gives, each with its place first. `time_of` gives the time of a row that fits.
+fn marks(
+    sql: &dyn Sql,
+    wanted: &NewestWanted,
+    select: &str,
+    time_of: impl Fn(&SqlRow) -> SqlResult<Option<i64>>,
+) -> SqlResult<Vec<HistoryMark>> {
+    let select = format!(
+        "{select} WHERE cluster = ?1 AND place < ?2 ORDER BY place DESC LIMIT {MAX_STEPS_READ}"
+    );
+    let mut place = u64::MAX;
+    let mut next_page = || {
+        let rows = sql.query(&select, params![wanted.cluster.as_str(), number(place)])?;
+        let mut page = Vec::new();
+        for row in &rows {
+            place = row.count(0)?;
+            page.extend(time_of(row)?.map(|kept_unix_ms| HistoryMark {
+                place,
+                kept_unix_ms,
+            }));
+        }
+        SqlResult::Ok((!rows.is_empty()).then_some(page))
+    };
+    let mut broken = None;
+    let pages = std::iter::from_fn(|| next_page().map_err(|error| broken = Some(error)).ok()?);
+    let marks = wanted.marks(pages.flatten());
+    broken.map_or(Ok(marks), Err)
+}
+
+fn step(row: &SqlRow) -> SqlResult<KeptStep> {
+    Ok(KeptStep {
+        place: row.count(0)?,
+        step: row.json(1)?,
+        opening: row.json(2)?,
+    })
+}

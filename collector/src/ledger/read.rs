@@ -1,0 +1,159 @@
+//! How decisions, events and the snapshot are read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use facts::name::NodeName;
+use model::alert::Alerts;
+use model::incident::Incidents;
+use model::lease::Leases;
+use rusqlite::params;
+
+use super::decision::{
+    DecisionId, KeptEvent, LedgerRecord, LedgerState, Revision, SpoolId, SpoolRow, TakenEvent,
+};
+use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, MAX_STEPS_READ, Snapshot};
+use crate::database::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
+
+#[derive(Debug, Default)]
+pub(super) struct Head {
+    pub(super) revision: Revision,
+    pub(super) epoch: u64,
+    pub(super) last_place: u64,
+    pub(super) last_incident: u64,
+}
+
+pub(super) fn head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
+    let select = "SELECT revision, epoch, last_place, last_incident FROM head WHERE cluster = ?1";
+    head_of(&sql.query(select, params![cluster])?)
+}
+
+/// Nobody else writes for this cluster until the transaction ends.
+pub(super) fn lock_head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
+    let lock = "INSERT INTO head VALUES (?1, 0, 0, 0, 0) ON CONFLICT (cluster) DO UPDATE SET epoch = head.epoch
+                RETURNING revision, epoch, last_place, last_incident";
+    head_of(&sql.query(lock, params![cluster])?)
+}
+
+fn head_of(rows: &[SqlRow]) -> SqlResult<Head> {
+    let Some(row) = rows.first() else {
+        return Ok(Head::default());
+    };
+    Ok(Head {
+        revision: Revision(row.count(0)?),
+        epoch: row.count(1)?,
+        last_place: row.count(2)?,
+        last_incident: row.count(3)?,
+    })
+}
+
+pub(super) fn records(
+    sql: &dyn Sql,
+    cluster: &str,
+    after: Revision,
+) -> SqlResult<Vec<LedgerRecord>> {
+    let rows = sql.query(
+        "SELECT revision, epoch, writer, number FROM decision WHERE cluster = ?1 AND revision > ?2 ORDER BY revision LIMIT ?3",
+        params![cluster, number(after.0), number(MAX_RECORDS_READ as u64)],
+    )?;
+    let record = |row: &SqlRow| {
+        Ok(LedgerRecord {
+            revision: Revision(row.count(0)?),
+            epoch: row.count(1)?,
+            id: DecisionId {
+                writer: row.get::<i64>(2)?.cast_unsigned(),
+                number: row.get::<i64>(3)?.cast_unsigned(),
+            },
+        })
+    };
+    rows.iter().map(record).collect()
+}
+
+pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
+    let head = head(sql, cluster)?;
+    let incidents = Incidents::behind(head.last_incident);
+    let kept = LedgerState {
+        spools: spools(sql, cluster)?,
+        last_place: head.last_place,
+        incidents: fold(sql, cluster, "transition", incidents, Incidents::fold)?,
+        leases: fold(sql, cluster, "lease_step", Leases::default(), Leases::fold)?,
+        alerts: fold(sql, cluster, "alert_step", Alerts::default(), Alerts::fold)?,
+    };
+    Ok(Snapshot {
+        revision: head.revision,
+        epoch: head.epoch,
+        kept,
+    })
+}
+
+pub(super) fn spools(
+    sql: &dyn Sql,
+    cluster: &str,
+) -> SqlResult<BTreeMap<(NodeName, SpoolId), SpoolRow>> {
+    let select = "SELECT node, spool, up_to, events, last_place FROM spool WHERE cluster = ?1";
+    let spool = |row: &SqlRow| {
+        let kept = SpoolRow {
+            up_to: row.count(2)?,
+            events: row.count(3)?,
+            last_place: row.count(4)?,
+        };
+        Ok(((node(row.get(0)?)?, SpoolId(row.get(1)?)), kept))
+    };
+    sql.query(select, params![cluster])?
+        .iter()
+        .map(spool)
+        .collect()
+}
+
+/// What the steps of a table add up to.
+fn fold<T, S: serde::de::DeserializeOwned>(
+    sql: &dyn Sql,
+    cluster: &str,
+    table: &str,
+    mut sum: T,
+    add: fn(&mut T, &S),
+) -> SqlResult<Arc<T>> {
+    let select = format!(
+        "SELECT place, body FROM {table} WHERE cluster = ?1 AND place > ?2 ORDER BY place LIMIT {MAX_STEPS_READ}"
+    );
+    let mut after = 0_i64;
+    loop {
+        let rows = sql.query(&select, params![cluster, after])?;
+        for row in &rows {
+            after = row.get(0)?;
+            add(&mut sum, &row.json(1)?);
+        }
+        if rows.len() < MAX_STEPS_READ {
+            return Ok(Arc::new(sum));
+        }
+    }
+}
+
+pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<KeptEvent>> {
+    let limit = number(wanted.limit.min(MAX_EVENTS_READ) as u64);
+    let named = wanted.node.as_ref().map_or("", NodeName::as_str);
+    let rows = sql.query(
+        "SELECT place, node, spool, number, last, kept_unix_ms, body FROM event
+         WHERE cluster = ?1 AND place > ?2 AND (?3 = '' OR node = ?3) ORDER BY place LIMIT ?4",
+        params![wanted.cluster.as_str(), number(wanted.after), named, limit],
+    )?;
+    let event = |row: SqlRow| {
+        let event = TakenEvent {
+            node: node(row.get(1)?)?,
+            spool: SpoolId(row.get(2)?),
+            number: row.count(3)?,
+            last: row.count(4)?,
+            kept_unix_ms: row.get(5)?,
+            body: row.get(6)?,
+        };
+        Ok(KeptEvent {
+            place: row.count(0)?,
+            event,
+        })
+    };
+    rows.into_iter().map(event).collect()
+}
+
+fn node(name: String) -> SqlResult<NodeName> {
+    NodeName::new(name).map_err(DatabaseError::row)
+}

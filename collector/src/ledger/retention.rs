@@ -1,0 +1,190 @@
+//! What goes from the ledger when it is too old, too many or too large: the oldest first, of the node that has the most.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use facts::name::NodeName;
+use rusqlite::{ToSql, params};
+
+use super::read::lock_head;
+use crate::database::sql::{Sql, SqlResult, number};
+
+/// How many decisions are kept one by one, behind the newest.
+const KEPT_DECISIONS: u64 = 100_000;
+/// Rows that are taken away in one go, so that no append waits for long.
+const MAX_REMOVED_AT_ONCE: u64 = 5_000;
+/// What an event takes beside its body.
+const ROW_BYTES: u64 = 100;
+/// The clock is believed to go on by so much between two looks for what is too old, an hour apart.
+const BELIEVED_MS: i64 = 86_400_000;
+
+/// The limits for events: their age, their number, and the size of the file. Whichever is reached first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Retention {
+    pub max_age: Duration,
+    pub max_events: u64,
+    /// Of all clusters together; what was decided about incidents counts and does not go by this.
+    pub max_bytes: u64,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self {
+            max_age: Duration::from_hours(90 * 24),
+            max_events: 2_000_000,
+            max_bytes: 4 << 30,
+        }
+    }
+}
+
+/// Whole incidents, whose last step closed them before the time that is kept.
+const FORGET_INCIDENTS: &str = "
+    DELETE FROM transition WHERE cluster = ?1 AND incident IN (
+        SELECT incident FROM transition AS last WHERE cluster = ?1 AND closes = 1 AND at_unix_ms < ?2
+            AND place = (SELECT MAX(place) FROM transition
+                         WHERE cluster = ?1 AND incident = last.incident))";
+
+/// Messages about incidents that are forgotten; never the last one, from which the next has its number.
+const FORGET_MESSAGES: &str = "
+    DELETE FROM alert_step WHERE cluster = ?1 AND at_unix_ms < ?2
+        AND message < (SELECT MAX(message) FROM alert_step WHERE cluster = ?1)
+        AND message IN (SELECT message FROM alert_step AS owed WHERE cluster = ?1 AND head > 0 AND NOT EXISTS (
+            SELECT 1 FROM transition WHERE cluster = ?1 AND incident = owed.head))";
+
+/// What the events of one node take.
+#[derive(Debug, Default)]
+pub(super) struct EventShare {
+    events: u64,
+    bytes: u64,
+    first_place: u64,
+}
+
+impl EventShare {
+    pub(super) fn add(&mut self, body: usize, place: u64) {
+        if self.events == 0 {
+            self.first_place = place;
+        }
+        self.events += 1;
+        self.bytes += body as u64 + ROW_BYTES;
+    }
+
+    /// Adds it to what the node has already.
+    pub(super) fn keep(&self, sql: &dyn Sql, cluster: &str, node: &NodeName) -> SqlResult<()> {
+        sql.execute(
+            "INSERT INTO event_share VALUES (?1, ?2, ?3, ?4, ?5)
+             ON CONFLICT (cluster, node) DO UPDATE SET events = event_share.events + ?3, bytes = event_share.bytes + ?4",
+            params![cluster, node.as_str(), number(self.events), number(self.bytes), number(self.first_place)],
+        )
+    }
+}
+
+/// Takes away what is too old or too many in one cluster, and says how many events went: again, until none do.
+pub(super) fn retain(
+    sql: &dyn Sql,
+    cluster: &str,
+    retention: Retention,
+    now_unix_ms: i64,
+) -> SqlResult<u64> {
+    let max_age_ms = i64::try_from(retention.max_age.as_millis()).unwrap_or(i64::MAX);
+    let oldest_ms = now_unix_ms.saturating_sub(max_age_ms);
+    let revision = lock_head(sql, cluster)?.revision.0;
+    let too_old = remove(
+        sql,
+        cluster,
+        "SELECT place FROM (SELECT place, kept_unix_ms FROM event WHERE cluster = ?1 ORDER BY place LIMIT ?2) AS oldest
+         WHERE kept_unix_ms < ?3",
+        params![cluster, number(MAX_REMOVED_AT_ONCE), oldest_ms],
+    )?;
+    let events = "SELECT CAST(SUM(events) AS BIGINT) FROM event_share WHERE cluster = ?1";
+    let too_many = match sql
+        .count(events, params![cluster])?
+        .saturating_sub(retention.max_events)
+    {
+        0 => 0,
+        excess => remove_oldest(sql, cluster, "events", excess)?,
+    };
+    sql.execute(FORGET_INCIDENTS, params![cluster, oldest_ms])?;
+    sql.execute(FORGET_MESSAGES, params![cluster, oldest_ms])?;
+    sql.execute(
+        "DELETE FROM decision WHERE cluster = ?1 AND revision <= ?2",
+        params![cluster, number(revision.saturating_sub(KEPT_DECISIONS))],
+    )?;
+    Ok(too_old + too_many)
+}
+
+/// If all is too large: takes from the node whose events take the most, in the cluster whose events do.
+pub(super) fn shrink(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
+    if !is_too_large(sql, max_bytes)? {
+        return Ok(0);
+    }
+    let largest =
+        "SELECT cluster FROM event_share GROUP BY cluster ORDER BY SUM(bytes) DESC LIMIT 1";
+    let Some(row) = sql.query(largest, &[])?.pop() else {
+        return Ok(0);
+    };
+    let cluster: String = row.get(0)?;
+    lock_head(sql, &cluster)?;
+    remove_oldest(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE)
+}
+
+/// From the node that has the most in this column of `event_share`.
+fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, most: u64) -> SqlResult<u64> {
+    let largest = format!(
+        "SELECT node, first_place FROM event_share WHERE cluster = ?1 ORDER BY {column} DESC LIMIT 1"
+    );
+    let Some(row) = sql.query(&largest, params![cluster])?.pop() else {
+        return Ok(0);
+    };
+    let (node, first): (String, i64) = (row.get(0)?, row.get(1)?);
+    remove(
+        sql,
+        cluster,
+        "SELECT place FROM event WHERE cluster = ?1 AND node = ?2 AND place >= ?3 ORDER BY place LIMIT ?4",
+        params![cluster, node, first, number(most.min(MAX_REMOVED_AT_ONCE))],
+    )
+}
+
+/// Removes the events at the places that `places` selects, and takes them off the shares of their nodes.
+fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> SqlResult<u64> {
+    let delete = format!(
+        "DELETE FROM event WHERE cluster = ?1 AND place IN ({places}) RETURNING node, CAST(LENGTH(body) AS BIGINT), place"
+    );
+    let gone = sql.query(&delete, wanted)?;
+    let mut shares: BTreeMap<String, (u64, u64, u64)> = BTreeMap::new();
+    for row in &gone {
+        let (events, bytes, last) = shares.entry(row.get(0)?).or_default();
+        *events += 1;
+        *bytes += row.count(1)? + ROW_BYTES;
+        *last = (*last).max(row.count(2)?);
+    }
+    for (node, (events, bytes, last)) in shares {
+        sql.execute(
+            "UPDATE event_share SET events = events - ?3, bytes = bytes - ?4,
+                 first_place = CASE WHEN first_place > ?5 THEN first_place ELSE ?5 END
+             WHERE cluster = ?1 AND node = ?2",
+            params![
+                cluster,
+                node,
+                number(events),
+                number(bytes),
+                number(last + 1)
+            ],
+        )?;
+    }
+    Ok(gone.len() as u64)
+}
+
+/// The time by which events are too old.
+pub(super) fn believed(sql: &dyn Sql, now_unix_ms: i64) -> SqlResult<i64> {
+    let advance = "INSERT INTO retention VALUES (1, ?1) ON CONFLICT (one) DO UPDATE SET looked_unix_ms =
+                       CASE WHEN ?1 < retention.looked_unix_ms + ?2 THEN ?1 ELSE retention.looked_unix_ms + ?2 END
+                   RETURNING looked_unix_ms";
+    sql.count(advance, params![now_unix_ms, BELIEVED_MS])
+        .map(number)
+}
+
+/// Whether all clusters together take more than they may.
+pub(super) fn is_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<bool> {
+    let of_events = || sql.count("SELECT CAST(SUM(bytes) AS BIGINT) FROM event_share", &[]);
+    Ok(sql.used_bytes()?.map_or_else(of_events, Ok)? > max_bytes)
+}

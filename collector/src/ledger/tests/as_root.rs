@@ -1,0 +1,62 @@
+//! The ledger on a real PostgreSQL of three instances.
+
+use super::*;
+use crate::database::testing::PostgresTrio;
+
+fn trio() -> PostgresTrio {
+    PostgresTrio::start(Command::new("sh"), "").unwrap()
+}
+
+/// What a keeper does while the store is slow or away.
+async fn patient_snapshot(ledger: &SqlLedger) -> crate::ledger::Snapshot {
+    for _ in 0..300 {
+        if let Ok(snapshot) = ledger.snapshot(&cluster(1)).await {
+            return snapshot;
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    ledger.snapshot(&cluster(1)).await.unwrap()
+}
+
+#[test]
+fn all_rules_hold_on_postgresql() {
+    let trio = trio();
+    let mut tests = Command::new(std::env::current_exe().unwrap());
+    tests.args(["ledger::tests::", "--skip", "as_root", "--test-threads=1"]);
+    assert!(tests.env(STORE, trio.url()).status().unwrap().success());
+    let ledgers = trio.run(r#"sql 1 "SELECT count(*) FROM pg_tables WHERE tablename = 'head'""#);
+    assert!(
+        ledgers.unwrap().parse::<u32>().unwrap() >= 10,
+        "they ran there"
+    );
+}
+
+#[tokio::test]
+async fn a_commit_that_is_on_one_disk_only_is_not_shown() {
+    let trio = trio();
+    let ledger = on_postgres(&trio.url());
+    trio.run("crash 2; crash 3").unwrap();
+    let one = decision(1, vec![event("pve-01", 1, 5)]);
+    let appended = ledger.append(&cluster(1), Revision(0), 1, one).await;
+    assert!(matches!(appended, AppendOutcome::Unknown { .. }));
+    // After a restart the commit is visible, and still no standby has it.
+    trio.run("crash 1; start 1").unwrap();
+    assert!(ledger.snapshot(&cluster(1)).await.is_err());
+    trio.run("start 2").unwrap();
+    assert_eq!(patient_snapshot(&ledger).await.revision, Revision(1));
+}
+
+#[tokio::test]
+async fn only_the_primary_is_asked_and_the_next_one_has_what_was_acknowledged() {
+    let trio = trio();
+    let ledger = on_postgres(&trio.url());
+    for round in 0..3 {
+        let one = decision(round, vec![event("pve-01", round + 1, 5)]);
+        let appended = ledger.append(&cluster(1), Revision(round), 1, one).await;
+        assert_eq!(appended, AppendOutcome::Ok(Revision(round + 1)));
+        trio.run("old=$(fail_over); clone $old").unwrap();
+        assert_eq!(patient_snapshot(&ledger).await.kept.last_place, round + 1);
+    }
+    trio.run("crash $(primary)").unwrap();
+    assert!(ledger.snapshot(&cluster(1)).await.is_err());
+}
