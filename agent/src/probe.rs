@@ -199,6 +199,8 @@ impl ProbeQuestion {
                 return name.map(Self::JoiningNode).map_err(|bad| failed(&bad));
             }
             v1::probe::Question::CephOkToStop(ceph) => ceph,
+            // The uplink answers it.
+            v1::probe::Question::WhoDecides(_) => return Err(ProbeRefusal::Unknown),
         };
         let what = match ceph.kind() {
             v1::ceph_ok_to_stop::Kind::Mon => DaemonKind::Mon,

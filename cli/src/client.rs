@@ -6,6 +6,7 @@
 mod alerts;
 mod gate;
 mod history;
+mod members;
 pub(crate) mod own_node;
 mod server;
 
@@ -130,6 +131,10 @@ pub(crate) enum ClientError {
     Refused { address: String, status: Status },
     #[error("the collector at {address} knows no cluster {cluster:?}; `quorate status` shows all")]
     NoSuchCluster { address: String, cluster: String },
+    #[error(
+        "no member of the collector answers for the cluster {cluster:?}; try again in a few seconds"
+    )]
+    NoMember { cluster: String },
 }
 
 impl ClientError {
@@ -234,9 +239,22 @@ impl Client {
             cluster: cluster.unwrap_or_default().to_owned(),
             with_closed_incidents,
         };
-        let (address, answer) =
-            self.ask(&async |line| query(line).get_status(request.clone()).await)?;
-        judged(address, cluster, answer)
+        let all = self.of_all_members(|member| {
+            let (address, answer) =
+                member.ask(&async |line| query(line).get_status(request.clone()).await)?;
+            judged(address, cluster, answer)
+        })?;
+        match all
+            .status
+            .store
+            .as_ref()
+            .and_then(|store| store.elsewhere.first())
+        {
+            Some(cluster) => Err(ClientError::NoMember {
+                cluster: cluster.name.clone(),
+            }),
+            None => Ok(all),
+        }
     }
 
     pub(crate) fn what_if(
@@ -297,16 +315,9 @@ impl Client {
             .enable_all()
             .build()
             .map_err(ClientError::Runtime)?;
-        runtime.block_on(async {
-            let mut tried = Vec::new();
-            for way in &self.ways {
-                match ask_one(way, question).await {
-                    Ok(answered) => return Ok(answered),
-                    Err(missed) => tried.push(missed),
-                }
-            }
-            Err(ClientError::Unreachable { tried })
-        })
+        runtime
+            .block_on(self.first_answer(question))
+            .map_err(|tried| ClientError::Unreachable { tried })
     }
 }
 
@@ -361,7 +372,7 @@ fn judged(
     answer: Result<v1::GetStatusResponse, Status>,
 ) -> Result<StatusAnswer, ClientError> {
     match (answer, cluster) {
-        (Ok(status), Some(cluster)) if status.clusters.is_empty() => {
+        (Ok(status), Some(cluster)) if status.clusters.is_empty() && status.store.is_none() => {
             Err(ClientError::NoSuchCluster {
                 address,
                 cluster: cluster.to_owned(),

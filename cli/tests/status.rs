@@ -233,6 +233,7 @@ fn status() -> v1::GetStatusResponse {
                 }],
             }),
         }],
+        store: None,
         newest_backup_unix_s: None,
     }
 }

@@ -16,6 +16,7 @@ pub mod identity;
 mod identity_watch;
 pub mod keeper;
 pub mod ledger;
+mod members;
 mod notify;
 mod process;
 pub mod serve;
@@ -64,6 +65,10 @@ enum CollectorCommand {
     /// Replaces the CA while nodes stay enrolled: rotate, switch, retire
     #[command(subcommand)]
     Ca(command::ca::CaCommand),
+    Move(command::move_store::Args),
+    /// Several collectors as one, on PostgreSQL
+    #[command(subcommand)]
+    Member(command::member::MemberCommand),
     CheckConfig(check_config::Args),
     AlertTest(alert_test::Args),
 }
@@ -90,6 +95,8 @@ pub fn main() -> ExitCode {
         CollectorCommand::Backup(args) => command::backup::backup(args),
         CollectorCommand::Restore(args) => command::backup::restore(args),
         CollectorCommand::Ca(command) => command::ca::run(command),
+        CollectorCommand::Move(args) => command::move_store::run(args),
+        CollectorCommand::Member(command) => command::member::run(command),
         CollectorCommand::CheckConfig(args) => check_config::run(args),
         CollectorCommand::AlertTest(args) => alert_test::run(args),
     });

@@ -85,6 +85,7 @@ async fn serve() -> Channel {
     let own = |_: &ClusterId| CollectorRole {
         collector: COLLECTOR.to_owned(),
         epoch: 1,
+        member_epoch: None,
         is_authority: true,
     };
     let keepers = Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own);

@@ -10,6 +10,7 @@ pub mod fact;
 pub mod hex;
 pub mod json;
 pub mod machine;
+pub mod redirect;
 pub mod role;
 pub mod tls;
 pub mod token;

@@ -91,6 +91,7 @@ impl Clusters {
         let own = |_: &ClusterId| CollectorRole {
             collector: BOOT.to_owned(),
             epoch: 1,
+            member_epoch: None,
             is_authority: true,
         };
         let keepers = Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own);

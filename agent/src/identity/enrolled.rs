@@ -9,6 +9,7 @@
 //!
 //! One such directory is one collector. All four change together or not at all (`atomic_dir.rs`).
 
+mod addresses;
 mod trust;
 
 use std::fs::File;
@@ -182,6 +183,7 @@ impl NodeEnrolment {
             is_authority: self.is_authority,
             // A stream that is open was verified; the next one is by the CAs of then.
             trust: self.trust.clone(),
+            addresses: self.addresses.clone(),
             ..before.clone()
         };
         *self != before

@@ -154,7 +154,6 @@ pub(super) async fn enrol(
     now: Timestamp,
 ) -> Result<(String, EnrolmentFiles), ExchangeError> {
     let tls = tls::stranger(invitation.token.ca())?;
-    let channel = connect(&invitation.address, tls, now).await?;
     let CertificateRequest { key_pem, der } = request;
     let request = EnrolRequest {
         token: invitation.token.to_text(),
@@ -170,9 +169,20 @@ pub(super) async fn enrol(
         machine: proofs.machine,
         former: proofs.former,
     };
-    let mut client = EnrolmentClient::new(channel);
-    let answer = in_time(&invitation.address, client.enrol(request)).await?;
-    let answer = answer.map_err(refused)?;
+    let ask = async |address: &str| {
+        let mut client = EnrolmentClient::new(connect(address, tls.clone(), now).await?);
+        in_time(address, client.enrol(request.clone())).await
+    };
+    let mut answer = ask(&invitation.address).await;
+    if let Ok(Err(status)) = &answer {
+        for decider in proto::redirect::addresses(status) {
+            answer = ask(&decider).await;
+            if answer.is_ok() {
+                break;
+            }
+        }
+    }
+    let answer = answer?.map_err(refused)?;
     let (collector_id, kept) = check_answer(answer.into_inner(), key_pem, member, known)?;
     check(&kept, now)?;
     Ok((collector_id, kept))

@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use proto::broken::BrokenOff;
 use proto::dial::{DialError, dial};
+use proto::redirect::AddressQueue;
 use proto::tls::PeerCertificates;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
@@ -23,6 +24,7 @@ use super::context::UplinkContext;
 use super::join_file_watch::JoinFileWatch;
 use super::session::{Effect, ProtocolError, Session};
 use super::trust_updates::TrustUpdates;
+use super::who_decides;
 use crate::clock::ClockReading;
 use crate::identity::enrolled::{Authority, EnrolledError, NodeEnrolment};
 use crate::identity::enrolment_client::ExchangeError;
@@ -84,14 +86,21 @@ impl CollectorLink {
     pub(super) async fn keep_up(mut self) {
         let mut backoff = Backoff::default();
         // A way that broke is tried again after the others.
-        let mut first = 0;
+        let mut broken = None;
         loop {
-            let addresses = self.enrolled.borrow_and_update().addresses.clone();
-            let count = addresses.len().max(1);
+            let mut ways = AddressQueue::new(
+                &self.enrolled.borrow_and_update().addresses,
+                broken.as_ref(),
+            );
             let mut lived = None;
-            let ways = addresses.iter().enumerate().cycle();
-            for (place, address) in ways.skip(first % count).take(addresses.len()) {
-                let (ended, since) = self.once(address).await;
+            while let Some(address) = ways.next() {
+                let (ended, since) = self.once(&address).await;
+                if let StreamEnd::BrokenOff(status) = &ended
+                    && since.is_none()
+                    && ways.follow(status)
+                {
+                    continue;
+                }
                 let is_change = matches!(ended, StreamEnd::Changed);
                 self.shared.note_end(&self.id());
                 if matches!(ended, StreamEnd::Dial(DialError::Refused { .. })) {
@@ -107,7 +116,7 @@ impl CollectorLink {
                 if let Some(since) = since {
                     lived = Some(since.elapsed());
                     if matches!(ended, StreamEnd::Connection(_) | StreamEnd::Silent(_)) {
-                        first = (place + 1) % count;
+                        broken = Some(address);
                     }
                     break;
                 }
@@ -300,9 +309,16 @@ impl CollectorLink {
             None => {}
             Some(Effect::Probe(probe)) => {
                 let (prober, answer) = (self.shared.prober.clone(), background.answer.clone());
+                let enrolled = Arc::clone(&open.enrolled);
                 background.tasks.spawn(async move {
+                    let found = match &probe.question {
+                        Some(v1::probe::Question::WhoDecides(at)) => {
+                            who_decides::answer(probe.id, &at.address, enrolled).await
+                        }
+                        _ => prober.answer(probe).await,
+                    };
                     // The stream that asked may be gone.
-                    let _ = answer.send(prober.answer(probe).await).await;
+                    let _ = answer.send(found).await;
                 });
             }
             Some(Effect::Trust(new)) => background.trusting.begin(new, open),
@@ -341,7 +357,12 @@ impl CollectorLink {
                 let is_authority = welcome.is_authority;
                 self.shared.note_authority(&id, is_authority);
                 let authority = welcome.authority.map(Authority::from);
+                let address = address.to_owned();
                 let store = move || {
+                    match enrolled.store_addresses(welcome.addresses, address) {
+                        Ok(true) => shared.look_again.notify_one(),
+                        stored => shared.note_failure(&id, stored.err()),
+                    }
                     let stored = enrolled.store_authority(authority, is_authority);
                     shared.note_failure(&id, stored.err());
                 };

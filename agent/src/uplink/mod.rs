@@ -13,6 +13,7 @@ mod supervisor;
 #[cfg(test)]
 mod tests;
 mod trust_updates;
+mod who_decides;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -95,6 +95,8 @@ pub struct Session {
     trust_kept: Option<Vec<Vec<u8>>>,
     dropped_announcements: u64,
     last_heard: Duration,
+    /// The silence after which the collector wants to be given up.
+    silence: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -132,6 +134,7 @@ impl Session {
             trust_kept: None,
             dropped_announcements: 0,
             last_heard: now.monotonic,
+            silence: None,
         }
     }
 
@@ -238,6 +241,8 @@ impl Session {
             ms => Duration::from_millis(ms.clamp(SHORTEST_HEARTBEAT_MS, LONGEST_HEARTBEAT_MS)),
         };
         self.heartbeats.due = now.monotonic + self.heartbeats.every;
+        let silence = Duration::from_millis(welcome.silence_ms.into());
+        self.silence = (silence > self.heartbeats.every).then_some(silence.min(TIMEOUT));
         self.is_report_wanted = true;
         Ok(Effect::Welcomed(welcome))
     }
@@ -290,7 +295,8 @@ impl Session {
     }
 
     fn timeouts(&self) -> Duration {
-        TIMEOUT.max(self.heartbeats.every * TIMEOUT_HEARTBEATS)
+        self.silence
+            .unwrap_or(TIMEOUT.max(self.heartbeats.every * TIMEOUT_HEARTBEATS))
     }
 
     /// Whether [`Self::next`] has a message, or at least something to look at.

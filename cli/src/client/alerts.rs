@@ -52,6 +52,10 @@ impl Client {
 
     /// The status of one cluster, or of all of them, and whether their alerts arrive.
     pub(crate) fn glance(&self, cluster: Option<&str>) -> Result<StatusAnswer, ClientError> {
+        self.of_all_members(|member| member.glance_of_one(cluster))
+    }
+
+    fn glance_of_one(&self, cluster: Option<&str>) -> Result<StatusAnswer, ClientError> {
         let request = v1::GetStatusRequest {
             cluster: cluster.unwrap_or_default().to_owned(),
             with_closed_incidents: false,

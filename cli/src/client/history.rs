@@ -7,7 +7,7 @@ use std::time::Duration;
 use proto::v1;
 use tonic::{Status, Streaming};
 
-use super::{AddressError, Client, ClientError, DEADLINE, ask_one, is_of_the_way, query};
+use super::{AddressError, Client, ClientError, DEADLINE, is_of_the_way, query};
 use crate::terminal;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -98,15 +98,8 @@ impl Client {
         &self,
         request: &v1::ListHistoryRequest,
     ) -> Result<(String, Result<Streaming<v1::HistoryPart>, Status>), Vec<AddressError>> {
-        let mut tried = Vec::new();
-        for way in &self.ways {
-            let asked = async |line| query(line).list_history(request.clone()).await;
-            match ask_one(way, &asked).await {
-                Ok(answered) => return Ok(answered),
-                Err(missed) => tried.push(missed),
-            }
-        }
-        Err(tried)
+        self.first_answer(&async |line| query(line).list_history(request.clone()).await)
+            .await
     }
 }
 

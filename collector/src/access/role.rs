@@ -80,6 +80,7 @@ pub const MATRIX: &[Row] = &[
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     ("quorate.v1.Fleet/Stream", [OwnNode, No, No, No]),
+    ("quorate.v1.Fleet/GetDecider", [OwnNode, No, No, No]),
     ("quorate.v1.Fleet/Renew", [OwnNode, No, No, No]),
     ("quorate.v1.Fleet/ClusterToken", [OwnNode, No, No, No]),
     (

@@ -45,6 +45,15 @@ pub struct Archive {
     file: File,
     /// It is encrypted, and this reads it.
     age: Option<Age>,
+    member: Option<String>,
+}
+
+impl Archive {
+    /// To set up another member than the one that it was copied from.
+    #[must_use]
+    pub fn for_member(self, member: Option<String>) -> Self {
+        Self { member, ..self }
+    }
 }
 
 /// Apart from [`restore`]: root can read it, and the user that writes the state directory may not.
@@ -70,7 +79,12 @@ pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive, RestoreErro
     });
     let path = path.to_owned();
     match opened {
-        Ok((age, file)) => Ok(Archive { path, file, age }),
+        Ok((age, file)) => Ok(Archive {
+            path,
+            file,
+            age,
+            member: None,
+        }),
         Err(source) => Err(RestoreError::Read { path, source }),
     }
 }
@@ -101,7 +115,7 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
         path: from.path,
         what: error.to_string(),
     })?;
-    begin_anew(work.path(), now)?;
+    begin_anew(work.path(), from.member.as_deref(), now)?;
     // With identity.db it is a collector's directory: that comes last.
     for what in [CA_DIR, LEDGER, IDENTITY] {
         let place = work.path().join(what);
@@ -115,8 +129,17 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
 }
 
 /// What the backup holds, checked, brought to the newest form, and set off from what was given since.
-fn begin_anew(dir: &Path, now: Timestamp) -> Result<(), RestoreError> {
+fn begin_anew(dir: &Path, member: Option<&str>, now: Timestamp) -> Result<(), RestoreError> {
     let identities = Identities::open(dir).map_err(RestoreError::Identity)?;
+    // A member catches up from the store: nothing is given twice.
+    if let Some(name) = member {
+        return identities
+            .become_member(name)
+            .map_err(RestoreError::Identity);
+    }
+    if identities.membership().is_some() {
+        return Ok(());
+    }
     identities
         .raise_epoch(now)
         .map_err(RestoreError::Identity)?;

@@ -2,30 +2,52 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use facts::identity::ClusterId;
 use jiff::Timestamp;
 use model::alert::Policy;
 use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, timeout};
+use tonic::Status;
 
+use super::placement::ClusterPlacement;
 use crate::declarations::Declarations;
 use crate::exit::chain;
+use crate::identity::member::CollectorMember;
+use crate::keeper::CollectorRole;
 use crate::keeper::cache::Cache;
 use crate::keeper::handle::{ActorOptions, CollectorClock, Keeper};
-use crate::keeper::{CollectorRole, Now};
+use crate::keeper::view::ClusterView;
 use crate::ledger::Ledger;
 use crate::verdicts::Verdicts;
 
 #[derive(Debug, thiserror::Error)]
 pub enum KeepersError {
-    #[error("{count} clusters are kept already, and {MAX_CLUSTERS} are the most")]
-    TooMany { count: usize },
+    #[error("the member {} ({}) decides for this cluster", .0.name, .0.addresses.fleet.join(", "))]
+    Elsewhere(CollectorMember),
+    #[error("no member decides for this cluster just now; try again in a few seconds")]
+    NoDecider,
     #[error("the keeper did not begin")]
     NotBegun,
 }
 
-/// Clusters of one collector.
-pub const MAX_CLUSTERS: usize = 1_024;
+impl From<KeepersError> for Status {
+    fn from(error: KeepersError) -> Self {
+        match &error {
+            KeepersError::Elsewhere(member) => {
+                proto::redirect::to(&member.addresses.fleet, error.to_string())
+            }
+            KeepersError::NoDecider | KeepersError::NotBegun => {
+                Self::unavailable(error.to_string())
+            }
+        }
+    }
+}
+
+/// A dead member's clusters have another decider by then.
+const DECIDER_TIMEOUT: Duration = Duration::from_secs(10);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Which collector this is for a cluster; asked when the cluster's keeper is started.
 pub type OwnOf = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
@@ -35,13 +57,16 @@ pub struct Keepers {
     cache: Option<Cache>,
     version: &'static str,
     own: Box<OwnOf>,
-    clock: CollectorClock,
+    /// `None`: this collector is alone, and keeps all clusters.
+    placement: Option<watch::Sender<Arc<ClusterPlacement>>>,
     writer: u64,
     declared: Declarations,
     verdicts: Verdicts,
     policy: Mutex<Arc<Policy>>,
-    /// Goes up with every keeper that is started.
-    started: watch::Sender<u64>,
+    /// Announces that a cluster has other alerts.
+    alert_news: watch::Sender<u64>,
+    /// Announces that a member has other clusters.
+    moves: watch::Sender<()>,
     keepers: Mutex<BTreeMap<ClusterId, Keeper>>,
     /// Of the collector.
     newest_backup: watch::Sender<Option<Timestamp>>,
@@ -67,12 +92,13 @@ impl Keepers {
             cache,
             version,
             own: Box::new(own),
-            clock: CollectorClock::start(),
+            placement: None,
             writer,
             declared: Declarations::default(),
             verdicts: Verdicts::default(),
             policy: Mutex::default(),
-            started: watch::channel(0).0,
+            alert_news: watch::Sender::default(),
+            moves: watch::Sender::default(),
             keepers: Mutex::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
         }
@@ -90,17 +116,26 @@ impl Keepers {
         Self { verdicts, ..self }
     }
 
+    /// The same of a member, which has no cluster until it takes one.
+    #[must_use]
+    pub fn of_a_member(self, is_member: bool) -> Self {
+        let trouble = Some("it has not answered yet".to_owned());
+        let first = Arc::new(ClusterPlacement {
+            trouble,
+            ..ClusterPlacement::default()
+        });
+        Self {
+            placement: is_member.then(|| watch::Sender::new(first)),
+            ..self
+        }
+    }
+
     pub fn verdicts(&self) -> &Verdicts {
         &self.verdicts
     }
 
     pub fn declared(&self) -> &Declarations {
         &self.declared
-    }
-
-    /// On the clock that all keepers have.
-    pub fn now(&self) -> Now {
-        self.clock.now()
     }
 
     pub fn newest_backup(&self) -> Option<Timestamp> {
@@ -121,33 +156,113 @@ impl Keepers {
 
     /// The keeper of a cluster that somebody enrolled in; it is started if it does not run yet.
     pub async fn keeper(&self, cluster: &ClusterId) -> Result<Keeper, KeepersError> {
+        if let Some(keeper) = self.keepers.lock().await.get(cluster) {
+            return Ok(keeper.clone());
+        }
+        let member_epoch = self.member_epoch(cluster)?;
+        // Other clusters do not wait for this.
+        let (snapshot, remembered) = (
+            self.ledger.snapshot(cluster).await,
+            self.remembered(cluster).await,
+        );
         let mut keepers = self.keepers.lock().await;
         if let Some(keeper) = keepers.get(cluster) {
             return Ok(keeper.clone());
         }
-        if keepers.len() >= MAX_CLUSTERS {
-            return Err(KeepersError::TooMany {
-                count: keepers.len(),
-            });
+        if self.member_epoch(cluster)? != member_epoch {
+            return Err(KeepersError::NoDecider);
         }
-        let snapshot = self.ledger.snapshot(cluster).await;
         let beginning = ActorOptions {
             cluster: cluster.clone(),
-            own: (self.own)(cluster),
+            own: CollectorRole {
+                member_epoch,
+                ..(self.own)(cluster)
+            },
             version: self.version,
             ledger: Arc::clone(&self.ledger),
             cache: self.cache.clone(),
-            clock: self.clock,
-            writer: self.writer,
+            clock: CollectorClock::start(),
+            // A cluster that comes back counts its decisions anew.
+            writer: self.writer.wrapping_add(member_epoch.unwrap_or_default()),
+            alert_news: self.alert_news.clone(),
             declared: self.declared.clone(),
             policy: Arc::clone(&*self.policy.lock().await),
             snapshot: snapshot.map_err(|error| chain(&error)),
         };
-        let remembered = self.remembered(cluster).await;
         let keeper = Keeper::start(beginning, &remembered).ok_or(KeepersError::NotBegun)?;
         keepers.insert(cluster.clone(), keeper.clone());
-        self.started.send_modify(|started| *started += 1);
+        self.alert_news.send_modify(|count| *count += 1);
         Ok(keeper)
+    }
+
+    /// The same for an agent. It is sent only to a member that showed life after it came: it may come because that one died.
+    pub(crate) async fn keeper_or_living_decider(
+        &self,
+        cluster: &ClusterId,
+    ) -> Result<Keeper, KeepersError> {
+        if let Some(placement) = &self.placement {
+            let (came, mut placements) = (Some(Instant::now()), placement.subscribe());
+            let settled = placements.wait_for(|now| {
+                now.own_epoch(cluster).is_some()
+                    || now.trouble.is_some()
+                    || now
+                        .decider(cluster)
+                        .is_some_and(|decider| decider.lived_after >= came)
+            });
+            drop(timeout(DECIDER_TIMEOUT, settled).await);
+        }
+        self.keeper(cluster).await
+    }
+
+    pub(crate) fn placement(&self) -> Option<Arc<ClusterPlacement>> {
+        Some(Arc::clone(&self.placement.as_ref()?.borrow()))
+    }
+
+    /// The epoch at which this member took a cluster. `None`: this collector is alone.
+    pub(crate) fn member_epoch(&self, cluster: &ClusterId) -> Result<Option<u64>, KeepersError> {
+        let Some(placement) = self.placement() else {
+            return Ok(None);
+        };
+        match (placement.own_epoch(cluster), placement.decider(cluster)) {
+            (Some(epoch), _) => Ok(Some(epoch)),
+            (None, Some(other)) => Err(KeepersError::Elsewhere(other.member.clone())),
+            (None, None) => Err(KeepersError::NoDecider),
+        }
+    }
+
+    /// Changes who decides, and stops the keepers of clusters that this member has lost.
+    pub(crate) async fn place(&self, change: impl FnOnce(&mut ClusterPlacement)) {
+        let Some(placement) = &self.placement else {
+            return;
+        };
+        let mut keepers = self.keepers.lock().await;
+        let before = Arc::clone(&placement.borrow());
+        placement.send_modify(|placement| change(Arc::make_mut(placement)));
+        let now = Arc::clone(&placement.borrow());
+        let has_moved = |id: &ClusterId| now.own_epoch(id) != before.own_epoch(id);
+        for (cluster, keeper) in keepers.extract_if(.., |id, _| has_moved(id)) {
+            tracing::info!(%cluster, "handed over");
+            tokio::spawn(keeper.stop());
+        }
+        if now.clusters.keys().any(has_moved) {
+            self.moves.send_replace(());
+        }
+    }
+
+    /// Asks the store whether this keeper still decides: a member that stood still has missed what others granted.
+    pub(crate) async fn confirm(&self, view: &ClusterView) -> Result<(), &'static str> {
+        const AWAY: &str = "the collector's database does not answer";
+        let Some(placement) = self.placement() else {
+            return Ok(());
+        };
+        if placement.trouble.is_some() {
+            return Err(AWAY);
+        }
+        match timeout(CONFIRM_TIMEOUT, self.ledger.epoch(&view.cluster)).await {
+            Ok(Ok(epoch)) if Some(epoch) == view.own.member_epoch => Ok(()),
+            Ok(Ok(_)) => Err("another member has just taken over this cluster"),
+            _ => Err(AWAY),
+        }
     }
 
     /// Who is told what, from now on, in all clusters.
@@ -160,9 +275,12 @@ impl Keepers {
         }
     }
 
-    /// Announces keepers that are started.
-    pub fn started(&self) -> watch::Receiver<u64> {
-        self.started.subscribe()
+    pub(crate) fn alert_news(&self) -> watch::Receiver<u64> {
+        self.alert_news.subscribe()
+    }
+
+    pub(crate) fn moves(&self) -> watch::Receiver<()> {
+        self.moves.subscribe()
     }
 
     /// Those that run, in the order of their ids.

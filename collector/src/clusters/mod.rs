@@ -2,4 +2,5 @@
 
 pub mod keepers;
 pub mod membership;
+pub(crate) mod placement;
 pub mod roster;

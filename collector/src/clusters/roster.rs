@@ -12,7 +12,7 @@ use proto::v1;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::clusters::keepers::{Keepers, KeepersError};
+use crate::clusters::keepers::Keepers;
 use crate::exit::chain;
 use crate::identity::expiry::Expiry;
 use crate::identity::node::{KnownCluster, KnownNode, NodeStanding};
@@ -27,11 +27,7 @@ const EVERY: Duration = Duration::from_hours(1);
 pub enum RosterError {
     #[error("the nodes cannot be listed")]
     Identity(#[from] IdentityError),
-    #[error("the keeper of the cluster {cluster} cannot be started")]
-    Keeper {
-        cluster: ClusterId,
-        source: KeepersError,
-    },
+
     #[error("listing the nodes broke off")]
     BrokeOff,
 }
@@ -44,27 +40,37 @@ type Known = (Vec<KnownNode>, Trust, Vec<Expiry>, Option<Timestamp>);
 pub struct Roster {
     identities: Arc<Identities>,
     keepers: Arc<Keepers>,
-    told: BTreeMap<(ClusterId, NodeName), NodeStanding>,
-    called: BTreeMap<ClusterId, String>,
-    trusted: BTreeMap<ClusterId, Trust>,
-    endings: BTreeMap<ClusterId, Vec<String>>,
+    told: BTreeMap<ClusterId, ClusterRoster>,
+    moves: watch::Receiver<()>,
+}
+
+/// What one keeper was told.
+#[derive(Debug, Default)]
+struct ClusterRoster {
+    member_epoch: Option<u64>,
+    nodes: BTreeMap<NodeName, NodeStanding>,
+    name: Option<String>,
+    trust: Option<Trust>,
+    endings: Vec<String>,
 }
 
 impl Roster {
     pub fn new(identities: Arc<Identities>, keepers: Arc<Keepers>) -> Self {
         Self {
             identities,
+            moves: keepers.moves(),
             keepers,
             told: BTreeMap::new(),
-            called: BTreeMap::new(),
-            trusted: BTreeMap::new(),
-            endings: BTreeMap::new(),
         }
     }
 
     /// Tells all that is known now, and from then on what `changes` announces. Never ends while that goes on.
     pub async fn run(mut self, mut changes: watch::Receiver<u64>) {
-        while !matches!(timeout(EVERY, changes.changed()).await, Ok(Err(_))) {
+        loop {
+            tokio::select! {
+                changed = timeout(EVERY, changes.changed()) => if matches!(changed, Ok(Err(_))) { return },
+                _ = self.moves.changed() => {}
+            }
             if let Err(error) = self.update_keepers().await {
                 tracing::error!("{}", chain(&error));
             }
@@ -76,67 +82,18 @@ impl Roster {
         let (nodes, trust, endings, backup) = self.known().await?;
         self.keepers.was_backed_up(backup);
         for node in nodes {
-            self.tell_trust(&node.cluster.id, &trust).await?;
-            self.tell_name(&node.cluster).await?;
-            self.tell_endings(&node.cluster.id, &endings).await?;
-            let key = (node.cluster.id.clone(), node.name.clone());
-            if self.told.get(&key) == Some(&node.standing) {
+            // Another member has it.
+            let Ok(keeper) = self.keepers.keeper(&node.cluster.id).await else {
+                self.told.remove(&node.cluster.id);
                 continue;
+            };
+            let told = self.told.entry(node.cluster.id.clone()).or_default();
+            told.update(&keeper, &node.cluster, &trust, &endings).await;
+            if told.nodes.insert(node.name.clone(), node.standing) != Some(node.standing) {
+                tell_of(&keeper, &node).await;
             }
-            let keeper = self.keeper(&node.cluster.id).await?;
-            tell_of(&keeper, &node).await;
-            self.told.insert(key, node.standing);
         }
         Ok(())
-    }
-
-    async fn tell_trust(&mut self, cluster: &ClusterId, trust: &Trust) -> Result<(), RosterError> {
-        if self.trusted.get(cluster) == Some(trust) {
-            return Ok(());
-        }
-        let new = v1::NewTrust {
-            trust: trust.cas.iter().map(|ca| ca.to_vec()).collect(),
-            signs: trust.signs.to_vec(),
-        };
-        self.keeper(cluster).await?.new_trust(new).await;
-        self.trusted.insert(cluster.clone(), trust.clone());
-        Ok(())
-    }
-
-    async fn tell_endings(
-        &mut self,
-        cluster: &ClusterId,
-        endings: &[Expiry],
-    ) -> Result<(), RosterError> {
-        let is_of = |ending: &&Expiry| ending.cluster.as_ref().is_none_or(|of| of == cluster);
-        let of_cluster = endings.iter().filter(is_of);
-        let sentences: Vec<String> = of_cluster.map(|ending| ending.sentence.clone()).collect();
-        if self.endings.get(cluster).map_or(&[][..], Vec::as_slice) == sentences {
-            return Ok(());
-        }
-        self.keeper(cluster)
-            .await?
-            .ends_soon(sentences.clone())
-            .await;
-        self.endings.insert(cluster.clone(), sentences);
-        Ok(())
-    }
-
-    async fn tell_name(&mut self, cluster: &KnownCluster) -> Result<(), RosterError> {
-        if self.called.get(&cluster.id) != Some(&cluster.name) {
-            let name = cluster.name.clone();
-            self.keeper(&cluster.id).await?.called(name.clone()).await;
-            self.called.insert(cluster.id.clone(), name);
-        }
-        Ok(())
-    }
-
-    async fn keeper(&self, cluster: &ClusterId) -> Result<Keeper, RosterError> {
-        let keeper = self.keepers.keeper(cluster).await;
-        keeper.map_err(|source| RosterError::Keeper {
-            cluster: cluster.clone(),
-            source,
-        })
     }
 
     async fn known(&self) -> Result<Known, RosterError> {
@@ -152,6 +109,42 @@ impl Roster {
         });
         let listed: Result<Result<_, IdentityError>, _> = listed.await;
         Ok(listed.map_err(|_| RosterError::BrokeOff)??)
+    }
+}
+
+impl ClusterRoster {
+    async fn update(
+        &mut self,
+        keeper: &Keeper,
+        cluster: &KnownCluster,
+        trust: &Trust,
+        endings: &[Expiry],
+    ) {
+        let member_epoch = keeper.view().own.member_epoch;
+        if member_epoch != self.member_epoch {
+            *self = Self {
+                member_epoch,
+                ..Self::default()
+            };
+        }
+        if self.trust.as_ref() != Some(trust) {
+            self.trust = Some(trust.clone());
+            let new = v1::NewTrust {
+                trust: trust.cas.iter().map(|ca| ca.to_vec()).collect(),
+                signs: trust.signs.to_vec(),
+            };
+            keeper.new_trust(new).await;
+        }
+        if self.name.as_ref() != Some(&cluster.name) {
+            self.name = Some(cluster.name.clone());
+            keeper.called(cluster.name.clone()).await;
+        }
+        let is_of = |ending: &&Expiry| ending.cluster.as_ref().is_none_or(|of| *of == cluster.id);
+        let sentences = || endings.iter().filter(is_of).map(|ending| &ending.sentence);
+        if !sentences().eq(&self.endings) {
+            self.endings = sentences().cloned().collect();
+            keeper.ends_soon(self.endings.clone()).await;
+        }
     }
 }
 

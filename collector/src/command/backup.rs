@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use super::ConfigArg;
 use crate::backup::{self, restore};
 use crate::exit::{chain, note, print};
+use crate::identity::Identities;
 
 /// How often it is said how far it is.
 const SAY_EVERY: Duration = Duration::from_secs(1);
@@ -35,6 +36,9 @@ pub(crate) struct Restore {
     /// Of an encrypted one: the file with its key, as `age-keygen` made it
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
+    /// Become this member, with the file that `member add` wrote
+    #[arg(long, value_name = "NAME")]
+    member: Option<String>,
 }
 
 pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
@@ -63,6 +67,9 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
             "`quorate status` does not know of this backup: {why}"
         ));
     }
+    if Identities::has_store(&config.state_dir) {
+        note("Events, incidents and maintenance are in PostgreSQL: back that up, too.");
+    }
     let (secret, identity) = match args.recipient {
         None => ("It holds the CA's key: keep it secret.", ""),
         Some(_) => (
@@ -83,7 +90,16 @@ pub(crate) fn restore(args: &Restore) -> anyhow::Result<()> {
     // Whoever asks can read the backup; what is written is the collector's.
     let backup = restore::open(&args.file, args.identity.as_deref())?;
     let config = args.place.read_as_owner()?;
-    restore::restore(backup, &config.state_dir, Timestamp::now())?;
+    restore::restore(
+        backup.for_member(args.member.clone()),
+        &config.state_dir,
+        Timestamp::now(),
+    )?;
+    if Identities::has_store(&config.state_dir) {
+        return print(
+            "This machine is a member now. Start it with `systemctl start quorate-collector`.",
+        );
+    }
     print(format!(
         "{} holds the collector of {} again. Start it with `systemctl start quorate-collector`; see that the one it was copied from does \
          not run any more.\n\

@@ -73,6 +73,7 @@ pub(crate) fn run(command: &CaCommand) -> anyhow::Result<()> {
         }
         CaCommand::Switch(args) => {
             let (_, identities) = args.place.open()?;
+            super::member::check_ca_keys(&identities)?;
             let stepped = identities.switch(args.force, now);
             let stepped = stepped.map_err(|error| refused(error, "switch"))?;
             print(format!(

@@ -1,14 +1,17 @@
 //! `quorate-collector init`: makes the collector's identity, and shows the one command to run on the nodes.
 
+use anyhow::Context as _;
 use jiff::Timestamp;
 
+use super::move_store::TargetStore;
 use super::{ConfigArg, explain};
-use crate::addresses::{AgentAddresses, HostAddress};
+use crate::addresses::HostAddress;
 use crate::authority::Duty;
 use crate::config::Config;
 use crate::exit::print;
 use crate::identity::Identities;
 use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken};
+use crate::process::machine::host_name;
 
 /// Makes the collector's CA and id, and a first token; once
 #[derive(Debug, clap::Args)]
@@ -22,6 +25,10 @@ pub(crate) struct Args {
     /// Only look on: another collector decides for the clusters that report here, and gives the leases
     #[arg(long)]
     observer: bool,
+    /// Keep the ledger in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
+    /// from standard input
+    #[arg(long, value_name = "URL", conflicts_with = "observer")]
+    store: Option<String>,
 }
 
 fn address(text: &str) -> Result<String, String> {
@@ -33,7 +40,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let config = args.place.read_as_owner()?;
     let now = Timestamp::now();
     let addresses = match args.addresses.as_slice() {
-        [] => own_name().into_iter().collect(),
+        [] => host_name().into_iter().collect(),
         said => said.to_vec(),
     };
     let duty = if args.observer {
@@ -41,8 +48,21 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     } else {
         Duty::Authority
     };
+    let store = args
+        .store
+        .as_deref()
+        .map(TargetStore::connect)
+        .transpose()?;
+    store.iter().try_for_each(TargetStore::check_empty)?;
     let made = Identities::init(&config.state_dir, &addresses, duty, now);
-    let identities = made.map_err(explain)?;
+    let mut identities = made.map_err(explain)?;
+    if let Some(store) = store {
+        let moved = store.move_in(&config, identities);
+        moved.context(
+            "the collector is made, but on SQLite; `quorate-collector move` tries PostgreSQL again",
+        )?;
+        identities = Identities::open(&config.state_dir)?;
+    }
     let token = identities.make_token(None, JOIN_USES, JOIN_LIFETIME, now)?;
     print(format!(
         "This is the {} {}. What it keeps is in {}: keep that, and its copies, secret.\n\n\
@@ -70,29 +90,11 @@ pub(super) fn join_command(
     identities: &Identities,
     token: &NewToken,
 ) -> anyhow::Result<String> {
-    let texts = match config.addresses.as_slice() {
-        [] => identities.addresses()?,
-        said => said.to_vec(),
-    };
-    let addresses = texts.iter().map(|text| HostAddress::parse(text));
-    let addresses: Vec<HostAddress> = addresses.collect::<Result<_, _>>()?;
-    let told = AgentAddresses::new(
-        &addresses,
-        config.listen.port(),
-        config.enrolment_listen.port(),
-    );
+    let told = config.own_addresses(identities)?;
     let first = told.enrolment.into_iter().next();
     let first = first.unwrap_or_else(|| "ADDRESS:7461".to_owned());
     Ok(format!(
         "quorate-agent join {first} --token {} --cluster",
         token.token.to_text()
     ))
-}
-
-/// What this machine calls itself; the nodes may know it by another name.
-fn own_name() -> Option<String> {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
-    let name = name.trim();
-    HostAddress::parse(name).ok()?;
-    Some(name.to_owned())
 }

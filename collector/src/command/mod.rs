@@ -8,6 +8,8 @@ pub(crate) mod check_config;
 pub(crate) mod init;
 pub(crate) mod key;
 pub(crate) mod lifetime;
+pub(crate) mod member;
+pub(crate) mod move_store;
 pub(crate) mod node;
 pub(crate) mod operator;
 pub(crate) mod run;
@@ -20,6 +22,7 @@ use anyhow::Context as _;
 use settings::SettingsError;
 
 use crate::config::Config;
+use crate::exit::{chain, note};
 use crate::identity::{Identities, IdentityError};
 use crate::process::owner;
 
@@ -53,6 +56,12 @@ impl ConfigArg {
         let config = self.read_as_owner()?;
         let identities = Identities::open(&config.state_dir);
         let identities = identities.map_err(explain)?;
+        if let Err(error) = identities.catch_up() {
+            note(format!(
+                "warning: this member may lack changes of the others: {}",
+                chain(&error)
+            ));
+        }
         Ok((config, identities))
     }
 }

@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::ConfigArg;
 use super::table::table;
 use super::token::cluster;
-use crate::addresses::{AgentAddresses, HostAddress};
+
 use crate::config::Config;
 use crate::exit::{chain, note, print, print_json};
 use crate::identity::Identities;
@@ -112,14 +112,9 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
         OperatorRole::Viewer => Role::Viewer,
     };
     let identity = Identity::person(args.cluster.clone(), role, args.name.clone())?;
-    let texts = match config.addresses.as_slice() {
-        [] => identities.addresses()?,
-        said => said.to_vec(),
-    };
-    let addresses = texts.iter().map(|text| HostAddress::parse(text));
-    let addresses: Vec<HostAddress> = addresses.collect::<Result<_, _>>()?;
+    let told = identities.with_other_members(&config.own_addresses(&identities)?);
     let (issued, key) = identities.add_person(&identity, Timestamp::now())?;
-    let told = AgentAddresses::new(&addresses, config.listen.port(), 0);
+
     let text = serde_json::to_string_pretty(&Credentials {
         addresses: told.fleet,
         certificate_pem: pem(&issued.der),

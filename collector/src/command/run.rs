@@ -16,6 +16,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tonic::service::Routes;
+use tonic_health::server::HealthReporter;
 
 use super::ConfigArg;
 use crate::authority::Duty;
@@ -33,6 +34,7 @@ use crate::keeper::cache::Cache;
 use crate::ledger::LEDGER;
 use crate::ledger::retention::Retention;
 use crate::ledger::store::LedgerStore;
+use crate::members::{hand_over, pulse};
 use crate::notify::{DeliveryConfig, DeliveryService, Transport};
 use crate::process::log;
 use crate::process::machine;
@@ -76,7 +78,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     // Before anybody can hear that the collector is there: a SIGHUP that nobody waits for ends a program.
     let hangup = signal(SignalKind::hangup()).context("SIGHUP cannot be waited for")?;
     let (orders, transport) = (config.orders()?, Transport::new()?);
-    let ledger = Arc::new(LedgerStore::open(&config.state_dir.join(LEDGER)).await?);
+    let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
     let http = config.http_listen.and_then(open_http);
     let page = open_page(config, &collector, &transport);
@@ -84,10 +86,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let mut roster = Roster::new(collector.identities(), Arc::clone(&keepers));
     roster.update_keepers().await?;
     let departures = MembershipTracker::new(collector.identities(), Arc::clone(&keepers));
-    let registrar = Registrar {
-        identities: collector.identities(),
-        told: collector.agent_addresses(),
-    };
+
     let judge = GateService::new(
         collector.identities(),
         Arc::clone(&keepers),
@@ -109,36 +108,64 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         Arc::clone(&ledger),
         &config.state_dir,
     );
-    let (routes, health) = routes(
-        Arc::clone(&keepers),
-        Arc::new(registrar),
-        collector.refusals(),
-    )
-    .await?;
+    let (routes, health) = services(&collector, &keepers).await?;
     let routes = routes
         .add_service(Arc::clone(&judge).service())
         .add_service(AlertsService::service(Arc::clone(&judge), receivers));
     let (routes, page) = serve_page(page, &collector, routes, judge);
     let changes = collector.changes();
+    let member = be_member(collector.identities(), Arc::clone(&keepers), &ledger);
     let mut delivery = tokio::spawn(delivery.run(taken));
     let ended: anyhow::Result<()> = tokio::select! {
-        ended = collector.serve(routes, keepers, ended) => ended.map_err(anyhow::Error::from),
-        () = roster.run(changes) => bail!("the list of nodes is not looked after any more"),
-        () = departures.run() => bail!("who has left is not looked for any more"),
-        _ = &mut delivery => bail!("nobody is alerted any more"),
-        () = supervised.attend() => bail!("nobody tells systemd any more how the collector is"),
-        failed = reload(hangup, place, give, &systemd) => failed,
-        () = page => bail!("the page is not served any more"),
-        () = http => bail!("/healthz, /readyz and /metrics are not answered any more"),
-        () = health::follow(health, ledger.can_write()) => bail!("nobody says any more how well the collector is"),
-        () = ledger.retain_for_ever(Retention::default()) => bail!("the ledger is not looked after any more"),
-    };
+            ended = collector.serve(routes, keepers, ended) => ended.map_err(anyhow::Error::from),
+            () = roster.run(changes) => bail!("the list of nodes is not looked after any more"),
+            () = departures.run() => bail!("who has left is not looked for any more"),
+            _ = &mut delivery => bail!("nobody is alerted any more"),
+            () = supervised.attend() => bail!("nobody tells systemd any more how the collector is"),
+            failed = reload(hangup, place, give, &systemd) => failed,
+            () = member => bail!("this member has stopped its pulse"),
+    () = page => bail!("the page is not served any more"),
+            () = http => bail!("/healthz, /readyz and /metrics are not answered any more"),
+            () = health::follow(health, ledger.can_write()) => bail!("nobody says any more how well the collector is"),
+            () = ledger.retain_for_ever(Retention::default()) => bail!("the ledger is not looked after any more"),
+        };
     // Nobody gives orders any more. A message that is on its way arrives, and that it did is written down; what takes longer
     // goes out again with the next start.
     if timeout(LAST_WORD, delivery).await.is_ok() {
         sleep(WRITTEN_DOWN).await;
     }
     ended
+}
+
+async fn open_ledger(config: &Config, identities: &Identities) -> anyhow::Result<LedgerStore> {
+    Ok(match identities.membership() {
+        Some((_, store)) => LedgerStore::on_postgres(Arc::clone(store))?,
+        None => LedgerStore::open(&config.state_dir.join(LEDGER)).await?,
+    })
+}
+
+/// A collector that is alone waits for ever.
+async fn be_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: &LedgerStore) {
+    tokio::select! {
+        () = pulse::run(identities, &keepers, ledger) => {}
+        () = hand_over::run(Arc::clone(&keepers)) => {}
+    }
+}
+
+async fn services(
+    collector: &Collector,
+    keepers: &Arc<Keepers>,
+) -> anyhow::Result<(Routes, HealthReporter)> {
+    let registrar = Registrar {
+        identities: collector.identities(),
+        told: collector.agent_addresses(),
+    };
+    Ok(routes(
+        Arc::clone(keepers),
+        Arc::new(registrar),
+        collector.refusals(),
+    )
+    .await?)
 }
 
 /// A second collector on this machine, or anybody else, may have that port: it is no reason not to watch.
@@ -226,13 +253,16 @@ async fn answer_http(door: Option<HttpListener>, sources: MetricSources) {
 fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> Keepers {
     let cache = Cache::new(config.state_dir.join(REPORTS));
     let identities = collector.identities();
+    let is_member = identities.membership().is_some();
     let own = move |_: &ClusterId| CollectorRole {
         collector: identities.id().to_owned(),
         epoch: identities.epoch(),
+        member_epoch: None,
         is_authority: identities.duty() == Duty::Authority,
     };
     let version = env!("CARGO_PKG_VERSION");
     Keepers::new(ledger, Some(cache), version, writer(), own)
+        .of_a_member(is_member)
         .declaring(declared(config))
         .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))
 }

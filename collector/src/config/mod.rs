@@ -15,6 +15,8 @@ use facts::identity::Role;
 use settings::value::{absolute, absolute_or_none};
 use settings::{KeyConflict, SettingsError};
 
+use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
+use crate::identity::Identities;
 use crate::notify::{ReceiverTables, Secret, secret};
 use crate::serve::Listen;
 use alerts::RouteRow;
@@ -92,6 +94,23 @@ impl Config {
             enrolment: self.enrolment_listen,
             addresses: self.addresses.clone(),
         }
+    }
+
+    /// Where agents reach this machine.
+    pub(crate) fn own_addresses(&self, identities: &Identities) -> anyhow::Result<AgentAddresses> {
+        Ok(match self.addresses.as_slice() {
+            [] => self.with_ports(&identities.addresses()?)?,
+            said => self.with_ports(said)?,
+        })
+    }
+
+    pub(crate) fn with_ports(&self, hosts: &[String]) -> Result<AgentAddresses, BadAddress> {
+        let hosts: Result<Vec<_>, _> = hosts.iter().map(|text| HostAddress::parse(text)).collect();
+        Ok(AgentAddresses::new(
+            &hosts?,
+            self.listen.port(),
+            self.enrolment_listen.port(),
+        ))
     }
 
     /// Reads the file that `--config` names, which must be there, or else the default one, which need not.

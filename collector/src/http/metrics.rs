@@ -82,11 +82,12 @@ impl MetricsHandler {
 
     async fn picture(&self) -> MetricsSnapshot {
         let keepers = &self.sources.keepers;
-        let now = keepers.now();
+
         let all = keepers.all().await;
-        let views = all.iter().map(|(_, keeper)| keeper.view());
+        let clusters = all
+            .iter()
+            .map(|(_, keeper)| ClusterMetrics::new(keeper.view(), keeper.now()));
         MetricsSnapshot {
-            now,
             version: keepers.version(),
             started_unix_s: self.started.as_second(),
             can_write: self.can_write(),
@@ -95,7 +96,7 @@ impl MetricsHandler {
             refusals: self.sources.refusals.counts(),
             given: self.sources.given.counts(),
             receivers: (self.sources.receivers)(),
-            clusters: views.map(|view| ClusterMetrics::new(view, now)).collect(),
+            clusters: clusters.collect(),
         }
     }
 }

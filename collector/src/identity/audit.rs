@@ -177,7 +177,7 @@ impl Identities {
 
     /// The entries up to this number are in the log.
     pub(crate) fn logged_audit(&self, up_to: i64) -> Result<(), IdentityError> {
-        self.write(|changes| {
+        self.write_here(|changes| {
             let sql = "UPDATE audit_ends SET logged = ?1";
             changes.execute(sql, params![up_to]).doing(WRITING)?;
             Ok(())

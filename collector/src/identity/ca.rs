@@ -345,7 +345,7 @@ fn der_of(pem: &str) -> Option<CertificateDer<'static>> {
     CertificateDer::from_pem_slice(pem.as_bytes()).ok()
 }
 
-fn write(path: &Path, text: &str, mode: u32) -> Result<(), CaError> {
+pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), CaError> {
     let written = OpenOptions::new()
         .write(true)
         .create(true)

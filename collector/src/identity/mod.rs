@@ -13,14 +13,17 @@ mod cluster_token;
 pub mod enrolment;
 pub mod expiry;
 pub mod machine;
+pub mod member;
 pub mod name_claim;
 pub mod node;
 pub mod nodelist;
 pub mod quota;
 mod read_only;
+mod replica;
 mod reserve;
 pub mod revocation;
 pub mod rotation;
+mod row_changes;
 mod schema;
 pub mod token;
 
@@ -34,6 +37,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior, params};
 
 use crate::authority::Duty;
+use crate::database::sql::DatabaseError;
 use audit::AuditActor;
 use ca::{Ca, CaError};
 use rotation::CaStanding;
@@ -88,6 +92,17 @@ pub enum IdentityError {
     NoCa,
     #[error("this machine gives no random numbers")]
     NoRandom,
+    #[error("cannot share the identities with the other members")]
+    Store(#[from] DatabaseError),
+    #[error(
+        "change {number} in the table identity_change is missing or not from a member. Delete rows that somebody made up; \
+         if there are none, set this member up anew with `quorate-collector member add`"
+    )]
+    BrokenList { number: i64 },
+    #[error(
+        "there is no member {name}: `quorate-collector member add` on another member makes one"
+    )]
+    NoMember { name: String },
 }
 
 /// Adds what was done to an error of the database.
@@ -111,6 +126,7 @@ pub struct Identities {
     writer: Mutex<Connection>,
     /// Who looks up a certificate does not wait for a command that writes.
     reader: Mutex<Connection>,
+    replica: Option<replica::IdentityReplica>,
 }
 
 impl Identities {
@@ -167,6 +183,7 @@ impl Identities {
         let own = schema::collector(&writer)?.ok_or_else(not_made)?;
         Ok(Self {
             own,
+            replica: replica::IdentityReplica::open(state_dir, &writer)?,
             reader: Mutex::new(connect(&path, here)?),
             is_read_only: writer
                 .is_readonly("main")
@@ -270,6 +287,17 @@ impl Identities {
 
     /// Does it as a whole, or not at all. What fails, or refuses, leaves nothing behind.
     fn write<T, E: From<IdentityError>>(
+        &self,
+        what: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.write_here(|changes| match &self.replica {
+            Some(replica) => replica.write(changes, || what(changes)),
+            None => what(changes),
+        })
+    }
+
+    /// The same, and other members do not hear of it.
+    fn write_here<T, E: From<IdentityError>>(
         &self,
         what: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
     ) -> Result<T, E> {

@@ -232,7 +232,7 @@ impl Identities {
     }
 
     /// Of CAs that are retired, once identity.db says so.
-    fn forget_keys(&self) -> Result<(), IdentityError> {
+    pub(super) fn forget_keys(&self) -> Result<(), IdentityError> {
         for known in self.cas()? {
             if known.standing == CaStanding::Retired {
                 ca::forget_files(self.state_dir(), known.number)?;

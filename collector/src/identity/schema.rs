@@ -10,7 +10,7 @@ use super::{DatabaseContext, IdentityError, audit, ca};
 use crate::authority::Duty;
 
 /// `PRAGMA user_version`.
-const FORMAT: i64 = 4;
+const FORMAT: i64 = 5;
 
 const TABLES: &str = "
 CREATE TABLE IF NOT EXISTS collector (
@@ -134,6 +134,12 @@ CREATE TABLE approval (
 ) STRICT;
 ";
 
+/// The fifth format: the members of a collector on PostgreSQL, and in one row which of them this is and its last change.
+const MEMBERS: &str = "
+CREATE TABLE member (name TEXT PRIMARY KEY, fleet TEXT NOT NULL, enrolment TEXT NOT NULL) STRICT;
+CREATE TABLE replica (member TEXT NOT NULL, number INTEGER NOT NULL, mac BLOB NOT NULL) STRICT;
+";
+
 /// Makes the tables where they are missing, and brings forward those of an older program.
 pub(super) fn prepare(
     connection: &mut Connection,
@@ -183,6 +189,7 @@ pub(super) fn prepare(
             .and_then(|()| changes.execute_batch(MACHINES))
             .doing("making the tables")?;
     }
+    changes.execute_batch(MEMBERS).doing("making the tables")?;
     let version = format!("PRAGMA user_version = {FORMAT}");
     changes.execute_batch(&version).doing("making the tables")?;
     changes.commit().doing("making the tables")

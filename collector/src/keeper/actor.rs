@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 
 use super::cache::{COPY_EVERY, Cache};
-use super::handle::{CollectorClock, KeeperCommand, ToAgent};
+use super::handle::{ActorOptions, CollectorClock, KeeperCommand, ToAgent};
 use super::hello::Greeting;
 use super::mailbox::{Mailbox, MailboxItem, MailboxSender, mailbox};
 use super::refusal::StreamRefusal;
@@ -41,9 +41,7 @@ enum LedgerAnswer {
 /// Starts the task. It ends when nobody can tell it anything any more.
 pub(super) fn begin(
     state: KeeperState,
-    clock: CollectorClock,
-    ledger: Arc<dyn Ledger>,
-    cache: Option<Cache>,
+    options: ActorOptions,
     publish: watch::Sender<Arc<ClusterView>>,
     to_do: mpsc::Receiver<KeeperCommand>,
 ) {
@@ -51,9 +49,10 @@ pub(super) fn begin(
     let (answers, ledger_answers) = mpsc::channel(1);
     let actor = Actor {
         state,
-        clock,
-        ledger,
-        cache,
+        clock: options.clock,
+        ledger: options.ledger,
+        cache: options.cache,
+        alert_news: options.alert_news,
         streams: BTreeMap::new(),
         paused: BTreeSet::new(),
         asked: BTreeMap::new(),
@@ -91,6 +90,7 @@ struct Actor {
     line: mpsc::UnboundedSender<StreamId>,
     answers: mpsc::Sender<LedgerAnswer>,
     publish: watch::Sender<Arc<ClusterView>>,
+    alert_news: watch::Sender<u64>,
     copied: Instant,
     is_in_trouble: bool,
 }
@@ -113,8 +113,8 @@ impl Actor {
             tokio::select! {
                 Some(answer) = answers.recv() => self.ledger_answered(answer),
                 command = to_do.recv() => match command {
+                    Some(KeeperCommand::Stop) | None => break,
                     Some(command) => self.command(command),
-                    None => break,
                 },
                 Some(stream) = line.recv() => {
                     self.message(stream);
@@ -180,6 +180,7 @@ impl Actor {
             KeeperCommand::NewTrust(trust) => self.state.new_trust(*trust),
             // Whoever asked may not wait any more.
             KeeperCommand::Turn(taken) => drop(taken.send(())),
+            KeeperCommand::Stop => {}
         }
     }
 
@@ -353,7 +354,7 @@ impl Actor {
                     };
                     let read = timeout(LEDGER_TIMEOUT, look).await;
                     LedgerAnswer::Read(match read {
-                        Ok(read) => read.map_err(|error: LedgerError| error.to_string()),
+                        Ok(read) => read.map_err(|error: LedgerError| crate::exit::chain(&error)),
                         Err(_) => Err(late()),
                     })
                 }
@@ -401,7 +402,10 @@ impl Actor {
             return;
         };
         let view = Arc::new(view);
-        self.publish.send_replace(Arc::clone(&view));
+        let before = self.publish.send_replace(Arc::clone(&view));
+        if !Arc::ptr_eq(&before.alerts, &view.alerts) || before.tells() != view.tells() {
+            self.alert_news.send_modify(|count| *count += 1);
+        }
         if let Some(cache) = self.cache.clone()
             && self.copied.elapsed() >= COPY_EVERY
         {

@@ -1,6 +1,7 @@
 //! The keeper of one cluster, for those who speak to it. What it does stands in `state.rs`.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use facts::identity::ClusterId;
@@ -91,6 +92,7 @@ pub(super) enum KeeperCommand {
     NewTrust(Box<v1::NewTrust>),
     /// Somebody wants to know that it still takes its turns.
     Turn(oneshot::Sender<()>),
+    Stop,
 }
 
 /// The way to an agent, for [`Keeper::open`].
@@ -110,6 +112,8 @@ pub struct ActorOptions {
     /// Random, of this run of the collector.
     pub writer: u64,
     pub declared: Declarations,
+    /// Raised whenever the view shows other alerts.
+    pub alert_news: watch::Sender<u64>,
     /// Who is told what.
     pub policy: Arc<Policy>,
     /// What the ledger adds up to now, or why it cannot be read: then it is read as soon as it can be.
@@ -131,6 +135,7 @@ pub struct Keeper {
     view: watch::Receiver<Arc<ClusterView>>,
     clock: CollectorClock,
     last_said: Arc<AnswerCache>,
+    is_stopped: Arc<AtomicBool>,
 }
 
 impl std::fmt::Debug for KeeperCommand {
@@ -161,13 +166,13 @@ impl Keeper {
         // A new core has something to show.
         let (publish, view) = watch::channel(Arc::new(state.view(clock.now())?));
         let (commands, to_do) = mpsc::channel(MAX_COMMANDS);
-        let ActorOptions { ledger, cache, .. } = beginning;
-        actor::begin(state, clock, ledger, cache, publish, to_do);
+        actor::begin(state, beginning, publish, to_do);
         Some(Self {
             commands,
             view,
             clock,
             last_said: Arc::default(),
+            is_stopped: Arc::default(),
         })
     }
 
@@ -297,6 +302,16 @@ impl Keeper {
         let (taken, wait) = oneshot::channel();
         self.send(KeeperCommand::Turn(taken)).await;
         wait.await.is_ok()
+    }
+
+    /// Ends the actor and its streams.
+    pub async fn stop(self) {
+        self.is_stopped.store(true, Ordering::Release);
+        self.send(KeeperCommand::Stop).await;
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Acquire)
     }
 
     async fn send(&self, command: KeeperCommand) {

@@ -38,6 +38,8 @@ pub struct Greeting {
     pub trust: Vec<Fingerprint>,
     /// The CA that signed the certificate which the stream was opened with, where whoever took it says so.
     pub ca: Option<Fingerprint>,
+    /// The addresses that the agent is to be told; whoever took the stream says them.
+    pub addresses: Vec<String>,
     /// When it was made, on the node's clock since its boot.
     pub boottime_ms: u64,
 }
@@ -109,6 +111,7 @@ pub fn check(
         instance: hello.instance,
         trust: fingerprints("hello.trust", &hello.trust)?,
         ca: None,
+        addresses: Vec::new(),
         boottime_ms,
     })
 }

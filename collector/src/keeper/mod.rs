@@ -40,6 +40,8 @@ pub struct CollectorRole {
     /// The collector's id, a UUID.
     pub collector: String,
     pub epoch: u64,
+    /// Of one of several members: the epoch at which it took the cluster. It counts in the ledger; agents do not hear of it.
+    pub member_epoch: Option<u64>,
     /// False: it only looks on.
     pub is_authority: bool,
 }
@@ -60,6 +62,9 @@ pub const HEARTBEAT_MS: u32 = 2_000;
 pub const MISSED_HEARTBEATS: u64 = 3;
 /// A heartbeat is answered at once the first time, and then this often: each answer costs more than its bytes.
 pub const ANSWER_EVERY_MS: u64 = 10_000;
+/// A member answers more often, and its agents go to another one after so long a silence.
+pub const MEMBER_ANSWERS_EVERY_MS: u64 = 4_000;
+pub const MEMBER_SILENCE_MS: u32 = 8_000;
 /// An agent that has heard nothing for longer hears nothing: three answers are missing.
 pub const HEARS_NOTHING_AFTER_MS: u64 = 3 * ANSWER_EVERY_MS;
 /// A stream that is silent for so long is ended: the machine at its other end may be gone.

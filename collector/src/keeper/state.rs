@@ -112,7 +112,7 @@ impl KeeperState {
         Self {
             cluster,
             name: String::new(),
-            events: Events::new(writer, own.epoch, snapshot),
+            events: Events::new(writer, own.member_epoch.unwrap_or(own.epoch), snapshot),
             deciding: AuthorityTracker::new(&own),
             rules: RuleEngine::new(Declarations::default(), !own.is_authority),
             own,
@@ -207,7 +207,7 @@ impl KeeperState {
         let dead_ms = now.mono_ms.saturating_add(SILENT_STREAM_ENDS_MS);
         self.deadlines.insert((dead_ms, Deadline::Dead(stream)));
         self.look_who_decides(now);
-        self.welcome(stream, kept.up_to);
+        self.welcome(stream, greeting, kept.up_to);
         self.tell_trust(stream, greeting);
         self.touch(name);
     }

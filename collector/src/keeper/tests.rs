@@ -143,6 +143,7 @@ fn own() -> CollectorRole {
     CollectorRole {
         collector: COLLECTOR.to_owned(),
         epoch: 3,
+        member_epoch: None,
         is_authority: true,
     }
 }

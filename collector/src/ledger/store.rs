@@ -15,6 +15,7 @@ use super::retention::Retention;
 use super::sql::SqlLedger;
 use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
+use crate::database::postgres::Postgres;
 use crate::exit::chain;
 
 /// Between two attempts to open it.
@@ -56,6 +57,16 @@ impl LedgerStore {
         })
     }
 
+    /// The ledgers that all members share.
+    pub fn on_postgres(server: Arc<Postgres>) -> Result<Self, LedgerError> {
+        let ledger = Arc::new(SqlLedger::on_postgres(server)?);
+        Ok(Self {
+            path: PathBuf::new(),
+            place: Mutex::new(StoreState::Open(ledger)),
+            can_write: watch::Sender::new(false),
+        })
+    }
+
     /// Whether the last that was to be written could be.
     pub fn can_write(&self) -> watch::Receiver<bool> {
         self.can_write.subscribe()
@@ -93,7 +104,7 @@ impl LedgerStore {
         }
     }
 
-    fn is_written(&self, is_written: bool) {
+    pub(crate) fn is_written(&self, is_written: bool) {
         self.can_write.send_if_modified(|before| {
             let is_other = *before != is_written;
             *before = is_written;

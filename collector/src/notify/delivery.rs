@@ -1,10 +1,10 @@
 //! All messengers, one a receiver, and what wakes them. A configuration that is read again is another crew; what was not said to
 //! have arrived is owed to it as well.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::alert::{Alerts, Policy};
+use model::alert::Policy;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -15,7 +15,7 @@ use super::outbox::Outbox;
 use super::receivers::OpenReceiver;
 use super::worker::Worker;
 use crate::clusters::keepers::Keepers;
-use crate::keeper::handle::Keeper;
+
 use crate::services::alerts::Receivers;
 
 /// The receivers and the policy.
@@ -44,21 +44,14 @@ impl DeliveryService {
 
     /// Delivers by the last orders, until nobody can give any more; then behind what is on its way.
     pub(crate) async fn run(self, mut orders: mpsc::Receiver<DeliveryConfig>) {
-        let (news, awaits) = watch::channel(0);
-        let listening = listen(Arc::clone(&self.keepers), news);
-        let working = async {
-            let mut outboxes = BTreeMap::new();
-            let mut next = orders.recv().await;
-            while let Some(given) = next {
-                let workers = self.begin(given, &mut outboxes, &awaits).await;
-                next = orders.recv().await;
-                // None of the old ones is left before a new one begins: nobody is told twice at the same time.
-                outboxes = workers.end().await;
-            }
-        };
-        tokio::select! {
-            () = listening => {}
-            () = working => {}
+        let awaits = self.keepers.alert_news();
+        let mut outboxes = BTreeMap::new();
+        let mut next = orders.recv().await;
+        while let Some(given) = next {
+            let workers = self.begin(given, &mut outboxes, &awaits).await;
+            next = orders.recv().await;
+            // None of the old ones is left before a new one begins: nobody is told twice at the same time.
+            outboxes = workers.end().await;
         }
     }
 
@@ -130,45 +123,5 @@ impl WorkerSet {
             }
         }
         outboxes
-    }
-}
-
-/// Says so whenever a view of any cluster shows other alerts.
-async fn listen(keepers: Arc<Keepers>, news: watch::Sender<u64>) {
-    let mut started = keepers.started();
-    let mut listeners = JoinSet::new();
-    let mut heard = BTreeSet::new();
-    loop {
-        started.mark_unchanged();
-        for (cluster, keeper) in keepers.all().await {
-            if heard.insert(cluster) {
-                listeners.spawn(follow(keeper, news.clone()));
-            }
-        }
-        if started.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-async fn follow(keeper: Keeper, news: watch::Sender<u64>) {
-    let mut views = keeper.views();
-    drop(keeper);
-    let mut before: Option<(Arc<Alerts>, bool)> = None;
-    loop {
-        {
-            let view = views.borrow_and_update();
-            let now = (Arc::clone(&view.alerts), view.tells());
-            let is_other = before
-                .as_ref()
-                .is_none_or(|(alerts, duty)| !Arc::ptr_eq(alerts, &now.0) || *duty != now.1);
-            before = Some(now);
-            if is_other {
-                news.send_modify(|count| *count += 1);
-            }
-        }
-        if views.changed().await.is_err() {
-            return;
-        }
     }
 }

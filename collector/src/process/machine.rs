@@ -26,3 +26,11 @@ fn card(interface: &Path) -> Option<HardwareAddress> {
     let text = fs::read_to_string(interface.join("address")).ok()?;
     text.trim().parse().ok()
 }
+
+/// What this machine calls itself; the nodes may know it by another name.
+pub(crate) fn host_name() -> Option<String> {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
+    let name = name.trim();
+    crate::addresses::HostAddress::parse(name).ok()?;
+    Some(name.to_owned())
+}

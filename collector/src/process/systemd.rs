@@ -162,6 +162,8 @@ async fn all_take_a_turn(keepers: Vec<(ClusterId, Keeper)>) -> Result<(), Collec
         turns.spawn(async move {
             match timeout(TURN_TIMEOUT, keeper.takes_a_turn()).await {
                 Ok(true) => Ok(()),
+                // A member stops the keeper of a cluster that it hands over.
+                Ok(false) if keeper.is_stopped() => Ok(()),
                 Ok(false) => Err(CollectorHang::KeeperEnded { cluster }),
                 Err(_) => Err(CollectorHang::Keeper { cluster }),
             }

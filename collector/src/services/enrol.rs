@@ -17,7 +17,7 @@ use crate::access::peer::Stranger;
 use crate::access::rate_limit::RateLimit;
 use crate::access::refusal::{RefusalReason, Refusals};
 use crate::addresses::AgentAddresses;
-use crate::clusters::keepers::Keepers;
+use crate::clusters::keepers::{Keepers, KeepersError};
 use crate::exit::chain;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
@@ -145,6 +145,15 @@ impl Enrolment for Enrol {
             ..
         }) = &issued
         {
+            // The witnesses speak to the member that decides.
+            if let Err(ref error @ KeepersError::Elsewhere(ref member)) =
+                self.keepers.member_epoch(&applicant.cluster.id)
+            {
+                return Err(proto::redirect::to(
+                    &member.addresses.enrolment,
+                    error.to_string(),
+                ));
+            }
             let applicant = Applicant {
                 witnesses: self.witnesses(&applicant).await,
                 ..Applicant::clone(&applicant)
@@ -157,7 +166,7 @@ impl Enrolment for Enrol {
         let authority = self.identities.authority();
         Ok(Response::new(v1::EnrolResponse {
             credentials: Some(credentials),
-            addresses: self.told.fleet.clone(),
+            addresses: self.identities.with_other_members(&self.told).fleet,
             collector: self.identities.id().to_owned(),
             is_authority: authority.is_some(),
             authority,

@@ -52,6 +52,11 @@ pub trait IdentityService: Send + Sync + 'static {
     /// The agent of this certificate opened a stream, and trusts these CAs.
     async fn spoke(&self, peer: &Peer, trust: Vec<Fingerprint>);
 
+    /// Where agents reach this collector.
+    fn addresses(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// It keeps these now.
     async fn keeps_trust(&self, peer: &Peer, trust: Vec<Fingerprint>);
 }
@@ -132,6 +137,23 @@ impl Fleet for FleetService {
         // Answered before the Hello came: some clients say nothing before they are answered.
         tokio::spawn(stream.run(to_agent, without_hello));
         Ok(Response::new(ReceiverStream::new(from_here)))
+    }
+
+    async fn get_decider(
+        &self,
+        request: Request<v1::GetDeciderRequest>,
+    ) -> Result<Response<v1::GetDeciderResponse>, Status> {
+        let (cluster, _) = speaker(&peer(&request)?)?;
+        let placement = self.keepers.placement().unwrap_or_default();
+        let placed = placement
+            .clusters
+            .get(&cluster)
+            .cloned()
+            .unwrap_or_default();
+        Ok(Response::new(v1::GetDeciderResponse {
+            member: placed.decider,
+            epoch: placed.epoch,
+        }))
     }
 
     async fn renew(
@@ -222,8 +244,12 @@ impl AgentStream {
         greeting.ca = Some(self.peer.ca);
         let trust = greeting.trust.clone();
         self.identities.spoke(&self.peer, trust).await;
-        let keeper = self.keepers.keeper(&self.cluster).await;
-        let keeper = keeper.map_err(|error| Status::unavailable(error.to_string()))?;
+        let keeper = self
+            .keepers
+            .keeper_or_living_decider(&self.cluster)
+            .await
+            .map_err(Status::from)?;
+        greeting.addresses = self.identities.addresses();
         Ok((keeper, greeting))
     }
 
@@ -270,6 +296,9 @@ impl AgentStream {
             StreamStop::Refused(refusal) => (reason(&refusal), Status::from(&refusal)),
             StreamStop::Status(status) if status.code() == Code::OutOfRange => {
                 (Some(RefusalReason::TooLarge), status)
+            }
+            StreamStop::Status(status) if !proto::redirect::addresses(&status).is_empty() => {
+                return status;
             }
             StreamStop::Status(status) => {
                 match BrokenOff::from_status(&status) {

@@ -69,14 +69,16 @@ impl GateService {
         nodes: &[String],
     ) -> Result<KnownCluster, Status> {
         let judged = self.authorize(asker, cluster, nodes);
-        judged.inspect_err(|status| {
+        let cluster = judged.inspect_err(|status| {
             let reason = match status.code() {
                 Code::PermissionDenied => RefusalReason::NotAllowed,
                 _ => RefusalReason::BadRequest,
             };
             let more = format!("{}: {}", asker.name(), status.message());
             self.refusals.refuse(reason, asker.peer.address, more);
-        })
+        })?;
+        self.keepers.member_epoch(&cluster.id)?;
+        Ok(cluster)
     }
 
     fn authorize(
@@ -132,6 +134,14 @@ impl GateService {
             }
         };
         let view = keeper.view();
+        if let Err(why) = self.keepers.confirm(&view).await {
+            let remedy = "ask again in a moment; `quorate status` shows the members".to_owned();
+            return Err(Verdict::unknown(
+                ReasonKind::AuthorityUnsettled,
+                why.to_owned(),
+                remedy,
+            ));
+        }
         if view.is_authority || !view.own.is_authority {
             return Ok(keeper);
         }

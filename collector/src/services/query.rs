@@ -15,8 +15,9 @@ use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::find_cluster;
 use crate::access::quota::turn;
-use crate::access::role::{Asker, asker};
+use crate::access::role::asker;
 use crate::clusters::keepers::Keepers;
 use crate::keeper::Now;
 use crate::keeper::handle::Keeper;
@@ -46,28 +47,6 @@ impl QueryService {
     pub fn service(keepers: Arc<Keepers>) -> QueryServer<Self> {
         QueryServer::new(Self { keepers }).max_decoding_message_size(MESSAGE_BYTES)
     }
-
-    /// The one cluster of this id or name that the caller may see.
-    async fn cluster(&self, asker: &Asker, wanted: &str) -> Result<Keeper, Status> {
-        let mut found = self.clusters(asker, wanted).await;
-        match (found.pop(), found.is_empty()) {
-            (Some(keeper), true) => Ok(keeper),
-            (Some(last), false) => Err(Status::failed_precondition(several(&found, &last, wanted))),
-            (None, _) => Err(Status::not_found(format!(
-                "no cluster that you may see is called {wanted:?}"
-            ))),
-        }
-    }
-
-    async fn clusters(&self, asker: &Asker, wanted: &str) -> Vec<Keeper> {
-        let all = self.keepers.all().await.into_iter();
-        let seen = all.filter(|(id, keeper)| {
-            let is_wanted =
-                wanted.is_empty() || wanted == id.as_str() || wanted == keeper.view().name;
-            asker.may_see(id) && is_wanted
-        });
-        seen.map(|(_, keeper)| keeper).collect()
-    }
 }
 
 #[tonic::async_trait]
@@ -81,8 +60,12 @@ impl Query for QueryService {
             cluster: wanted,
             with_closed_incidents: with_closed,
         } = request.into_inner();
-        let found = self.clusters(&asker, &wanted).await;
-        if found.is_empty() && !wanted.is_empty() {
+        let found = find_cluster::clusters(&self.keepers, &asker, &wanted).await;
+        let store = find_cluster::elsewhere(&self.keepers, &asker, &wanted, found.len())?;
+        if found.is_empty()
+            && !wanted.is_empty()
+            && store.iter().all(|store| store.elsewhere.is_empty())
+        {
             return Err(Status::not_found(format!(
                 "no cluster that you may see is called {wanted:?}"
             )));
@@ -96,6 +79,7 @@ impl Query for QueryService {
                 capabilities: Vec::new(),
             }),
             clusters: clusters.collect(),
+            store,
             newest_backup_unix_s: self.keepers.newest_backup().map(Timestamp::as_second),
         }))
     }
@@ -106,7 +90,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::GetReportResponse>, Status> {
         let asker = asker(&request)?;
         let wanted = request.into_inner();
-        let keeper = self.cluster(&asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let name = node_name(&wanted.node)?;
         let view = keeper.view();
         let node = view
@@ -128,7 +112,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::WhatIfResponse>, Status> {
         let (asker, turn) = (asker(&request)?, turn(&request));
         let wanted = request.into_inner();
-        let keeper = self.cluster(&asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let play = move || {
             let _turn = turn;
@@ -143,7 +127,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::GetVerdictResponse>, Status> {
         let asker = asker(&request)?;
         let v1::GetVerdictRequest { cluster, id } = request.into_inner();
-        let keeper = self.cluster(&asker, &cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
         let read = self.keepers.verdicts().read(cluster, id.clone()).await;
         let json = read.map_err(|error| no_verdicts(&error))?;
@@ -162,7 +146,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::ListVerdictsResponse>, Status> {
         let asker = asker(&request)?;
         let v1::ListVerdictsRequest { cluster, most } = request.into_inner();
-        let keeper = self.cluster(&asker, &cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
         let most = if most == 0 { VERDICTS_LISTED } else { most };
         let listed = self.keepers.verdicts().list(cluster, most).await;
@@ -184,7 +168,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::ListRisksResponse>, Status> {
         let (asker, turn) = (asker(&request)?, turn(&request));
         let wanted = request.into_inner();
-        let keeper = self.cluster(&asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let play = move || {
             let _turn = turn;
@@ -201,7 +185,7 @@ impl Query for QueryService {
     ) -> Result<Response<Self::ListEventsStream>, Status> {
         let asker = asker(&request)?;
         let wanted = request.into_inner();
-        let keeper = self.cluster(&asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(node_name(name)?),
@@ -229,7 +213,7 @@ impl Query for QueryService {
     ) -> Result<Response<Self::ListHistoryStream>, Status> {
         let asker = asker(&request)?;
         let wanted = request.into_inner();
-        let keeper = self.cluster(&asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(known_node(&keeper, name)?),
@@ -258,25 +242,6 @@ impl Query for QueryService {
         tokio::spawn(reading.run(keeper));
         Ok(Response::new(ReceiverStream::new(answered)))
     }
-}
-
-/// `there are 2 clusters: say which, pve (0b9d…) or lab (4711…)`
-fn several(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
-    let named = |keeper: &Keeper| {
-        let view = keeper.view();
-        format!("{} ({})", view.name, view.cluster)
-    };
-    let names: Vec<String> = found.iter().chain([last]).map(named).collect();
-    let called = if wanted.is_empty() {
-        String::new()
-    } else {
-        format!(" called {wanted:?}")
-    };
-    format!(
-        "there are {} clusters{called}: say which, by its id: {}",
-        names.len(),
-        names.join(", ")
-    )
 }
 
 /// A name that was mistyped must not look like a node of which there is nothing to tell.

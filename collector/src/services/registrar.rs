@@ -38,9 +38,13 @@ impl fleet::IdentityService for Registrar {
         request: v1::ClusterTokenRequest,
     ) -> Result<v1::ClusterTokenResponse, Status> {
         let (identities, peer) = (Arc::clone(&self.identities), peer.clone());
-        let told = self.told.clone();
+        let told = self.identities.with_other_members(&self.told);
         let now = Timestamp::now();
         waiting(move || renew::cluster_token(&identities, &told, &peer, request, now)).await
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.identities.with_other_members(&self.told).fleet
     }
 
     async fn spoke(&self, peer: &Peer, trust: Vec<Fingerprint>) {

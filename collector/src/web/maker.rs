@@ -15,7 +15,6 @@ use super::server::WebServer;
 use super::services::PersonalServices;
 use crate::access::peer::Peer;
 use crate::declarations::Declarations;
-use crate::keeper::Now;
 
 /// Who opens a page rather waits so long than to see no verdict.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
@@ -26,7 +25,7 @@ pub(super) struct PageMaker {
     pub(super) links: Links,
     pub(super) can_act: bool,
     pub(super) declared: Declarations,
-    pub(super) now: Now,
+
     /// All that may be looked at, and the one that is; the error says why none is meant.
     pub(super) clusters: Vec<v1::Cluster>,
     pub(super) cluster: Result<Option<v1::Cluster>, Status>,
@@ -63,7 +62,7 @@ impl WebServer {
             },
             can_act: reader.identity.role() == Role::Operator,
             declared: self.outlooks.declared(),
-            now: self.outlooks.keepers().now(),
+
             clusters,
             cluster,
             outlook,

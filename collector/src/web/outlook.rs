@@ -145,7 +145,12 @@ impl Judging {
     ) {
         // Its other end is held as long as this runs.
         let _ = just_said.wait_for(Option::is_some).await;
-        while let Ok(keeper) = self.judge.keepers.keeper(&self.cluster.id).await {
+        loop {
+            let Ok(keeper) = self.judge.keepers.keeper(&self.cluster.id).await else {
+                sender.send_replace(None);
+                sleep(ASKING_PACE).await;
+                continue;
+            };
             let mut views = keeper.views();
             let view = Arc::clone(&views.borrow_and_update());
             let (begun, version) = (Instant::now(), PageVersion::of(&view));

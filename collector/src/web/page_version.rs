@@ -1,6 +1,5 @@
 //! What makes a page another one at once. Ages alone do not: they are told every few seconds.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +36,7 @@ impl PageVersion {
 
 /// What a page was made of.
 pub(super) struct PageSources {
+    pub(super) keeper: Keeper,
     views: watch::Receiver<Arc<ClusterView>>,
     version: PageVersion,
     outlook: SharedReceiver<VerdictOutlook>,
@@ -48,6 +48,7 @@ impl PageSources {
         let views = keeper.views();
         let version = PageVersion::of(&views.borrow());
         Self {
+            keeper: keeper.clone(),
             views,
             version,
             outlook,
@@ -74,7 +75,8 @@ impl PageSources {
             judged = self.outlook.changed() => judged.is_err(),
         };
         if is_gone {
-            pending::<()>().await;
+            // Another member has the cluster now, and the page must say so.
+            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 }

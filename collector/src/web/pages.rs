@@ -27,7 +27,7 @@ use super::anonymous::hide_people;
 use super::live::RenderedPage;
 use super::maker::PageMaker;
 use super::outlook::VerdictOutlook;
-use super::page_version::PageSources;
+
 use super::target::{PagePlace, Target};
 use crate::services::query::run_blocking;
 use crate::services::what_if::one_more;
@@ -279,10 +279,13 @@ impl PageMaker {
             failures: failures.to_vec(),
         };
         let answer = self.services.query().what_if(request).await;
-        let view = self.sources.as_ref().map(PageSources::view);
+        let view = self
+            .sources
+            .as_ref()
+            .map(|sources| (sources.view(), sources.keeper.now()));
         let one_more = match (view, &answer) {
-            (Some(view), Ok(_)) => {
-                let (declared, now) = (self.declared.clone(), self.now);
+            (Some((view, now)), Ok(_)) => {
+                let declared = self.declared.clone();
                 let failures = failures.to_vec();
                 let work = move || one_more(&view, &declared, failures, now);
                 run_blocking(work).await.unwrap_or_default()

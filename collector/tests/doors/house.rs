@@ -376,6 +376,7 @@ fn keepers(collector: &Collector) -> Keepers {
     let own = move |_: &ClusterId| CollectorRole {
         collector: identities.id().to_owned(),
         epoch: identities.epoch(),
+        member_epoch: None,
         is_authority: identities.duty() == Duty::Authority,
     };
     Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own)
@@ -465,6 +466,13 @@ struct Stub {
 impl Fleet for Stub {
     type StreamStream =
         Pin<Box<dyn Stream<Item = Result<v1::CollectorMessage, Status>> + Send + 'static>>;
+
+    async fn get_decider(
+        &self,
+        _: Request<v1::GetDeciderRequest>,
+    ) -> Result<Response<v1::GetDeciderResponse>, Status> {
+        Ok(Response::new(v1::GetDeciderResponse::default()))
+    }
 
     async fn stream(
         &self,

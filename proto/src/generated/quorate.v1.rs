@@ -1445,6 +1445,12 @@ pub struct Welcome {
     /// The highest number up to which all events of the spool in Hello are kept; sending goes on behind it.
     #[prost(uint64, tag = "5")]
     pub events_kept_up_to: u64,
+    /// Where to reach the collector from now on, HOST:PORT; those of this member first. Empty: as before.
+    #[prost(string, repeated, tag = "6")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// After so long without a word, try another address. 0: the agent chooses.
+    #[prost(uint32, tag = "7")]
+    pub silence_ms: u32,
 }
 /// Everything, at one moment. It is sent after Welcome, and again when the collector asks.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1574,7 +1580,7 @@ pub struct Probe {
     /// Chosen by the collector; the answer carries it.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "probe::Question", tags = "2, 4, 5")]
+    #[prost(oneof = "probe::Question", tags = "2, 4, 5, 6")]
     pub question: ::core::option::Option<probe::Question>,
 }
 /// Nested message and enum types in `Probe`.
@@ -1587,6 +1593,8 @@ pub mod probe {
         CephOkToStop(super::CephOkToStop),
         #[prost(message, tag = "5")]
         JoiningNode(super::JoiningNode),
+        #[prost(message, tag = "6")]
+        WhoDecides(super::WhoDecides),
     }
 }
 /// Does /etc/pve answer at this moment?
@@ -1727,6 +1735,23 @@ pub struct ClusterTokenResponse {
     #[prost(string, repeated, tag = "3")]
     pub enrolment_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// Call GetDecider at another member. The answer is `\["MEMBER", EPOCH\]`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WhoDecides {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDeciderRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDeciderResponse {
+    /// Empty: none, or this collector has no members.
+    #[prost(string, tag = "1")]
+    pub member: ::prost::alloc::string::String,
+    /// Goes up whenever a member takes the cluster.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+}
 /// Generated client implementations.
 pub mod fleet_client {
     #![allow(
@@ -1823,6 +1848,8 @@ pub mod fleet_client {
         ///
         /// Fails with PERMISSION_DENIED if the Hello names another node or cluster than the certificate, INVALID_ARGUMENT
         /// (naming the field) for what makes no sense, FAILED_PRECONDITION for a version that is too old or too new.
+        /// A member that does not decide for the cluster ends it with UNAVAILABLE; the metadata `quorate-decider` has the addresses of
+        /// the one that does, with blanks between them. All other services answer in the same way.
         pub async fn stream(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AgentMessage>,
@@ -1843,6 +1870,31 @@ pub mod fleet_client {
             let mut req = request.into_streaming_request();
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Fleet", "Stream"));
             self.inner.streaming(req, path, codec).await
+        }
+        /// Which member decides for the cluster of the node that asks, as far as this member knows.
+        pub async fn get_decider(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDeciderRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDeciderResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Fleet/GetDecider",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Fleet", "GetDecider"));
+            self.inner.unary(req, path, codec).await
         }
         /// A new certificate for the node of the certificate that asks. The old one stays good until its end, and a stream that
         /// was opened with it ends then: open the next one with the new one before.
@@ -1923,10 +1975,20 @@ pub mod fleet_server {
         ///
         /// Fails with PERMISSION_DENIED if the Hello names another node or cluster than the certificate, INVALID_ARGUMENT
         /// (naming the field) for what makes no sense, FAILED_PRECONDITION for a version that is too old or too new.
+        /// A member that does not decide for the cluster ends it with UNAVAILABLE; the metadata `quorate-decider` has the addresses of
+        /// the one that does, with blanks between them. All other services answer in the same way.
         async fn stream(
             &self,
             request: tonic::Request<tonic::Streaming<super::AgentMessage>>,
         ) -> std::result::Result<tonic::Response<Self::StreamStream>, tonic::Status>;
+        /// Which member decides for the cluster of the node that asks, as far as this member knows.
+        async fn get_decider(
+            &self,
+            request: tonic::Request<super::GetDeciderRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDeciderResponse>,
+            tonic::Status,
+        >;
         /// A new certificate for the node of the certificate that asks. The old one stays good until its end, and a stream that
         /// was opened with it ends then: open the next one with the new one before.
         ///
@@ -2067,6 +2129,49 @@ pub mod fleet_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Fleet/GetDecider" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetDeciderSvc<T: Fleet>(pub Arc<T>);
+                    impl<T: Fleet> tonic::server::UnaryService<super::GetDeciderRequest>
+                    for GetDeciderSvc<T> {
+                        type Response = super::GetDeciderResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetDeciderRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Fleet>::get_decider(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetDeciderSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3746,6 +3851,45 @@ pub struct GetStatusResponse {
     /// When the newest backup of the collector was made; not set if there was none.
     #[prost(int64, optional, tag = "3")]
     pub newest_backup_unix_s: ::core::option::Option<i64>,
+    /// Only of a collector on PostgreSQL.
+    #[prost(message, optional, tag = "4")]
+    pub store: ::core::option::Option<StoreStatus>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoreStatus {
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<StoreMember>,
+    /// Why this member cannot use the store. All else is from before then.
+    #[prost(string, optional, tag = "2")]
+    pub trouble: ::core::option::Option<::prost::alloc::string::String>,
+    /// PostgreSQL's `synchronous_standby_names`.
+    #[prost(string, tag = "3")]
+    pub synchronous_standbys: ::prost::alloc::string::String,
+    /// Wanted clusters that are not in this answer: ask their members.
+    #[prost(message, repeated, tag = "4")]
+    pub elsewhere: ::prost::alloc::vec::Vec<ClusterElsewhere>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoreMember {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub is_alive: bool,
+    /// How many of the wanted clusters it decides for.
+    #[prost(uint64, tag = "4")]
+    pub clusters: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterElsewhere {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Empty: none has taken it yet.
+    #[prost(string, tag = "3")]
+    pub member: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterStatus {

@@ -18,6 +18,27 @@ struct CollectorJson<'a> {
     address: &'a str,
     version: Option<&'a str>,
     newest_backup: Option<jiff::Timestamp>,
+    /// Only of a collector on PostgreSQL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    store: Option<StoreJson<'a>>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct StoreJson<'a> {
+    /// `null`: the store answers.
+    trouble: Option<&'a str>,
+    synchronous_standbys: Option<&'a str>,
+    members: Vec<StoreMemberJson<'a>>,
+    /// Ids of clusters that are missing in this answer, because other members have them.
+    unanswered: Vec<&'a str>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct StoreMemberJson<'a> {
+    name: &'a str,
+    addresses: &'a [String],
+    is_alive: bool,
+    clusters: u64,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -159,6 +180,7 @@ pub fn status<'a>(
     to_line(&StatusJson {
         collector: CollectorJson {
             address,
+            store: answer.store.as_ref().map(store),
             version: software.and_then(|software| stated(&software.version)),
             newest_backup: answer
                 .newest_backup_unix_s
@@ -315,4 +337,23 @@ fn node(status: &v1::NodeStatus) -> NodeStatusJson<'_> {
 
 fn stated(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
+}
+
+fn store(store: &v1::StoreStatus) -> StoreJson<'_> {
+    let members = store.members.iter().map(|member| StoreMemberJson {
+        name: &member.name,
+        addresses: &member.addresses,
+        is_alive: member.is_alive,
+        clusters: member.clusters,
+    });
+    StoreJson {
+        trouble: store.trouble.as_deref(),
+        synchronous_standbys: stated(&store.synchronous_standbys),
+        members: members.collect(),
+        unanswered: store
+            .elsewhere
+            .iter()
+            .map(|cluster| cluster.id.as_str())
+            .collect(),
+    }
 }

@@ -43,6 +43,7 @@ impl Centre {
         let own = CollectorRole {
             collector: COLLECTOR.to_owned(),
             epoch: 1,
+            member_epoch: None,
             is_authority: true,
         };
         Self {

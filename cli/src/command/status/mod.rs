@@ -4,6 +4,7 @@ mod grid;
 mod links;
 mod nodes;
 mod receivers;
+mod store;
 mod table;
 
 use std::process::ExitCode;

@@ -23,12 +23,16 @@ const SHA256: &str = "sha256-";
 pub(super) fn of_status(answered: &StatusAnswer, width: usize) -> String {
     let mut text = String::new();
     let clusters = &answered.status.clusters;
-    if clusters.is_empty() {
+    let store = answered.status.store.as_ref();
+    let of_store = store
+        .map(|store| super::store::lines(store, width))
+        .unwrap_or_default();
+    if clusters.is_empty() && store.is_none_or(|store| store.elsewhere.is_empty()) {
         let line = format!(
             "no cluster has joined the collector at {}; `quorate-collector token create` there shows how",
             answered.address
         );
-        return terminal::wrap(&line, INDENT, Some(width));
+        return terminal::wrap(&line, INDENT, Some(width)) + &of_store;
     }
     for (number, cluster) in clusters.iter().enumerate() {
         if number > 0 {
@@ -37,6 +41,7 @@ pub(super) fn of_status(answered: &StatusAnswer, width: usize) -> String {
         let receivers = receivers::receivers_of(answered, cluster);
         of_cluster(cluster, receivers, width, &mut text);
     }
+    text.push_str(&of_store);
     if let Some(at) = answered.status.newest_backup_unix_s {
         let age_s = Timestamp::now().as_second().saturating_sub(at);
         let age = terminal::age(

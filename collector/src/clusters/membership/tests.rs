@@ -129,6 +129,7 @@ fn view(nodes: &[(&str, Says)]) -> ClusterView {
         own: CollectorRole {
             collector: String::new(),
             epoch: 1,
+            member_epoch: None,
             is_authority: true,
         },
         is_authority: true,

@@ -69,7 +69,7 @@ pub(super) fn node_heard(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>)
                 .heard_at_ms
                 .filter(|_| node.hearing != Hearing::Revoked);
             if let Some(heard) = heard {
-                let ago_ms = picture.now.mono_ms.saturating_sub(heard);
+                let ago_ms = cluster.now.mono_ms.saturating_sub(heard);
                 let labels = [&view.name, view.cluster.as_str(), name.as_str()];
                 lines.add(&labels, seconds(ago_ms.cast_signed()));
             }

@@ -11,7 +11,6 @@ use crate::keeper::view::ClusterView;
 use crate::services::alerts::ReceiverHealth;
 
 pub(super) struct MetricsSnapshot {
-    pub(super) now: Now,
     pub(super) version: &'static str,
     pub(super) started_unix_s: i64,
     pub(super) can_write: bool,
@@ -27,7 +26,7 @@ pub(super) struct MetricsSnapshot {
 /// One cluster.
 pub(super) struct ClusterMetrics {
     pub(super) view: Arc<ClusterView>,
-    now: Now,
+    pub(super) now: Now,
     words: OnceLock<Vec<PartitionVotes>>,
 }
 

@@ -72,6 +72,7 @@ fn view(name: &str, says: &[Says]) -> ClusterView {
         own: CollectorRole {
             collector: String::new(),
             epoch: 1,
+            member_epoch: None,
             is_authority: true,
         },
         is_authority: true,
@@ -98,7 +99,6 @@ const SPEAKS: Says = (Hearing::Connected, Some((true, 3)), 1_500);
 fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
     let views = views.into_iter().map(Arc::new);
     MetricsSnapshot {
-        now: NOW,
         version: "0.1.0",
         started_unix_s: 1_799_999_000,
         can_write: true,

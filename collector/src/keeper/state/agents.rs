@@ -10,7 +10,9 @@ use v1::collector_message::Message;
 use super::{KeeperState, Output};
 use crate::keeper::hello::Greeting;
 use crate::keeper::intake::HeartbeatMessage;
-use crate::keeper::{ANSWER_EVERY_MS, HEARTBEAT_MS, Now, StreamId};
+use crate::keeper::{
+    ANSWER_EVERY_MS, HEARTBEAT_MS, MEMBER_ANSWERS_EVERY_MS, MEMBER_SILENCE_MS, Now, StreamId,
+};
 
 impl KeeperState {
     /// The CAs to trust from now on, for all who are connected and who will be.
@@ -40,7 +42,12 @@ impl KeeperState {
         }
     }
 
-    pub(super) fn welcome(&mut self, stream: StreamId, events_kept_up_to: u64) {
+    pub(super) fn welcome(
+        &mut self,
+        stream: StreamId,
+        greeting: &Greeting,
+        events_kept_up_to: u64,
+    ) {
         let welcome = v1::Welcome {
             collector: Some(v1::Software {
                 version: self.version.clone(),
@@ -50,6 +57,8 @@ impl KeeperState {
             is_authority: self.is_authority(),
             heartbeat_ms: HEARTBEAT_MS,
             events_kept_up_to,
+            addresses: greeting.addresses.clone(),
+            silence_ms: self.own.member_epoch.map_or(0, |_| MEMBER_SILENCE_MS),
         };
         self.send(stream, Message::Welcome(welcome));
     }
@@ -73,6 +82,10 @@ impl KeeperState {
         heartbeat: &HeartbeatMessage,
         now: Now,
     ) {
+        let every_ms = self
+            .own
+            .member_epoch
+            .map_or(ANSWER_EVERY_MS, |_| MEMBER_ANSWERS_EVERY_MS);
         let Some(open) = self.node(name).stream.as_mut() else {
             return;
         };
@@ -80,7 +93,7 @@ impl KeeperState {
         let early_ms = u64::from(HEARTBEAT_MS / 2);
         let is_due = open
             .answered_ms
-            .is_none_or(|at_ms| now.mono_ms.saturating_add(early_ms) >= at_ms + ANSWER_EVERY_MS);
+            .is_none_or(|at_ms| now.mono_ms.saturating_add(early_ms) >= at_ms + every_ms);
         if is_due {
             open.answered_ms = Some(now.mono_ms);
             let number = heartbeat.number;

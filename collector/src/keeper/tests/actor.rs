@@ -49,12 +49,14 @@ fn cluster() -> ClusterId {
 pub(crate) fn keeper(ledger: Arc<Memory>, cache: Option<Cache>) -> Keeper {
     let snapshot = ledger.snapshot_now(&cluster()).unwrap();
     let beginning = ActorOptions {
+        alert_news: tokio::sync::watch::Sender::default(),
         declared: crate::declarations::Declarations::default(),
         policy: Arc::default(),
         cluster: cluster(),
         own: CollectorRole {
             collector: COLLECTOR.to_owned(),
             epoch: 1,
+            member_epoch: None,
             is_authority: true,
         },
         version: "0.1.0",

@@ -59,8 +59,7 @@ async fn a_file_that_is_too_large_loses_the_oldest_events_of_the_largest_cluster
 #[tokio::test]
 async fn an_incident_goes_as_a_whole_once_it_is_over_for_long_and_its_number_is_not_given_again() {
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("ledger.db");
-    let ledger = SqlLedger::open(&path).unwrap();
+    let ledger = new_ledger(dir.path());
     let all = steps(
         1,
         vec![opened(1), opened(2), closed(1), opened(3), closed(3)],

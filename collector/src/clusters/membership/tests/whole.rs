@@ -182,6 +182,7 @@ impl Counting {
         let own = |_: &ClusterId| CollectorRole {
             collector: BOOT.to_owned(),
             epoch: 1,
+            member_epoch: None,
             is_authority: true,
         };
         let keepers = Keepers::new(Arc::new(Memory::new()), None, "0.1.0", 7, own);

@@ -1,0 +1,45 @@
+//! A member of a collector that has lost its store lets this node ask another member who decides for the cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use proto::dial::dial;
+use proto::v1;
+use proto::v1::fleet_client::FleetClient;
+use proto::v1::probe_answer::Answer;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use crate::identity::enrolled::NodeEnrolment;
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// Few questions can be open, so this limits the handshakes that a collector can ask for.
+const PAUSE: Duration = Duration::from_millis(250);
+
+pub(super) async fn answer(
+    id: u64,
+    address: &str,
+    enrolled: Arc<NodeEnrolment>,
+) -> v1::ProbeAnswer {
+    sleep(PAUSE).await;
+    let answer = match timeout(TIMEOUT, ask(address, enrolled)).await {
+        Ok(Ok(json)) => Answer::Json(json),
+        // Why is not told: a collector is not to explore this node's network.
+        _ => Answer::Failed("no member answers there".to_owned()),
+    };
+    v1::ProbeAnswer {
+        id,
+        answer: Some(answer),
+    }
+}
+
+async fn ask(address: &str, enrolled: Arc<NodeEnrolment>) -> Result<String> {
+    let tls = spawn_blocking(move || enrolled.tls()).await??;
+    let mut member = FleetClient::new(dial(address, tls).await?);
+    let decider = member
+        .get_decider(v1::GetDeciderRequest {})
+        .await?
+        .into_inner();
+    Ok(serde_json::json!([decider.member, decider.epoch]).to_string())
+}

@@ -1,0 +1,38 @@
+//! The members of a collector on PostgreSQL, and how their store is.
+
+use proto::v1;
+
+use crate::terminal;
+
+pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
+    let mut lines = Vec::new();
+    for cluster in &store.elsewhere {
+        lines.push(format!(
+            "! no member answers for the cluster {}",
+            cluster.name
+        ));
+    }
+    let member = |member: &v1::StoreMember| match (member.is_alive, member.clusters) {
+        (false, _) => format!("{} (DOWN)", member.name),
+        (true, 1) => format!("{} (1 cluster)", member.name),
+        (true, many) => format!("{} ({many} clusters)", member.name),
+    };
+    if let Some(why) = &store.trouble {
+        lines.push(format!(
+            "! the store is away, and every verdict is UNKNOWN: {why}"
+        ));
+    } else {
+        lines.push(format!(
+            "members: {}",
+            Vec::from_iter(store.members.iter().map(member)).join(", ")
+        ));
+        lines.push(match store.synchronous_standbys.as_str() {
+            "" => "! PostgreSQL waits for no standby: a failover can lose a maintenance. Set synchronous_standby_names".to_owned(),
+            standbys => format!("store: PostgreSQL answers, and waits for {standbys}"),
+        });
+    }
+    lines
+        .iter()
+        .map(|line| terminal::wrap(&terminal::foreign(line), 2, Some(width)))
+        .collect()
+}

@@ -1,0 +1,130 @@
+//! `quorate-collector move --to URL`: moves the ledger to PostgreSQL, and makes this collector the first member.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use jiff::Timestamp;
+
+use super::ConfigArg;
+use crate::authority::Duty;
+use crate::config::Config;
+use crate::database::postgres::Postgres;
+use crate::database::sql::SqlAccess;
+use crate::exit::{note, print};
+use crate::identity::Identities;
+use crate::identity::member::CollectorMember;
+use crate::ledger::{LEDGER, postgres_schema, sqlite_schema};
+use crate::members::tables;
+use crate::process::machine::host_name;
+
+const PROGRESS_EVERY: Duration = Duration::from_secs(2);
+
+/// Moves this collector to PostgreSQL, so that it can have several members. Stop it first. On a member: changes the URL
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    place: ConfigArg,
+    /// An empty database, `postgres://USER:PASSWORD@HOST1,HOST2/DATABASE`; `-` reads it from standard input
+    #[arg(long, value_name = "URL")]
+    to: String,
+}
+
+pub(crate) fn run(args: &Args) -> Result<()> {
+    let config = args.place.read_as_owner()?;
+    let identities = Identities::open(&config.state_dir).map_err(super::explain)?;
+    let store = TargetStore::connect(&args.to)?;
+    if identities.membership().is_some() {
+        ensure!(
+            store.owner.as_deref() == Some(identities.id()),
+            "this database does not hold this collector: copy it there with pg_dump first"
+        );
+        identities.keep_store_url(&store.url)?;
+        return print(
+            "This member uses the new URL after a restart. Do the same on the other members.",
+        );
+    }
+    store.move_in(&config, identities)?;
+    print(format!(
+        "This collector is on PostgreSQL now. Start it, and add members with `quorate-collector member add`.\n\
+         You can delete {LEDGER}.moved in {}.",
+        config.state_dir.display()
+    ))
+}
+
+/// A database that answers.
+pub(super) struct TargetStore {
+    url: String,
+    server: Postgres,
+    owner: Option<String>,
+}
+
+impl TargetStore {
+    pub(super) fn connect(url: &str) -> Result<Self> {
+        let url = match url {
+            "-" => std::io::read_to_string(std::io::stdin())?.trim().to_owned(),
+            url => url.to_owned(),
+        };
+        let server = Postgres::new(&url)
+            .context("cannot use this URL; its form is postgres://USER:PASSWORD@HOST/DATABASE")?;
+        let asked = server.transaction(SqlAccess::Write, |sql| {
+            Ok((tables::owner(sql)?, tables::synchronous_standbys(sql)?))
+        });
+        let (owner, standbys) = asked.context(
+            "cannot reach the database (it needs a certificate that this machine trusts, or `?sslmode=disable` in the URL)",
+        )?;
+        if standbys.is_empty() {
+            note(
+                "warning: PostgreSQL has no synchronous_standby_names: a failover can lose a maintenance or a revocation",
+            );
+        }
+        Ok(Self {
+            url,
+            server,
+            owner: owner.map(|(id, _)| id),
+        })
+    }
+
+    pub(super) fn check_empty(&self) -> Result<()> {
+        ensure!(
+            self.owner.is_none(),
+            "this database holds a collector already: use an empty one, or run `quorate-collector member add` on that collector"
+        );
+        Ok(())
+    }
+
+    pub(super) fn move_in(&self, config: &Config, identities: Identities) -> Result<()> {
+        self.check_empty()?;
+        ensure!(
+            identities.duty() == Duty::Authority,
+            "an observer cannot have members"
+        );
+        let member = CollectorMember {
+            name: host_name().context("this machine has no valid host name")?,
+            addresses: config.own_addresses(&identities)?,
+        };
+        let path = config.state_dir.join(LEDGER);
+        let ledger = sqlite_schema::open(&path)?;
+        // Fails while another program has the file open, and keeps others out from now on.
+        ledger
+            .execute_batch("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT")
+            .context(
+                "the collector runs: stop it first, with `systemctl stop quorate-collector`",
+            )?;
+        let mut said = Instant::now();
+        let progress = |rows| {
+            if said.elapsed() >= PROGRESS_EVERY {
+                said = Instant::now();
+                note(format!("{rows} rows copied"));
+            }
+        };
+        let copied = self.server.transaction(SqlAccess::Write, |sql| {
+            tables::create(sql, identities.id())?;
+            postgres_schema::copy_rows(&ledger, sql, progress)
+        });
+        copied.context("cannot copy the ledger; this collector stays as it was")?;
+        identities.keep_store_url(&self.url)?;
+        identities.become_first_member(&member, Timestamp::now())?;
+        drop(ledger);
+        Ok(std::fs::rename(&path, path.with_added_extension("moved"))?)
+    }
+}

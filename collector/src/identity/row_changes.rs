@@ -1,0 +1,67 @@
+//! Records what a transaction changes in identity.db, as statements that do the same to another member's copy.
+
+use rusqlite::Connection;
+
+use crate::database::sql::{Sql as _, SqlResult};
+
+/// Each member has its own addresses, its own place in the list of changes, and its own log.
+const SHARED_COLUMNS: &str = "
+    SELECT list.name, col.name, col.type FROM sqlite_schema AS list, pragma_table_info(list.name) AS col
+    WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica') AND col.name != 'logged'
+    ORDER BY list.name, col.cid";
+
+/// From now on this connection records its changes. Rows keep their rowid, which says which one is newer.
+pub(super) fn record(writer: &Connection) -> SqlResult<()> {
+    writer.script("PRAGMA temp_store = MEMORY; CREATE TEMP TABLE changed (statement TEXT)")?;
+    let mut columns: Vec<[String; 3]> = Vec::new();
+    for row in writer.query(SHARED_COLUMNS, &[])? {
+        columns.push([row.get(0)?, row.get(1)?, row.get(2)?]);
+    }
+    for columns in columns.chunk_by(|one, other| one[0] == other[0]) {
+        let Some([table, ..]) = columns.first() else {
+            continue;
+        };
+        let names =
+            Vec::from_iter(columns.iter().map(|[_, name, _]| format!("\"{name}\""))).join(",");
+        let values = Vec::from_iter(columns.iter().map(|[_, name, kind]| literal(name, kind)))
+            .join(" || ',' || ");
+        for (event, statement) in [
+            (
+                "INSERT",
+                format!(
+                    "'INSERT OR REPLACE INTO {table} (rowid,{names}) VALUES (' || NEW.rowid || ',' || {values} || ')'"
+                ),
+            ),
+            (
+                "UPDATE",
+                format!(
+                    "'UPDATE {table} SET ({names}) = (' || {values} || ') WHERE rowid = ' || OLD.rowid"
+                ),
+            ),
+            (
+                "DELETE",
+                format!("'DELETE FROM {table} WHERE rowid = ' || OLD.rowid"),
+            ),
+        ] {
+            writer.script(&format!(
+                "CREATE TEMP TRIGGER {table}_{event} AFTER {event} ON main.{table} BEGIN INSERT INTO changed VALUES ({statement}); END"
+            ))?;
+        }
+    }
+    Ok(())
+}
+
+/// An expression that writes a new value as SQL. `quote` alone would end a text at a NUL.
+fn literal(column: &str, kind: &str) -> String {
+    match kind {
+        "TEXT" => format!("'CAST(' || quote(CAST(NEW.\"{column}\" AS BLOB)) || ' AS TEXT)'"),
+        _ => format!("quote(NEW.\"{column}\")"),
+    }
+}
+
+/// What was recorded since the last call.
+pub(super) fn take(writer: &Connection) -> SqlResult<String> {
+    let rows = writer.query("SELECT statement || ';' FROM changed ORDER BY rowid", &[])?;
+    writer.script("DELETE FROM changed")?;
+    rows.iter().map(|row| row.get::<String>(0)).collect()
+}

@@ -1,0 +1,92 @@
+//! What members keep in PostgreSQL beside the ledger, and the statements on it.
+
+use std::collections::BTreeMap;
+
+use rusqlite::params;
+
+use crate::database::sql::{Sql, SqlResult, SqlRow, number};
+use crate::ledger::postgres_schema;
+
+/// Of all tables, also of identity.db's, which the list of changes names.
+pub(crate) const FORMAT: u64 = 1;
+
+const TABLES: &str = "
+    CREATE TABLE collector (id TEXT, format BIGINT);
+    CREATE TABLE identity_change (number BIGINT PRIMARY KEY, body TEXT, mac BYTEA);
+    CREATE TABLE pulse (member TEXT PRIMARY KEY, run BIGINT, counter BIGINT, ca_key BIGINT);";
+
+pub(crate) fn create(sql: &dyn Sql, collector: &str) -> SqlResult<()> {
+    postgres_schema::create_tables(sql)?;
+    sql.script(TABLES)?;
+    sql.execute(
+        "INSERT INTO collector VALUES (?1, ?2)",
+        params![collector, number(FORMAT)],
+    )
+}
+
+/// The id of the collector that the database belongs to, and its format.
+pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
+    if sql.count("SELECT count(to_regclass('collector'))", &[])? == 0 {
+        return Ok(None);
+    }
+    let row = sql.query("SELECT id, format FROM collector", &[])?.pop();
+    row.map(|row| Ok((row.get(0)?, row.count(1)?))).transpose()
+}
+
+/// Raises a member's counter, and gives the number of its run; `run` is 0 the first time. Gives 0 if a later run has begun.
+pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64, ca_key: u32) -> SqlResult<u64> {
+    sql.count(
+        "INSERT INTO pulse VALUES (?1, 1, 1, ?3) ON CONFLICT (member) DO UPDATE
+         SET run = CASE ?2 WHEN 0 THEN pulse.run + 1 ELSE ?2 END, counter = pulse.counter + 1, ca_key = ?3
+         WHERE ?2 = 0 OR pulse.run <= ?2 RETURNING run",
+        params![member, number(run), ca_key],
+    )
+}
+
+pub(super) fn counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
+    by_name(sql, "SELECT member, counter FROM pulse")
+}
+
+/// The newest CA whose key each member has.
+pub(crate) fn ca_keys(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
+    by_name(sql, "SELECT member, ca_key FROM pulse")
+}
+
+fn by_name(sql: &dyn Sql, select: &str) -> SqlResult<BTreeMap<String, u64>> {
+    sql.query(select, &[])?
+        .iter()
+        .map(|row| Ok((row.get(0)?, row.count(1)?)))
+        .collect()
+}
+
+/// Member and epoch of each cluster.
+pub(super) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64)>> {
+    let decider = |row: &SqlRow| Ok((row.get(0)?, (row.get(1)?, row.count(2)?)));
+    sql.query("SELECT cluster, decider, epoch FROM head", &[])?
+        .iter()
+        .map(decider)
+        .collect()
+}
+
+/// Raises a cluster's epoch, if it is still the one that was seen and nobody writes for it just now.
+pub(super) fn take(sql: &dyn Sql, cluster: &str, seen_epoch: u64, member: &str) -> SqlResult<bool> {
+    if seen_epoch == 0 {
+        sql.execute(
+            "INSERT INTO head VALUES (?1, 0, 0, 0, 0) ON CONFLICT DO NOTHING",
+            params![cluster],
+        )?;
+    }
+    let epoch = sql.count(
+        "UPDATE head SET epoch = epoch + 1, decider = ?3
+         WHERE cluster = (SELECT cluster FROM head WHERE cluster = ?1 AND epoch = ?2 FOR UPDATE SKIP LOCKED) RETURNING epoch",
+        params![cluster, number(seen_epoch), member],
+    )?;
+    Ok(epoch > 0)
+}
+
+pub(crate) fn synchronous_standbys(sql: &dyn Sql) -> SqlResult<String> {
+    let row = sql
+        .query("SELECT current_setting('synchronous_standby_names')", &[])?
+        .pop();
+    row.map_or(Ok(String::new()), |row| row.get(0))
+}

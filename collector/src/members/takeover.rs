@@ -1,0 +1,137 @@
+//! Which members live, and which clusters this one is to take. No I/O and no clock: it counts its own pulses.
+
+use std::collections::BTreeMap;
+
+use proto::token::fingerprint;
+
+/// A member is dead when its counter stood still for so many pulses of this one.
+const DEAD_AFTER: u32 = 5;
+/// Living members give clusters to a new one only after nobody came or went for so many pulses.
+const STEADY_AFTER: u32 = 120;
+
+#[derive(Debug, Default)]
+pub(super) struct Liveness {
+    /// Each member's counter, and for how many pulses it has been the same.
+    counters: BTreeMap<String, (u64, u32)>,
+    steady_for: u32,
+}
+
+/// The reason to take a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TakeReason {
+    NoDecider,
+    Balance,
+}
+
+impl Liveness {
+    /// Takes in the counters of one pulse, and gives the members that raised theirs.
+    pub(super) fn see(&mut self, counters: BTreeMap<String, u64>) -> Vec<String> {
+        let living: Vec<String> = self.living().cloned().collect();
+        let before = std::mem::take(&mut self.counters);
+        let mut raised = Vec::new();
+        for (name, counter) in counters {
+            let still_for = match before.get(&name) {
+                Some((same, still_for)) if *same == counter => still_for.saturating_add(1),
+                Some(_) => {
+                    raised.push(name.clone());
+                    0
+                }
+                None => 0,
+            };
+            self.counters.insert(name, (counter, still_for));
+        }
+        self.steady_for = if self.living().eq(&living) {
+            self.steady_for.saturating_add(1)
+        } else {
+            0
+        };
+        raised
+    }
+
+    /// The store was away, maybe for the others too: those that lived get their full time again.
+    pub(super) fn store_was_away(&mut self) {
+        let waiting = self
+            .counters
+            .values_mut()
+            .filter(|(_, still_for)| *still_for < DEAD_AFTER);
+        waiting.for_each(|(_, still_for)| *still_for = 0);
+    }
+
+    pub(super) fn is_alive(&self, member: &str) -> bool {
+        self.living().any(|name| name == member)
+    }
+
+    fn living(&self) -> impl Iterator<Item = &String> {
+        let living = self
+            .counters
+            .iter()
+            .filter(|(_, (_, still_for))| *still_for < DEAD_AFTER);
+        living.map(|(name, _)| name)
+    }
+
+    /// Rendezvous hashing: all members find the same one for a cluster, and a member's death moves only its own clusters.
+    pub(super) fn reason_to_take(
+        &self,
+        cluster: &str,
+        decider: &str,
+        own: &str,
+    ) -> Option<TakeReason> {
+        if decider == own {
+            // An earlier run of this member had it.
+            return Some(TakeReason::NoDecider);
+        }
+        let best = self
+            .living()
+            .max_by_key(|name| fingerprint(format!("{cluster} {name}").as_bytes()))?;
+        if best != own {
+            None
+        } else if self.is_alive(decider) {
+            (self.steady_for >= STEADY_AFTER).then_some(TakeReason::Balance)
+        } else {
+            Some(TakeReason::NoDecider)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `a` and `b` raise their counters, and `c` does not.
+    fn pulses(liveness: &mut Liveness, counters: std::ops::Range<u64>) {
+        for counter in counters {
+            let all = [("a", counter), ("b", counter), ("c", 7)];
+            liveness.see(all.map(|(name, counter)| (name.to_owned(), counter)).into());
+        }
+    }
+
+    /// How many of a hundred clusters of `decider` a member takes.
+    fn taken(liveness: &Liveness, decider: &str, own: &str) -> usize {
+        (0..100)
+            .filter_map(|cluster| liveness.reason_to_take(&cluster.to_string(), decider, own))
+            .count()
+    }
+
+    #[test]
+    fn the_clusters_of_a_dead_member_are_shared_out_and_no_others() {
+        let mut liveness = Liveness::default();
+        pulses(&mut liveness, 0..5);
+        assert_eq!(taken(&liveness, "c", "a"), 0);
+        pulses(&mut liveness, 5..6);
+        let by_a = taken(&liveness, "c", "a");
+        assert!((35..65).contains(&by_a));
+        assert_eq!(by_a + taken(&liveness, "c", "b"), 100);
+        assert_eq!(taken(&liveness, "b", "a"), 0);
+        pulses(&mut liveness, 6..126);
+        assert_eq!(taken(&liveness, "b", "a"), by_a, "it gets its share later");
+    }
+
+    #[test]
+    fn nobody_dies_while_the_store_is_away() {
+        let mut liveness = Liveness::default();
+        pulses(&mut liveness, 0..5);
+        liveness.store_was_away();
+        pulses(&mut liveness, 5..9);
+        assert!(liveness.is_alive("c"));
+    }
+}
