@@ -70,6 +70,7 @@ impl Node {
 
     pub(super) fn apply(&mut self, seen: NodeFacts, now: Now) {
         self.past.learn(&self.seen, &seen, now);
+        self.past.learn_countdowns(&self.name, &seen, now);
         self.seen = seen;
     }
 

@@ -12,7 +12,7 @@ use super::{NodeFacts, Now};
 use crate::fleet::Hearing;
 use facts::bond::Bond;
 use facts::cmap::Cmap;
-use facts::ha::{FencingState, Ha, HaNodeState};
+use facts::ha::{FencingState, Ha, HaNodeState, LrmState};
 use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
 use facts::lldp::Neighbour;
@@ -187,6 +187,9 @@ pub struct NodePast {
     pub boots: TransitionTimes,
     /// When it was seen to lose quorum, as long as it has none.
     pub lost_quorum_ms: Option<u64>,
+    /// By the wall clock: since when its pmxcfs does not answer, and since when its HA manager lacks its lock.
+    pub lost_pmxcfs_unix_ms: Option<i64>,
+    pub lost_lock_unix_ms: Option<i64>,
     /// Nodes that the HA manager has in maintenance, as this node's `/etc/pve` says, and since when it was seen.
     pub maintenance_since_ms: BTreeMap<NodeName, u64>,
     /// Since when the HA manager was seen disarmed.
@@ -290,6 +293,23 @@ impl NodePast {
         {
             self.ha(ha, now);
         }
+    }
+
+    /// What starts the countdown of a watchdog.
+    pub(super) fn learn_countdowns(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
+        let fact = |family| seen.facts.get(&family).map(|held| &*held.fact);
+        let since = |before: Option<i64>, is_so: bool| is_so.then(|| before.unwrap_or(now.unix_ms));
+        let has_failed =
+            fact(Family::Members).is_some_and(|members| members.standing().failed.is_some());
+        self.lost_pmxcfs_unix_ms = since(self.lost_pmxcfs_unix_ms, has_failed);
+        let state = match fact(Family::Ha) {
+            Some(Fact::Ha(ha)) => ha.known().and_then(|ha| ha.lrm.get(name)?.state.as_ref()),
+            _ => None,
+        };
+        self.lost_lock_unix_ms = since(
+            self.lost_lock_unix_ms,
+            state == Some(&LrmState::LostAgentLock),
+        );
     }
 
     fn power(&mut self, seen: &NodeFacts, now: Now) {

@@ -29,7 +29,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
              does not need the collector.",
         );
     let evidence = |found: Finding, node: &&Node| {
-        found.seen_in(&node.name, Family::Agent, "nothing is heard of its agent")
+        found.seen_in(&node.name, Family::Agent, "its agent stopped reporting")
     };
     // Any of them that speaks again ends it.
     let found = found.settles_in(SETTLES_MS).is_over_by_any();

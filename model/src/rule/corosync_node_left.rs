@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::Scene;
 use super::membership::{between, has_member, is_quorate, names, nodelist};
-use super::outage::{guests_of, resets, votes_left};
+use super::outage::{guests_of, guests_without_room, resets, votes_left};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use facts::name::NodeName;
@@ -63,11 +63,11 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
         Some(node) if node.corosync().is_none() => "runs without corosync, and has no vote",
         Some(_) => "runs, and is cut off from the others",
     };
-    let more = [
-        votes_left(nodes),
-        resets(scene, itself),
-        guests_of(nodes, name),
-    ];
+    let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
+    let more = match no_room {
+        Some(_) => [resets(scene, itself), no_room, votes_left(nodes)],
+        None => [resets(scene, itself), votes_left(nodes), guests_of(nodes, name)],
+    };
     let more: Vec<String> = more.into_iter().flatten().collect();
     let sentence = match more.as_slice() {
         [] => format!("{name} {what}"),
@@ -84,7 +84,7 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
     };
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
         .recovers_as(format!("{name} is back in the cluster"))
-        .remedy(remedy);
+        .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
     let words = |found: Finding, peer: &&NodeName| {
         found.seen_in(
             peer,

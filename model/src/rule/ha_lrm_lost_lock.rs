@@ -1,6 +1,7 @@
 //! A local resource manager that has lost its lock and goes on with an armed watchdog: it resets its node unless it gets
 //! the lock back.
 
+use super::outage::resets_at;
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use facts::ha::LrmState;
@@ -13,10 +14,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     if state != Some(&LrmState::LostAgentLock) {
         return Vec::new();
     }
-    let sentence = format!(
-        "the local HA manager of {name} has lost its lock: the node resets itself about 60 s after that unless it gets it \
-         back"
-    );
+    let resets = resets_at(name, node.node.past.lost_lock_unix_ms, 60);
+    let sentence = format!("{resets}, unless its HA manager gets its lock back");
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Ha, "lrm_status: lost_agent_lock")
         .remedy(format!(

@@ -1,6 +1,7 @@
 //! A local resource manager that does not write any more while its node is in the membership. Its services are not
 //! watched, and its watchdog may run out.
 
+use super::outage::resets_at;
 use super::NodeThresholds;
 use super::membership::is_quorate;
 use crate::cluster::FreshNode;
@@ -24,7 +25,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let sentence = if ha.armed(name) == Armed::No {
         format!("the HA manager on {name} has stopped: its guests are not watched")
     } else {
-        format!("{name} resets itself within 30 s: its HA manager has stopped, and the watchdog is armed")
+        let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
+        let resets = resets_at(name, written.map(jiff::Timestamp::as_millisecond), 60);
+        format!("{resets}: its HA manager has stopped, and the watchdog is armed")
     };
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")

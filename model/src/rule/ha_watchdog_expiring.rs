@@ -1,6 +1,7 @@
 //! watchdog-mux says that a client is about to be too late, or was: the node resets itself. The last word of this boot's
 //! journal counts.
 
+use super::outage::resets_at;
 use super::NodeThresholds;
 use super::ha_view::pmxcfs_failure;
 use crate::cluster::FreshNode;
@@ -29,13 +30,10 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let name = node.name();
+    let resets = |seconds| resets_at(name, last.time.map(jiff::Timestamp::as_millisecond), seconds);
     let sentence = match &last.meaning {
-        Some(Meaning::WatchdogNear) => {
-            format!(
-                "the watchdog of {name} is about to expire: the node resets itself in 10 to 20 s unless its HA manager answers"
-            )
-        }
-        _ => format!("the watchdog of {name} has expired: the node resets itself within 10 s"),
+        Some(Meaning::WatchdogNear) => format!("{}, unless its HA manager answers the watchdog", resets(20)),
+        _ => format!("{}: its watchdog has expired", resets(10)),
     };
     vec![finding(node, sentence, last)]
 }

@@ -1,8 +1,10 @@
 //! What an outage means for the votes, for nodes that reset themselves, and for guests: words that several rules share.
 
+use std::collections::BTreeSet;
+
 use facts::ha::{Armed, ServiceState};
 use facts::name::NodeName;
-use facts::report::Facts as _;
+use facts::report::{Fact, Facts as _, Family};
 use jiff::Timestamp;
 
 use super::Scene;
@@ -56,8 +58,6 @@ pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<Stri
     let there = ha
         .services()
         .filter(|(_, service)| service.node.as_ref() == Some(gone));
-    let runs =
-        |state: &ServiceState| !matches!(state, ServiceState::Stopped | ServiceState::Freeze);
     let (mut waiting, mut moving) = (Vec::new(), 0_u64);
     for (id, service) in there {
         match &service.state {
@@ -78,6 +78,76 @@ pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<Stri
             counted(count, "HA guest"),
             listed(waiting)
         )),
+    }
+}
+
+/// The HA guests of a dead node for which no other node has memory, and what to do. The largest go first, to where most is free.
+pub(super) fn guests_without_room(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+    gone: &NodeName,
+) -> Option<(String, String)> {
+    let Fact::Guests(guests) = &*scene.cluster.nodes.get(gone)?.held(Family::Guests)?.fact else {
+        return None;
+    };
+    let needs_mib = |service: &str| {
+        let id: u32 = service.split_once(':')?.1.parse().ok()?;
+        let guest = guests.known()?.here.iter().find(|guest| guest.id == id)?;
+        guest.config.as_ref()?.memory_mib
+    };
+    let (_, ha) = best(nodes)?;
+    let there = ha.services().filter(|(_, service)| {
+        service.node.as_ref() == Some(gone) && service.state.as_ref().is_some_and(runs)
+    });
+    let mut wanted: Vec<_> = there
+        .map(|(id, _)| (needs_mib(id).unwrap_or_default(), id))
+        .collect();
+    wanted.sort();
+    let mut free = Vec::new();
+    // Of a node that is not heard nobody knows how much it has.
+    for name in scene.cluster.nodes.keys().filter(|name| *name != gone) {
+        free.push((
+            scene.node(name)?.host()?.memory.as_ref()?.available_bytes >> 20,
+            name,
+        ));
+    }
+    let (mut left, mut left_mib) = (BTreeSet::new(), 0_u64);
+    for (mib, id) in wanted.iter().rev() {
+        match free.iter_mut().max()? {
+            (most, _) if *most >= *mib => *most -= mib,
+            _ => {
+                left.insert(id);
+                left_mib = left_mib.saturating_add(*mib);
+            }
+        }
+    }
+    let (most, roomiest) = free.iter().max().filter(|_| !left.is_empty())?;
+    let all = counted(wanted.len() as u64, "HA guest");
+    Some((
+        format!(
+            "no room for {} of its {all} ({})",
+            left.len(),
+            listed(&left)
+        ),
+        format!(
+            "Free {} GiB on {roomiest}.",
+            left_mib.saturating_sub(*most).div_ceil(1 << 10)
+        ),
+    ))
+}
+
+fn runs(state: &ServiceState) -> bool {
+    !matches!(state, ServiceState::Stopped | ServiceState::Freeze)
+}
+
+/// `pve-03 resets itself at about 03:13:05 UTC`: so many seconds after a moment.
+pub(super) fn resets_at(node: &NodeName, since_unix_ms: Option<i64>, seconds: i64) -> String {
+    match since_unix_ms {
+        Some(since) => format!(
+            "{node} resets itself at about {}",
+            time_of_day(since.saturating_add(seconds * 1_000))
+        ),
+        None => format!("{node} resets itself within {seconds} s"),
     }
 }
 

@@ -1,5 +1,6 @@
 //! A pmxcfs that hangs or has died: nobody can read or write `/etc/pve` on that node, its HA manager least of all.
 
+use super::outage::resets_at;
 use super::Scene;
 use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
 use crate::cluster::FreshNode;
@@ -51,9 +52,8 @@ fn hangs(name: &NodeName, why: &str) -> Finding {
 fn finding(node: &FreshNode<'_>, why: &str, armed: Option<Armed>) -> Finding {
     let name = node.name();
     let (severity, sentence) = if armed == Some(Armed::Yes) {
-        let sentence = format!(
-            "{name} resets itself within a minute: pmxcfs does not answer, and the HA watchdog is armed"
-        );
+        let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
+        let sentence = format!("{resets}: pmxcfs does not answer, and the HA watchdog is armed");
         (Severity::Critical, sentence)
     } else if pmxcfs_hangs(node) {
         return hangs(name, why);

@@ -54,7 +54,7 @@ pub(super) fn decide(said: Result<&LastVerdict, &str>, now: Instant) -> GuardDec
         v1::Answer::Go => return let_go("a reboot would be GO"),
         v1::Answer::Warn => return let_go("a reboot would be WARN"),
         v1::Answer::Unknown | v1::Answer::Unspecified => {
-            return let_go("whether this node may be rebooted is UNKNOWN");
+            return let_go("a reboot would be UNKNOWN");
         }
     }
     let reasons = &said.verdict.reasons;

@@ -227,3 +227,17 @@ fn a_rule_about_other_services_is_not_counted_and_said_so() {
     expect!["no other node can run vm:100: the HA rule apart may forbid it"]
         .assert_eq(&nowhere(&world));
 }
+
+#[test]
+fn when_the_node_dies_the_message_says_where_to_make_room() {
+    let mut world = failover(64);
+    world.edit_all(|_, report| report.host = known(free_memory(8)));
+    world.edit("pve-02", |report| report.host = known(free_memory(32)));
+    world.leave(3);
+    let found = crate::rule::findings(&world.scene());
+    let left = found
+        .iter()
+        .find(|found| found.rule == "corosync-node-left")
+        .unwrap();
+    expect![""].assert_eq(&format!("{}\n{}", left.sentence, left.remedy));
+}
