@@ -8,6 +8,7 @@ mod event_queue;
 mod join_file_watch;
 mod link;
 mod outage_mail;
+mod outage_votes;
 mod session;
 mod supervisor;
 #[cfg(test)]

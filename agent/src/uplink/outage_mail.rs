@@ -9,13 +9,17 @@ use facts::report::{Fact, Family};
 use jiff::Timestamp;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::context::{UplinkContext, locked};
+use super::outage_votes::{vote, withdraw};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// A collector that is updated or moves is back by then.
 const GONE_AFTER: Duration = Duration::from_secs(120);
+/// Earlier, so that all have voted by then.
+const VOTES_AFTER: Duration = Duration::from_secs(60);
 /// Where the machine's own mail server listens.
 const MAIL: &str = "127.0.0.1:25";
 const MAIL_WITHIN: Duration = Duration::from_secs(30);
@@ -35,6 +39,10 @@ pub(super) async fn watch(shared: UplinkContext) {
         };
         let connected = standings.iter().flatten().next().cloned();
         if connected.is_some() || standings.is_empty() {
+            if reached.elapsed() >= VOTES_AFTER {
+                let (host, corosync) = (shared.host(), corosync(&shared));
+                spawn_blocking(move || withdraw(&host, &corosync));
+            }
             if is_told {
                 let text = "The collector answers again, and the cluster is watched.";
                 mail("the collector is back", text).await;
@@ -43,19 +51,21 @@ pub(super) async fn watch(shared: UplinkContext) {
             collector = connected.or(collector);
             continue;
         }
-        let newest = shared.latest_facts.newest(Family::Corosync);
-        let corosync = match newest.as_ref().map(|read| &*read.fact) {
-            Some(Fact::Corosync(corosync)) => corosync.known(),
-            _ => None,
-        };
-        if !is_told && reached.elapsed() >= GONE_AFTER && speaks_for_all(corosync) {
-            let name = collector
-                .as_deref()
-                .unwrap_or("not reached since this node started");
+        if reached.elapsed() < VOTES_AFTER {
+            continue;
+        }
+        let (host, corosync) = (shared.host(), corosync(&shared));
+        let voted =
+            spawn_blocking(move || (vote(&host, &corosync, is_told, Timestamp::now()), corosync));
+        if let Ok((true, corosync)) = voted.await
+            && !is_told
+            && reached.elapsed() >= GONE_AFTER
+        {
+            let name = collector.as_deref().unwrap_or("its machine");
             let since = reached_at.strftime("%H:%M UTC");
             mail(
                 &format!("nobody is watching: no collector since {since}"),
-                &mail_text(name, &since.to_string(), corosync),
+                &mail_text(name, &since.to_string(), &corosync),
             )
             .await;
             is_told = true;
@@ -63,27 +73,37 @@ pub(super) async fn watch(shared: UplinkContext) {
     }
 }
 
-/// Of all members the one with the lowest id; all know who that is without a word.
-fn speaks_for_all(corosync: Option<&Corosync>) -> bool {
-    let members = corosync.and_then(|corosync| corosync.members.as_ref());
-    let first = members.and_then(|members| members.iter().min_by_key(|member| member.node_id));
-    first.is_none_or(|first| first.local == Some(true))
+/// Empty where corosync does not answer.
+fn corosync(shared: &UplinkContext) -> Corosync {
+    match shared
+        .latest_facts
+        .newest(Family::Corosync)
+        .as_ref()
+        .map(|read| &*read.fact)
+    {
+        Some(Fact::Corosync(corosync)) => corosync.known().cloned().unwrap_or_default(),
+        _ => Corosync::default(),
+    }
 }
 
-fn mail_text(collector: &str, since: &str, corosync: Option<&Corosync>) -> String {
-    let votes = corosync.and_then(|corosync| {
-        let (total, needed) = (corosync.total_votes?, corosync.quorum?);
-        Some(match total.checked_sub(needed) {
-            Some(spare) => {
-                format!("The cluster runs: {total} votes, {needed} needed, can lose {spare} more.")
-            }
-            None => format!("The cluster has no quorum: {total} votes, {needed} needed."),
-        })
-    });
-    let votes = votes.unwrap_or_else(|| "Corosync does not answer on this node.".to_owned());
+fn mail_text(collector: &str, since: &str, corosync: &Corosync) -> String {
+    let votes = match corosync.total_votes.zip(corosync.quorum) {
+        Some((total, needed)) if total >= needed => {
+            format!("The cluster runs: {total} votes, {needed} needed.")
+        }
+        Some((total, needed)) => {
+            format!("The cluster has no quorum: {total} votes, {needed} needed.")
+        }
+        None => "Corosync does not answer on this node.".to_owned(),
+    };
+    let qdevice = match corosync.qdevice.as_ref().and_then(|qdevice| qdevice.votes) {
+        Some(0) => " The QDevice is gone, too.",
+        Some(_) => " The QDevice votes.",
+        None => "",
+    };
     format!(
-        "This node has not reached Quorate's collector ({collector}) since {since}: nobody watches the cluster, and no alert comes.\n\n\
-         {votes}\n\nDo not reboot any node until the collector is back. On its machine: systemctl status quorate-collector"
+        "Nobody is watching: the collector on {collector} has been gone since {since}.\n\n{votes}{qdevice}\n\n\
+         Reboot no node until it is back. On its machine: systemctl status quorate-collector"
     )
 }
 
@@ -138,30 +158,9 @@ async fn expect(server: &mut BufReader<TcpStream>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use facts::corosync::Member;
+    use expect_test::expect;
 
     use super::*;
-
-    fn corosync(own_id: u32, total: u32) -> Corosync {
-        let member = |node_id| Member {
-            node_id,
-            local: Some(node_id == own_id),
-            ..Member::default()
-        };
-        Corosync {
-            members: Some([3, 1, 2].map(member).into()),
-            total_votes: Some(total),
-            quorum: Some(2),
-            ..Corosync::default()
-        }
-    }
-
-    #[test]
-    fn one_node_speaks_for_all_and_a_node_without_corosync_for_itself() {
-        assert!(speaks_for_all(Some(&corosync(1, 3))));
-        assert!(!speaks_for_all(Some(&corosync(2, 3))));
-        assert!(speaks_for_all(None));
-    }
 
     #[tokio::test]
     async fn a_mail_server_takes_the_mail_and_one_that_refuses_is_said() {
@@ -215,16 +214,19 @@ mod tests {
 
     #[test]
     fn the_mail_says_what_is_safe_meanwhile() {
-        let text = mail_text("quorate.example:7460", "03:02 UTC", Some(&corosync(1, 3)));
-        assert!(
-            text.contains("(quorate.example:7460) since 03:02 UTC"),
-            "{text}"
-        );
-        assert!(
-            text.contains("3 votes, 2 needed, can lose 1 more"),
-            "{text}"
-        );
-        let text = mail_text("x", "03:02 UTC", Some(&corosync(1, 1)));
-        assert!(text.contains("no quorum: 1 votes, 2 needed"), "{text}");
+        let qdevice = facts::corosync::Qdevice {
+            votes: Some(0),
+            votes_if_cast: Some(1),
+            flags: None,
+        };
+        let mut corosync = Corosync {
+            total_votes: Some(2),
+            quorum: Some(2),
+            qdevice: Some(qdevice),
+            ..Corosync::default()
+        };
+        expect![""].assert_eq(&mail_text("qdevice-pi:7460", "03:02 UTC", &corosync));
+        (corosync.total_votes, corosync.qdevice) = (Some(1), None);
+        assert!(mail_text("x", "03:02 UTC", &corosync).contains("no quorum"));
     }
 }

@@ -28,6 +28,7 @@ mod healthy;
 mod http;
 mod leases;
 mod on_a_node;
+mod outage_mail;
 mod owner;
 mod page;
 mod python;

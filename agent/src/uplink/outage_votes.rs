@@ -1,0 +1,102 @@
+//! How agents agree that the collector is gone, without it: each one that has lost it keeps a file in /etc/pve.
+//! When more than half of the members have one, the lowest id among them speaks.
+
+use facts::corosync::Corosync;
+use jiff::Timestamp;
+
+use crate::host::{Edit, Host};
+
+/// An older file is that of an agent that has died. Clocks may differ a little.
+const COUNTS_FOR_S: u64 = 90;
+
+/// Says that this node has lost the collector, and whether it is the one to tell people. Blocks.
+pub(super) fn vote(host: &Host, corosync: &Corosync, has_told: bool, now: Timestamp) -> bool {
+    let Some(own) = own_id(corosync) else {
+        return true;
+    };
+    let members = Vec::from_iter(
+        corosync
+            .members
+            .iter()
+            .flatten()
+            .map(|member| member.node_id),
+    );
+    let text = format!("{} {has_told}", now.as_second());
+    if host
+        .edit(&path(own), move |_| (Edit::Write(text.into_bytes()), ()))
+        .is_err()
+    {
+        // Without quorum or without Proxmox VE: all know the lowest id without a word.
+        return members.iter().min() == Some(&own);
+    }
+    let vote_of = |id: &u32| {
+        let text = host.read(&path(*id)).ok()??.text;
+        let (at, has_told) = text.split_once(' ')?;
+        (now.as_second().abs_diff(at.parse().ok()?) < COUNTS_FOR_S)
+            .then_some((*id, has_told == "true"))
+    };
+    let votes = Vec::from_iter(members.iter().filter_map(vote_of));
+    votes.len() * 2 > members.len() && votes.iter().all(|(id, has_told)| *id >= own && !has_told)
+}
+
+/// This node reaches the collector again. Blocks.
+pub(super) fn withdraw(host: &Host, corosync: &Corosync) {
+    if let Some(own) = own_id(corosync) {
+        // A file that stays soon counts no more.
+        let _ = host.edit(&path(own), |_| (Edit::Remove, ()));
+    }
+}
+
+fn own_id(corosync: &Corosync) -> Option<u32> {
+    let mut members = corosync.members.iter().flatten();
+    Some(members.find(|member| member.local == Some(true))?.node_id)
+}
+
+fn path(node_id: u32) -> String {
+    format!("etc/pve/priv/quorate/no-collector-{node_id}")
+}
+
+#[cfg(test)]
+mod tests {
+    use facts::corosync::Member;
+
+    use super::*;
+    use crate::host::Timeouts;
+
+    #[test]
+    fn the_lowest_of_a_majority_speaks_once() {
+        let root = tempfile::tempdir().unwrap();
+        let host = Host::live_below(
+            root.path(),
+            &Timeouts::new(std::time::Duration::from_secs(60)),
+        );
+        let speaks = |own, has_told, second| {
+            let member = |node_id| Member {
+                node_id,
+                local: Some(node_id == own),
+                ..Member::default()
+            };
+            let corosync = Corosync {
+                members: Some([3, 1, 2].map(member).into()),
+                ..Corosync::default()
+            };
+            vote(
+                &host,
+                &corosync,
+                has_told,
+                Timestamp::from_second(second).unwrap(),
+            )
+        };
+        assert!(
+            speaks(1, false, 0) && !speaks(2, false, 0),
+            "without /etc/pve"
+        );
+        std::fs::create_dir_all(root.path().join("etc/pve/priv")).unwrap();
+        assert!(!speaks(1, false, 0), "only its own way is broken");
+        assert!(
+            !speaks(3, false, 100) && speaks(2, false, 100),
+            "the first agent is dead"
+        );
+        assert!(!speaks(2, true, 110) && !speaks(1, false, 110) && !speaks(3, false, 110));
+    }
+}
