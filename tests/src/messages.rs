@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use fastrand::Rng;
 
 use crate::hook::{Delivery, Hook, Reply};
@@ -21,12 +21,18 @@ const CALM: Duration = Duration::from_secs(15);
 /// A warning is told after a minute.
 const HEARD_FOR: Duration = Duration::from_secs(100);
 
+const KINDS: u8 = 11;
+/// A FUSE file system whose server never answers.
+const HANGING_PMXCFS: &str = "exec 3<>/dev/fuse; mount -ic -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 pmxcfs /etc/pve
+    sleep 600 >/dev/null 2>&1 &";
+
 /// One thing that fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trouble {
     NodeWithoutPower(String),
     CorosyncKilled(String),
     CorosyncFrozen(String),
+    PmxcfsHangs(String),
     CableCut(String, usize),
     SwitchDark(usize),
     SwitchMute(usize),
@@ -42,6 +48,7 @@ impl fmt::Display for Trouble {
             Self::NodeWithoutPower(node) => write!(f, "{node} without power"),
             Self::CorosyncKilled(node) => write!(f, "corosync killed on {node}"),
             Self::CorosyncFrozen(node) => write!(f, "corosync frozen on {node}"),
+            Self::PmxcfsHangs(node) => write!(f, "pmxcfs hangs on {node}"),
             Self::CableCut(node, link) => write!(f, "cable of {node} eth{link} cut"),
             Self::SwitchDark(link) => write!(f, "switch sw-{link} dark"),
             Self::SwitchMute(link) => write!(f, "switch sw-{link} mute"),
@@ -57,14 +64,14 @@ impl Trouble {
     /// One of each kind.
     #[must_use]
     pub fn each() -> Vec<Self> {
-        (0..10)
+        (0..KINDS)
             .map(|kind| Self::of(kind, "pve-03".to_owned(), 1))
             .collect()
     }
 
     fn draw(random: &mut Rng) -> Self {
         let node = format!("pve-{:02}", random.usize(1..=NODES));
-        Self::of(random.u8(0..10), node, random.usize(0..LINKS))
+        Self::of(random.u8(0..KINDS), node, random.usize(0..LINKS))
     }
 
     fn of(kind: u8, node: String, link: usize) -> Self {
@@ -78,6 +85,7 @@ impl Trouble {
             6 => Self::OneWayLink(node, link),
             7 => Self::AgentKilled(node),
             8 => Self::CollectorCutOff,
+            9 => Self::PmxcfsHangs(node),
             _ => Self::AllWithoutPower,
         }
     }
@@ -88,7 +96,8 @@ impl Trouble {
             Self::NodeWithoutPower(node)
             | Self::CorosyncKilled(node)
             | Self::CorosyncFrozen(node) => (&["corosync-node-left"], node.clone()),
-            Self::CableCut(node, _) => (&["corosync-link-down"], node.clone()),
+            Self::PmxcfsHangs(node) => (&["pmxcfs-silent"], node.clone()),
+            Self::CableCut(node, link) => (&["corosync-link-down"], format!("eth{link} of {node}")),
             Self::SwitchDark(link) => (&["switch-down"], format!("sw-{link}")),
             Self::SwitchMute(link) => (&["corosync-network-down"], link.to_string()),
             Self::OneWayLink(node, _) => (
@@ -108,6 +117,13 @@ impl Trouble {
             Self::NodeWithoutPower(node) => rack.stop_node(node)?,
             Self::CorosyncKilled(node) => rack.kill_corosync(node)?,
             Self::CorosyncFrozen(node) => rack.freeze_corosync(node)?,
+            Self::PmxcfsHangs(node) => ensure!(
+                rack.command(node, "sh")?
+                    .args(["-ec", HANGING_PMXCFS])
+                    .status()?
+                    .success(),
+                "cannot mount FUSE"
+            ),
             Self::CableCut(node, link) => rack.cut_cable(node, *link)?,
             Self::SwitchDark(link) => rack.kill_switch(*link)?,
             Self::SwitchMute(link) => rack.mute_switch(*link)?,

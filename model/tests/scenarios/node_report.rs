@@ -291,6 +291,11 @@ fn links(site: &Site, node: &Node) -> Vec<Link> {
             ..base(&card.name, card.carrier)
         })
         .collect();
+    all.extend(node.guest_link.map(|carrier| Link {
+        kind: Some(LinkKind::Tun),
+        master: Some(iface("vmbr0")),
+        ..base("tap100i0", carrier)
+    }));
     let mtu = |name: &str| {
         let below = |card: &&Card| {
             shape

@@ -230,6 +230,7 @@ fn node(id: u32, cards: BTreeMap<String, Card>, is_armed: bool) -> Node {
         vlans_missing: Vec::new(),
         captured: None,
         retransmits: 0,
+        guest_link: None,
         lacking: BTreeSet::new(),
         renamed_at_boot: Vec::new(),
         journal: Vec::new(),
@@ -368,9 +369,8 @@ impl Room {
                 self.card(line, of)
             }
             "vlan" | "vlans" | "frames" | "path" | "route" => self.path(line, of),
-            "agent" | "node" | "corosync" | "config" | "retransmits" | "bond" | "names" => {
-                self.node(line, of)
-            }
+            "guest" | "agent" | "node" | "corosync" | "config" | "retransmits" | "bond"
+            | "names" => self.node(line, of),
             "lease" => {
                 self.collector.grants(&line.nodes(0, of)?, self.now_ms);
                 Ok(())
@@ -585,6 +585,9 @@ impl Room {
                     node.corosync_runs = false;
                     node.corosync_at_ms = Some(now_ms + 3_000);
                     node.running_version = node.config_version;
+                }
+                "guest on NODES changes its link" => {
+                    node.guest_link = Some(node.guest_link != Some(true))
                 }
                 "retransmits NODES COUNT" => node.retransmits += line.number::<u64>(1)?,
                 row => return Err(line.bad(format!("`{row}` is not played yet"))),

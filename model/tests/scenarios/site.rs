@@ -133,6 +133,8 @@ pub(crate) struct Node {
     pub(crate) vlans_missing: Vec<(String, u16, u16)>,
     pub(crate) captured: Option<(u8, String)>,
     pub(crate) retransmits: u64,
+    /// The carrier of a guest's port, if there is one.
+    pub(crate) guest_link: Option<bool>,
     pub(crate) lacking: BTreeSet<String>,
     pub(crate) renamed_at_boot: Vec<(String, String)>,
     pub(crate) journal: Vec<JournalEvent>,

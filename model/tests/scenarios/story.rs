@@ -155,6 +155,7 @@ pub(crate) const LINES: &[&str] = &[
     "path NODES to NODES on link NUMBER mended",
     "route on NODES to the network of link NUMBER through IFACE",
     "retransmits NODES COUNT",
+    "guest on NODES changes its link",
     "partner NODES/IFACE is MAC",
     "bond NODES/NAME lacks PORT",
     "names NODES/IFACE becomes IFACE at boot",

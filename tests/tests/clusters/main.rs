@@ -41,6 +41,7 @@ mod stopped_collector;
 mod truth;
 mod units;
 mod watch;
+mod why;
 mod wire;
 
 use std::process::Output;

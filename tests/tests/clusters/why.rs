@@ -1,0 +1,90 @@
+//! `quorate why`, from the last lines of real journals through agents and collector. Five nodes go down for five reasons.
+
+use quorate_tests::truth::Stage;
+use quorate_tests::{Journal, Plan, TIMEOUT, wait_until};
+
+use super::{ask, json, text};
+
+const JOINED: &str =
+    "- - corosync[1]: [TOTEM ] A new membership (1.5) was formed. Members joined: 1";
+/// A node, the end of its journal, the begin of the next one, and a word of the cause. The files are from Proxmox VE 9.
+const NODES: [(&str, &str, &str, &str); 5] = [
+    (
+        "pve-01",
+        "- - corosync[1]: [QUORUM] This node is within the non-primary component and will NOT provide any services.\n\
+         - - watchdog-mux[94]: client (PID 197) watchdog is about to expire",
+        JOINED,
+        "no quorum",
+    ),
+    (
+        "pve-02",
+        include_str!("../../fixtures/journal-pmxcfs-hangs.txt"),
+        JOINED,
+        "/etc/pve",
+    ),
+    ("pve-03", JOINED, JOINED, "power"),
+    (
+        "pve-04",
+        JOINED,
+        "- - systemd-pstore[1]: PStore dmesg-efi-179535620201001 moved to /var/lib/systemd/pstore/",
+        "kernel",
+    ),
+    (
+        "pve-05",
+        include_str!("../../fixtures/journal-reboot.txt"),
+        JOINED,
+        "on purpose",
+    ),
+];
+
+/// Starts journal and agent, writes the lines, and waits until the collector has them.
+fn boot_and_say(stage: &mut Stage, number: usize, lines: &str) -> Journal {
+    let node = NODES[number].0;
+    let journal = Journal::start(&stage.rack, node).unwrap();
+    stage.agents[number].start(&stage.rack).unwrap();
+    let last = format!("pmxcfs {}", fastrand::u64(..));
+    for line in lines
+        .lines()
+        .chain([format!("- - pmxcfs[1]: {last}").as_str()])
+    {
+        let (head, message) = line.split_once("]: ").unwrap();
+        let program = head.split([' ', '[']).nth(2).unwrap();
+        let mut say = stage.rack.command(node, "systemd-cat").unwrap();
+        assert!(
+            say.args(["-p", "warning", "-t", program, "echo", message])
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+    let events = || text(&ask(stage, &["events", "-n", "all", "--json"]));
+    wait_until("the last line", TIMEOUT, || {
+        Ok(events().contains(&last).then_some(()))
+    })
+    .unwrap();
+    journal
+}
+
+#[test]
+fn each_restart_has_its_cause() {
+    let mut stage = Stage::declared(Plan::new(NODES.len(), 1).playing_boot()).unwrap();
+    for (number, (node, end, begin, cause)) in NODES.into_iter().enumerate() {
+        stage.agents[number].kill().unwrap();
+        drop(boot_and_say(&mut stage, number, end));
+        stage.rack.stop_node(node).unwrap();
+        stage.bury_agents();
+        stage.rack.start_node(node).unwrap();
+        let _journal = boot_and_say(&mut stage, number, begin);
+        let story = json(&ask(&stage, &["why", node, "--json"]));
+        let mut sentences = story["lines"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|line| line["sentence"].as_str().unwrap());
+        assert!(
+            sentences.any(|said| said.starts_with(node) && said.contains(cause)),
+            "{story:#}"
+        );
+    }
+    eprintln!("{}", text(&ask(&stage, &["why"])));
+}
