@@ -19,7 +19,7 @@ use crate::access::role;
 #[derive(Debug, Clone)]
 pub(crate) struct AuthLayer {
     refusals: Arc<Refusals>,
-    quotas: Arc<Quotas>,
+    pub(crate) quotas: Arc<Quotas>,
     by_role: bool,
 }
 

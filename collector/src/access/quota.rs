@@ -1,6 +1,7 @@
-//! How much of what costs the collector work one certificate may ask for. A viewer may look at everything, and must not keep
+//! How much one certificate may ask for. A viewer may look at everything, and must not keep
 //! others waiting. docs/collector.md has the same table, and a test holds them together.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -11,7 +12,7 @@ use tonic::{Request, Status};
 use super::concurrency_limit::ConcurrencyLimit;
 use super::rate_limit::RateLimit;
 
-/// A method, how many of it are answered at the same time, and how many a minute.
+/// A method or a whole service, how many of it are answered at the same time, and how many a minute.
 pub type Row = (&'static str, usize, u32);
 
 pub const QUOTAS: &[Row] = &[
@@ -24,6 +25,28 @@ pub const QUOTAS: &[Row] = &[
     ("quorate.v1.Query/GetVerdict", 2, 120),
     ("quorate.v1.Query/ListVerdicts", 2, 120),
     ("quorate.v1.Page/CreateLogin", 1, 10),
+    ("quorate.v1.Alerts/Silence", 8, 600),
+    ("quorate.v1.Alerts/Expire", 8, 600),
+    ("quorate.v1.Alerts/Acknowledge", 8, 600),
+    ("quorate.v1.Alerts/ListSilences", 32, 3_000),
+    ("quorate.v1.Alerts/ListReceivers", 64, 30_000),
+    ("quorate.v1.Fleet/Stream", 32, 600),
+    ("quorate.v1.Fleet/GetDecider", 8, 600),
+    ("quorate.v1.Fleet/Renew", 8, 600),
+    ("quorate.v1.Fleet/ClusterToken", 8, 600),
+    ("quorate.v1.Gate/Begin", 64, 3_000),
+    ("quorate.v1.Gate/Break", 8, 600),
+    ("quorate.v1.Gate/Accept", 8, 600),
+    ("quorate.v1.Gate/TakeBack", 8, 600),
+    ("quorate.v1.Gate/ListLeases", 64, 30_000),
+    ("quorate.v1.Gate/ListAccepted", 32, 3_000),
+    ("quorate.v1.Query/GetStatus", 64, 30_000),
+    ("quorate.v1.Query/GetReport", 8, 6_000),
+    ("quorate.v1.Query/ListEvents", 32, 6_000),
+    ("quorate.v1.Query/ListHistory", 64, 6_000),
+    ("grpc.health.v1.Health", 32, 6_000),
+    ("grpc.reflection.v1.ServerReflection", 32, 6_000),
+    ("grpc.reflection.v1alpha.ServerReflection", 32, 6_000),
 ];
 
 /// A question is being answered as long as one of these lives: also where nobody waits for the answer any more.
@@ -41,6 +64,7 @@ pub(crate) fn turn<T>(request: &Request<T>) -> Option<QuotaPermit> {
 #[derive(Debug)]
 pub(crate) struct Quota {
     row: Row,
+    refused: AtomicU64,
     at_once: ConcurrencyLimit,
     of_late: Mutex<RateLimit<String>>,
 }
@@ -56,15 +80,32 @@ impl Default for Quotas {
 }
 
 impl Quotas {
-    /// `None`: it costs little. The path is that of HTTP/2: `/SERVICE/METHOD`.
+    /// `None`: there is no such method. The path is that of HTTP/2: `/SERVICE/METHOD`.
     pub(crate) fn turn(
         &self,
         caller: &Identity,
         path: &str,
     ) -> Result<Option<QuotaPermit>, Status> {
         let called = path.trim_start_matches('/');
-        let quota = self.0.iter().find(|quota| quota.row.0 == called);
-        quota.map(|quota| quota.turn(caller)).transpose()
+        let service = called.split('/').next().unwrap_or_default();
+        let quota = self
+            .0
+            .iter()
+            .find(|quota| [called, service].contains(&quota.row.0));
+        let turn = |quota: &Quota| {
+            quota.turn(caller).inspect_err(|_| {
+                quota.refused.fetch_add(1, Ordering::Relaxed);
+            })
+        };
+        quota.map(turn).transpose()
+    }
+
+    /// How many calls of each method were over the limit.
+    pub(crate) fn refused(&self) -> Vec<(&'static str, u64)> {
+        self.0
+            .iter()
+            .map(|quota| (quota.row.0, quota.refused.load(Ordering::Relaxed)))
+            .collect()
     }
 }
 
@@ -73,6 +114,7 @@ impl Quota {
         let (_, at_once, a_minute) = row;
         Self {
             row,
+            refused: AtomicU64::new(0),
             at_once: ConcurrencyLimit::new(at_once),
             of_late: Mutex::new(RateLimit::new(a_minute)),
         }

@@ -237,6 +237,7 @@ fn sources(
         can_write: delivery.can_write.clone(),
         connections: collector.connections(),
         refusals: collector.refusals(),
+        quotas: collector.screen().quotas,
         given: Arc::clone(&judge.given),
         receivers: delivery.receivers(),
     }

@@ -20,6 +20,7 @@ use jiff::Timestamp;
 use tokio::sync::{Semaphore, watch};
 
 use super::listener::line;
+use crate::access::quota::Quotas;
 use crate::access::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
 use crate::services::alerts::Receivers;
@@ -36,6 +37,7 @@ pub(crate) struct MetricSources {
     /// Of agents and people.
     pub(crate) connections: Arc<Connections>,
     pub(crate) refusals: Arc<Refusals>,
+    pub(crate) quotas: Arc<Quotas>,
     pub(crate) given: Arc<AnswerCounts>,
     pub(crate) receivers: Receivers,
 }
@@ -94,6 +96,7 @@ impl MetricsHandler {
             ledger_bytes: *self.ledger_bytes.borrow(),
             connections: self.sources.connections.count(),
             refusals: self.sources.refusals.counts(),
+            over_quota: self.sources.quotas.refused(),
             given: self.sources.given.counts(),
             receivers: (self.sources.receivers)(),
             clusters: clusters.collect(),

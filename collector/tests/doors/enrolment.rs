@@ -419,3 +419,27 @@ async fn a_name_in_two_clusters_is_revoked_in_the_one_that_is_named() {
         "{said}"
     );
 }
+
+#[tokio::test]
+async fn a_cluster_has_512_nodes_at_most() {
+    let house = House::open().await;
+    let token = house.token(600).await;
+    let enrol = |number: u32| {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut request = request(&token, &format!("node-{number}"), &key);
+        request.nodelist.clear();
+        let applicant = quorate_collector::services::enrol::applicant(request).unwrap();
+        house
+            .identities
+            .enrol(&applicant, house.enrolment, Timestamp::now())
+    };
+    (0..512).for_each(|number| drop(enrol(number).unwrap()));
+    let refused = enrol(512).unwrap_err();
+    assert!(
+        matches!(
+            refused,
+            quorate_collector::identity::enrolment::NotEnrolled::TooMany
+        ),
+        "{refused}"
+    );
+}

@@ -42,7 +42,13 @@ fn the_limits_in_the_docs_are_those_in_the_code() {
         format!("| `{method}` | {at_once} | {a_minute} |")
     };
     let rows: Vec<String> = quota::QUOTAS.iter().map(row).collect();
-    let head = "| expensive method | at the same time | a minute |\n| --- | --- | --- |\n";
+    for (method, _) in quorate_collector::access::role::MATRIX {
+        assert!(
+            quota::QUOTAS.iter().any(|row| row.0 == *method),
+            "{method} has no quota"
+        );
+    }
+    let head = "| method | at the same time | a minute |\n| --- | --- | --- |\n";
     assert!(COLLECTOR.contains(&format!("{head}{}\n\n", rows.join("\n"))));
 }
 

@@ -105,6 +105,7 @@ fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
         ledger_bytes: Some(4_096),
         connections: 3,
         refusals: vec![(RefusalReason::NoCertificate, 2)],
+        over_quota: vec![("quorate.v1.Gate/Check", 1)],
         given: [("GO", 1), ("WARN", 0), ("NO-GO", 2), ("UNKNOWN", 0)],
         receivers: vec![
             ReceiverHealth {

@@ -66,6 +66,16 @@ fn all_attacks_of_one_stolen_key_at_once_cost_the_others_nothing() {
     let attacks = thief.expect_line("attacks", is("attacks")).unwrap();
     let attacks = attacks.json().unwrap();
 
+    // Every event that was made during the storm arrives.
+    drop(fleet.stdout.rest());
+    let state = fleet
+        .expect_line("a state", is("state"))
+        .unwrap()
+        .json()
+        .unwrap();
+    let are_kept =
+        |line: &serde_json::Value| line["events_kept"].as_u64() >= state["events_made"].as_u64();
+    fleet.expect_line("all events kept", are_kept).unwrap();
     fleet.signal(Signal::SIGTERM).unwrap();
     let summary = fleet.expect_line("summary", is("summary")).unwrap();
     let summary = summary.json().unwrap();
@@ -74,10 +84,7 @@ fn all_attacks_of_one_stolen_key_at_once_cost_the_others_nothing() {
         "check: {calm:?}, in the storm {stormy:?}; {peak_mib} MiB at most; {summary}; {attacks:#}"
     );
     assert_eq!(summary["errors"], serde_json::json!({}), "{summary}");
-    // Those that were on their way at the end are not counted.
-    let made = summary["events_made"].as_u64().unwrap();
-    let kept = summary["events_kept"].as_u64().unwrap();
-    assert!(kept * 20 >= made * 19, "{summary}");
+    assert_eq!(summary["events_not_made"], 0, "{summary}");
     // None is missing within a spool: that is looked at here.
     stage.kept();
     assert!(stormy <= calm * SLOWER, "{calm:?}, and {stormy:?}");
