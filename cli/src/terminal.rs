@@ -91,6 +91,20 @@ pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
     textwrap::fill(text, options) + "\n"
 }
 
+/// `✔ `, before a line that says the same in words. Nothing where the output is no terminal, or cannot show it.
+pub(crate) fn symbol(style: Style) -> &'static str {
+    let set = ["LC_ALL", "LC_CTYPE", "LANG"].map(|name| std::env::var(name).unwrap_or_default());
+    let locale = set.iter().find(|value| !value.is_empty());
+    let is_utf8 = locale.is_some_and(|locale| locale.to_lowercase().contains("utf"));
+    let is_plain = std::env::var("TERM").is_ok_and(|term| term == "linux" || term == "dumb");
+    let symbols = [(GOOD, "✔ "), (DOUBTFUL, "▲ "), (BAD, "✖ ")];
+    let is_shown = is_utf8 && !is_plain && width().is_some() && !cfg!(test);
+    symbols
+        .iter()
+        .find(|(of, _)| is_shown && *of == style)
+        .map_or("", |(_, symbol)| symbol)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -33,7 +33,12 @@ pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
         v1::Answer::Warn => DOUBTFUL,
         v1::Answer::NoGo | v1::Answer::Unknown | v1::Answer::Unspecified => BAD,
     };
-    let sentence = terminal::wrap(&terminal::foreign(&verdict.sentence), 2, width);
+    let sentence = format!(
+        "{}{}",
+        terminal::symbol(style),
+        terminal::foreign(&verdict.sentence)
+    );
+    let sentence = terminal::wrap(&sentence, 2, width);
     let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
     let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     for reason in &verdict.reasons {

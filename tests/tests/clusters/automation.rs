@@ -1,4 +1,4 @@
-//! docs/automation.md as it stands there: the playbook is run by Ansible, the line as cron runs it, and `check` as a monitoring
+//! docs/terminal.md as it stands there: the playbook is run by Ansible, the line as cron runs it, and `check` as a monitoring
 //! plugin, on a real cluster. A reboot is a `systemctl` that is played, and then the node loses its power and gets it again with
 //! another boot id. `QUORATE_NODES` says how many nodes the playbook restarts.
 //!
@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{ask, text, wanted};
 
-const PAGE: &str = include_str!("../../../docs/automation.md");
+const PAGE: &str = include_str!("../../../docs/terminal.md");
 const TOKEN_MS: u32 = 2_000;
 const RESTARTED: usize = 2;
 /// The lease's time to settle, a boot, and a slow machine.

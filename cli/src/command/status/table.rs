@@ -192,7 +192,8 @@ fn not_found_now(count: usize, width: usize, text: &mut String) {
 /// `#4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)`
 fn incident(one: &v1::Incident, effects: usize, width: usize, text: &mut String) {
     let mut line = format!(
-        "  #{} {}: {}",
+        "  {}#{} {}: {}",
+        terminal::symbol(severity::style(one.severity())),
         one.number,
         severity::word(one.severity()),
         terminal::foreign(&one.sentence)

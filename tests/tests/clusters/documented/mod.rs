@@ -38,8 +38,8 @@ const ASKED: [&str; 7] = [
     "docs/terminal.md",
     "docs/page.md",
 ];
-/// And then a cable is pulled.
-const PULLED: [&str; 1] = ["docs/silences.md"];
+/// These come after a cable was pulled.
+const PULLED: [&str; 2] = ["quorate silence", "quorate ack"];
 /// The second story: what an admin does over the years.
 const OPERATED: [&str; 1] = ["docs/operate.md"];
 
@@ -67,7 +67,7 @@ fn is_for_a_rack(documented: &Documented) -> bool {
 
 #[test]
 fn nothing_that_a_document_shows_is_run_by_nobody() {
-    let told: BTreeSet<PathBuf> = [ASKED.as_slice(), &PULLED, &OPERATED]
+    let told: BTreeSet<PathBuf> = [ASKED.as_slice(), &OPERATED]
         .concat()
         .iter()
         .map(PathBuf::from)
@@ -87,6 +87,8 @@ fn nothing_that_a_document_shows_is_run_by_nobody() {
 fn a_cluster_is_set_up_and_asked_as_the_documents_say() {
     let mut stand = Stand::build().unwrap();
     let (set_up, asked): (Vec<_>, Vec<_>) = to_run(&ASKED).into_iter().partition(is_set_up);
+    let is_later = |one: &Documented| PULLED.iter().any(|begin| one.command.starts_with(begin));
+    let (pulled, asked): (Vec<_>, Vec<_>) = asked.into_iter().partition(is_later);
     stand.run_all(&set_up).unwrap();
     stand.others_join().unwrap();
     stand.wait_for_all().unwrap();
@@ -94,7 +96,7 @@ fn a_cluster_is_set_up_and_asked_as_the_documents_say() {
     stand.have_a_receiver("ops").unwrap();
     stand.run_all(&asked).unwrap();
     stand.have_an_incident().unwrap();
-    let pulled = to_run(&PULLED);
+
     stand.run_all(&pulled).unwrap();
     assert!(
         asked.len() + pulled.len() >= 30,
