@@ -45,7 +45,12 @@
   };
 
   let title;
-  const mark = (sign) => { document.title = sign ? `${sign} ${title}` : title; };
+  const mark = (sign) => {
+    document.title = sign ? `${sign} ${title}` : title;
+    const icon = document.querySelector("link[rel=icon]");
+    const address = icon.dataset.states.split(" ")[["✖", "▲", "?"].indexOf(sign?.[0]) + 1];
+    if (icon.getAttribute("href") !== address) icon.href = address;
+  };
   const dress = () => {
     tellTimes("time[data-as]");
     mark(document.querySelector("[data-mark]")?.dataset.mark);

@@ -29,11 +29,22 @@ pub static ICON: LazyLock<Asset> = LazyLock::new(|| {
     Asset::new("icon", "svg", "image/svg+xml", bytes)
 });
 
+/// In the place of [`ICON`] while something is bad, doubtful or unknown.
+pub static STATE_ICONS: LazyLock<[Asset; 3]> = LazyLock::new(|| {
+    let icon = |name, bytes| Asset::new(name, "svg", "image/svg+xml", bytes);
+    [
+        icon("bad", include_bytes!("../assets/icon-bad.svg")),
+        icon("warn", include_bytes!("../assets/icon-warn.svg")),
+        icon("unknown", include_bytes!("../assets/icon-unknown.svg")),
+    ]
+});
+
 /// By its name with its hash. An older hash is another file, and there is none.
 pub fn named(name: &str) -> Option<&'static Asset> {
     let all: [&LazyLock<Asset>; 4] = [&STYLE, &SCRIPT, &MORPH, &ICON];
     all.into_iter()
         .map(|asset| &**asset)
+        .chain(STATE_ICONS.iter())
         .find(|asset| asset.name == name)
 }
 

@@ -3,13 +3,13 @@
 use askama::Template;
 use proto::v1::Cluster;
 
-use crate::assets::{ICON, MORPH, SCRIPT, STYLE};
+use crate::assets::{ICON, MORPH, SCRIPT, STATE_ICONS, STYLE};
 use crate::links::Links;
 use crate::region::{Layout, Page, PageContext, Region, Tab};
 use crate::{live, parts};
 
 /// Seconds after which a browser without script loads the page again.
-const RELOAD_S: u32 = 10;
+const RELOAD_S: u32 = 4;
 
 /// Of one reader.
 #[derive(Debug, Clone, Copy)]

@@ -9,4 +9,4 @@ pub const REGION: &str = "region";
 pub const ALIVE: &str = "alive";
 pub const ALIVE_EVERY_MS: u64 = 2_000;
 /// The script is told by an attribute of the page.
-pub const SILENT_MS: u64 = 5_000;
+pub const SILENT_MS: u64 = 4_600;

@@ -36,7 +36,7 @@ impl Look {
         colours: "dark",
     };
     pub const PHONE: Self = Self {
-        width: 390,
+        width: 360,
         colours: "light",
     };
 }
@@ -111,6 +111,21 @@ impl Browser {
         let media = json!({ "features": [colours] });
         self.control("Emulation.setEmulatedMedia", &media)?;
         Ok(())
+    }
+
+    /// For the pages that are loaded from now on.
+    pub fn allow_script(&self, is_allowed: bool) -> Result<()> {
+        self.control(
+            "Emulation.setScriptExecutionDisabled",
+            &json!({ "value": !is_allowed }),
+        )
+        .map(drop)
+    }
+
+    /// Opens another window, and goes on there. The others stay visible, and keep their streams.
+    pub fn new_window(&self) -> Result<()> {
+        let window = self.ask_session("POST", "/window/new", &json!({ "type": "window" }))?;
+        self.ask_session("POST", "/window", &window).map(drop)
     }
 
     /// The whole page as PNG, also what is below the edge of the window.

@@ -298,3 +298,67 @@ async fn a_newcomer_is_let_in_only_where_it_is_said_and_not_after_he_was_sent_aw
     let again = provider.log_in(&page, "ben").await;
     assert_eq!(again.status(), StatusCode::FORBIDDEN);
 }
+
+#[tokio::test]
+async fn a_link_logs_in_once_from_the_page_itself_and_guessing_ends() {
+    let page = PageServer::start("web.trusted_proxies = ['127.0.0.1']\n");
+    let file = page.config.with_file_name("anna.json");
+    let made = super::program::collector(
+        &page.config,
+        &["operator", "add", "anna", "--out", file.to_str().unwrap()],
+    );
+    let said = String::from_utf8([made.stdout, made.stderr].concat()).unwrap();
+    let link = said
+        .split("/login/")
+        .nth(1)
+        .unwrap()
+        .split_whitespace()
+        .next()
+        .unwrap();
+    let post = async |site: &str| {
+        let post = page.http.post(format!("{}/login/{link}", page.address));
+        post.header("sec-fetch-site", site)
+            .header("x-forwarded-proto", "https")
+            .send()
+            .await
+            .unwrap()
+    };
+    assert_eq!(post("cross-site").await.status(), StatusCode::FORBIDDEN);
+    let good = post("same-origin").await;
+    assert!(
+        good.headers()[SET_COOKIE]
+            .to_str()
+            .unwrap()
+            .ends_with("HttpOnly; SameSite=Lax; Secure")
+    );
+    assert_eq!(post("same-origin").await.status(), StatusCode::UNAUTHORIZED);
+    for _ in 0..200 {
+        if post("same-origin").await.status() == StatusCode::TOO_MANY_REQUESTS {
+            return;
+        }
+    }
+    panic!("guessing has no end");
+}
+
+#[tokio::test]
+async fn a_proxy_names_a_person_only_with_its_secret() {
+    const SECRET: &str = "0123456789abcdef0123456789abcdef";
+    let page = PageServer::start(&format!(
+        "web.trusted_proxies = ['127.0.0.1']\nweb.proxy_user = 'Remote-User'\nweb.proxy_secret = '{SECRET}'\n"
+    ));
+    done(&page.config, &["operator", "add", "anna"]);
+    for (name, secret, is_in) in [
+        ("anna", SECRET, true),
+        ("anna", "guessed", false),
+        ("eve", SECRET, false),
+    ] {
+        let get = page.http.get(format!("{}/rules", page.address));
+        let answer = get
+            .header("remote-user", name)
+            .header("x-quorate-proxy-secret", secret)
+            .send()
+            .await
+            .unwrap();
+        assert_eq!(answer.status().is_success(), is_in, "{name}, {secret}");
+    }
+}

@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use nix::sys::signal::Signal;
 use quorate_tests::truth::{Stage, UNHURRIED, declaration};
-use quorate_tests::{Browser, Plan, TIMEOUT, wait_until};
+use quorate_tests::{Browser, Look, Plan, TIMEOUT, wait_until};
 use serde_json::Value;
 
-use super::{ask, json};
+use super::{ask, json, text};
 
 const PAGE: &str = "https://127.0.0.1:7462/quorate";
 const DYING: usize = 1;
@@ -35,6 +35,7 @@ fn is_any_go() -> String {
 fn log_in(stage: &Stage, browser: &Browser) {
     let link = json(&ask(stage, &["login", "--json"]));
     browser.go_to(link["url"].as_str().unwrap()).unwrap();
+    is_whole(browser, "the login");
     browser.click("#login button").unwrap();
     wait_for(browser, "the first page to be live", IS_LIVE);
     // It was good once.
@@ -61,9 +62,12 @@ fn the_page_is_true_while_one_looks() {
     every_page_is_whole(&browser);
     says_what_the_terminal_says(&stage, &browser);
 
+    maintenance_is_begun_and_ended(&stage, &browser);
+    a_cut_cable_is_shown_and_acknowledged(&mut stage, &browser);
+    a_wall_and_a_page_without_script_keep_no_old_verdict(&stage, &browser);
+
     // A switch dies: nobody loads the page anew.
-    browser.go_to(&format!("{PAGE}/")).unwrap();
-    wait_for(&browser, "the first page to be live", IS_LIVE);
+    open(&browser, "/");
     browser.value("window.isTheSame = true").unwrap();
     let begun = Instant::now();
     stage.rack.kill_switch(DYING).unwrap();
@@ -91,6 +95,11 @@ fn the_page_is_true_while_one_looks() {
     wait_for(&browser, "the page to be live again", IS_LIVE);
     assert_eq!(browser.value("window.isTheSame").unwrap(), true);
 
+    for _ in 0..7 {
+        browser.new_window().unwrap();
+        open(&browser, "/");
+    }
+
     // Whoever is sent away sees no more.
     let revoked = stage
         .collector
@@ -117,15 +126,26 @@ fn every_page_is_whole(browser: &Browser) {
         "/incidents",
         "/maintenance",
         "/rules",
+        "/rules/switch-down",
     ] {
         browser.go_to(&format!("{PAGE}{page}")).unwrap();
         wait_for(browser, page, IS_LIVE);
-        assert_eq!(browser.complaints().unwrap(), Vec::<Value>::new(), "{page}");
-        match browser.barriers().unwrap() {
-            Some(found) => assert_eq!(found, Vec::<Value>::new(), "{page}"),
-            None => eprintln!("{page}: axe-core did not look at it, because there is no npm here"),
-        }
+        is_whole(browser, page);
     }
+}
+
+fn is_whole(browser: &Browser, page: &str) {
+    assert_eq!(browser.complaints().unwrap(), Vec::<Value>::new(), "{page}");
+    match browser.barriers().unwrap() {
+        Some(found) => assert_eq!(found, Vec::<Value>::new(), "{page}"),
+        None => eprintln!("{page}: axe-core did not look at it, because there is no npm here"),
+    }
+    browser.look(Look::PHONE).unwrap();
+    let width = browser
+        .value("document.documentElement.scrollWidth")
+        .unwrap();
+    assert_eq!(width, 360, "{page} is wider than a phone");
+    browser.look(Look::LIGHT).unwrap();
 }
 
 /// As an address names it, and as the terminal does.
@@ -161,4 +181,129 @@ fn says_what_the_terminal_says(stage: &Stage, browser: &Browser) {
         let is_same = shown.as_str().unwrap().contains(sentence);
         assert!(is_same, "{address}: {sentence}: {shown}");
     }
+}
+
+fn open(browser: &Browser, page: &str) {
+    browser.go_to(&format!("{PAGE}{page}")).unwrap();
+    wait_for(browser, page, IS_LIVE);
+}
+
+/// Fills fields in, presses the button, and waits for the next page.
+fn submit(browser: &Browser, form: &str, fields: &[(&str, &str)]) {
+    for (name, value) in fields {
+        let field = format!("document.getElementById('{form}').elements['{name}']");
+        let fill = format!(
+            "(Object.assign({field}, {{ value: '{value}', checked: true }}), {field}.form.dataset.touched = '')"
+        );
+        browser.value(&fill).unwrap();
+    }
+    browser.value("window.isOld = true").unwrap();
+    browser.click(&format!("#{form} button")).unwrap();
+    wait_for(
+        browser,
+        "the answer",
+        "!window.isOld && document.readyState === 'complete'",
+    );
+}
+
+fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
+    let has_begun = || text(&ask(stage, &["maintenance", "list", "--json"])).contains("new fans");
+    let wanted = [("of", "pve-02"), ("reason", "new fans")];
+    open(browser, "/maintenance");
+    submit(
+        browser,
+        "begin-form",
+        &[wanted[0], wanted[1], ("token", "of another site")],
+    );
+    assert!(!has_begun());
+    let begun = wait_until("maintenance to begin", TIMEOUT, || {
+        open(browser, "/maintenance");
+        submit(browser, "begin-form", &wanted);
+        Ok(has_begun().then_some(()))
+    });
+    begun.unwrap();
+    let ended = wait_until("maintenance to end", TIMEOUT, || {
+        submit(browser, "end-form", &[("not_rebooted", "yes")]);
+        Ok((browser.value("!document.getElementById('end-form')")? == true).then_some(()))
+    });
+    ended.unwrap();
+    // Of the forged form.
+    browser.complaints().unwrap();
+}
+
+fn a_cut_cable_is_shown_and_acknowledged(stage: &mut Stage, browser: &Browser) {
+    open(browser, "/");
+    let begun = Instant::now();
+    stage.rack.cut_cable("pve-03", DYING).unwrap();
+    let is_shown = "document.getElementById('news').innerText.includes('eth1') && !!document.querySelector('#links .bad, #links .warn')";
+    wait_for(browser, "the cut cable", is_shown);
+    eprintln!(
+        "incident and matrix show a cut cable after {} ms",
+        begun.elapsed().as_millis()
+    );
+    wait_for(
+        browser,
+        "the icon",
+        "document.querySelector('link[rel=icon]').href.includes('/bad-')",
+    );
+    let incident = || {
+        let all = stage
+            .collector
+            .cluster(&stage.rack, false)
+            .unwrap()
+            .incidents;
+        all.into_iter()
+            .find(|one| one.rule == "corosync-link-down" && one.sentence.contains("eth1"))
+            .unwrap()
+    };
+    let page = format!("/incidents/{}", incident().number);
+    open(browser, &page);
+    is_whole(browser, &page);
+    submit(browser, "acknowledge", &[]);
+    submit(browser, "silence", &[]);
+    assert!(incident().acknowledgement.is_some() && incident().silence.is_some());
+    stage.rack.plug_cable("pve-03", DYING).unwrap();
+}
+
+fn a_wall_and_a_page_without_script_keep_no_old_verdict(stage: &Stage, browser: &Browser) {
+    let keys = stage
+        .collector
+        .command(&stage.rack, &["key", "add", "lobby"])
+        .unwrap();
+    let address = |of: &str| {
+        keys.split(['(', ')', ' ', '\n'])
+            .find(|word| word.contains(of))
+            .unwrap()
+    };
+    browser.go_to(address("/wall/")).unwrap();
+    wait_for(browser, "a verdict on the wall", &is_any_go());
+    is_whole(browser, "the wall");
+    let (collector, begun) = (stage.collector.program().unwrap(), Instant::now());
+    collector.signal(Signal::SIGSTOP).unwrap();
+    wait_for(browser, "no GO on the wall", &format!("!{}", is_any_go()));
+    eprintln!(
+        "no GO is left on the wall after {} ms",
+        begun.elapsed().as_millis()
+    );
+    collector.signal(Signal::SIGCONT).unwrap();
+
+    browser.go_to(address("/badge/")).unwrap();
+    let is_grey = "getComputedStyle(document.querySelector('path')).fill === 'rgb(107, 110, 115)'";
+    wait_for(
+        browser,
+        "a grey badge",
+        &format!("(document.documentElement.setCurrentTime(61), {is_grey})"),
+    );
+
+    browser.allow_script(false).unwrap();
+    browser.go_to(&format!("{PAGE}/")).unwrap();
+    // As a reload that hangs leaves it.
+    wait_for(
+        browser,
+        "a verdict without script",
+        &format!("{} && (stop(), true)", is_any_go()),
+    );
+    let are_hidden = "[...document.querySelectorAll('[data-verdict]')].every((it) => getComputedStyle(it).visibility === 'hidden')";
+    wait_for(browser, "old verdicts to go", are_hidden);
+    browser.allow_script(true).unwrap();
 }
