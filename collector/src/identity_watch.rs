@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use rusqlite::Connection;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::access::refusal::{RefusalReason, Refusals};
@@ -47,6 +47,7 @@ struct WatchState {
     /// The newest entry of the audit log that was logged.
     logged: i64,
     is_failing: bool,
+    reserving: Option<JoinHandle<()>>,
 }
 
 impl IdentityWatch {
@@ -59,6 +60,7 @@ impl IdentityWatch {
             own_made: Instant::now(),
             logged: 0,
             is_failing: false,
+            reserving: None,
         };
         if self.identities.is_read_only() {
             tracing::error!(
@@ -103,8 +105,11 @@ impl IdentityWatch {
         let is_due = |at| now.saturating_duration_since(at) >= TOKEN_PACE;
         if has_changed || seen.tokens_at.is_none_or(is_due) {
             seen.tokens_at = Some(now);
-            // A disk that cannot be written is told by the ledger.
-            let _ = self.identities.keep_reserve();
+            // Enrolment and revocations do not wait for the disk. One that cannot be written is told by the ledger.
+            if seen.reserving.as_ref().is_none_or(JoinHandle::is_finished) {
+                let identities = Arc::clone(&self.identities);
+                seen.reserving = Some(spawn_blocking(move || drop(identities.keep_reserve())));
+            }
             let is_open = self.identities.is_enrolment_open(wall)?;
             self.is_open.send_if_modified(|before| {
                 let is_other = *before != is_open;

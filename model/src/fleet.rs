@@ -235,8 +235,7 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn every_finding_is_a_sentence_with_its_numbers() {
+    fn one_of_each() -> Vec<FleetFinding> {
         let node = || NodeName::new("pve-03").unwrap();
         let (version, why) = ("0.2.0".to_owned(), "the disk is full".to_owned());
         let of_other = |is_alone| FleetFinding::OtherAuthority {
@@ -255,7 +254,7 @@ mod tests {
             node: node(),
             skew_ms,
         };
-        let findings = [
+        vec![
             FleetFinding::ClonedIdentity {
                 node: node(),
                 times: 3,
@@ -306,8 +305,12 @@ mod tests {
                 node: node(),
                 count: 5,
             },
-        ];
-        let lines: Vec<String> = findings.iter().map(FleetFinding::to_string).collect();
+        ]
+    }
+
+    #[test]
+    fn every_finding_is_a_sentence_with_its_numbers() {
+        let lines: Vec<String> = one_of_each().iter().map(FleetFinding::to_string).collect();
         expect![[r#"
             two agents speak with the certificate of pve-03: they took the stream from each other 3 times within a minute; stop the wrong one, or run `quorate-collector node revoke pve-03`
             the spool of pve-03 was put back or copied: its next event would be number 5, but events up to 9 are kept already, and new ones cannot be told from them; remove the spool on pve-03

@@ -69,6 +69,15 @@ impl Hook {
         format!("http://{}/hook", self.address)
     }
 
+    /// A receiver of collector.toml that calls it.
+    #[must_use]
+    pub fn receiver(&self) -> String {
+        format!(
+            "[[receiver.webhook]]\nname = \"hook\"\nurl = \"{}\"\n",
+            self.url()
+        )
+    }
+
     /// All that came so far.
     #[must_use]
     pub fn deliveries(&self) -> Vec<Delivery> {

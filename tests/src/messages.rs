@@ -235,12 +235,20 @@ fn play_one(trouble: &Trouble) -> Result<Told> {
     let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS);
     let toml = format!("{UNHURRIED}{}", declaration(&plan));
     let mut stage = Stage::set(plan, &toml)?;
+    if let Trouble::PmxcfsHangs(node) = trouble {
+        // An agent asks every five seconds where it has found pmxcfs, and else once a minute.
+        std::fs::write(
+            stage.rack.path(node, "/etc/pve/.version")?,
+            r#"{"starttime": 1, "clinfo": 1, "vmlist": 1}"#,
+        )?;
+        for agent in stage.agents.iter_mut().filter(|agent| agent.node() == node) {
+            agent.kill()?;
+            agent.start(&stage.rack)?;
+        }
+    }
     let init = stage.rack.init(stage.collector.station())?;
     let hook = Hook::listen(init, |_| Reply::Status(200))?;
-    let receiver = format!(
-        "[[receiver.webhook]]\nname = \"hook\"\nurl = \"{}\"\n",
-        hook.url()
-    );
+    let receiver = hook.receiver();
     stage
         .collector
         .configure(&stage.rack, &format!("{toml}{receiver}"))?;

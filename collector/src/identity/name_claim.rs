@@ -145,8 +145,8 @@ fn holder(
     now: Timestamp,
 ) -> Result<Option<NameHolder>, IdentityError> {
     let known = names(changes, &applicant.cluster.id)?.into_iter();
-    let held = known.filter(|(_, standing, _)| *standing != NodeStanding::Removed);
-    let held = held.filter(|(name, ..)| *name == applicant.node).next();
+    let mut held = known.filter(|(_, standing, _)| *standing != NodeStanding::Removed);
+    let held = held.find(|(name, ..)| *name == applicant.node);
     let Some((.., since)) = held else {
         return Ok(None);
     };

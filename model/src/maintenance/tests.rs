@@ -162,7 +162,7 @@ fn a_switch_goes_dark_and_its_lease_ends_when_all_is_back_for_a_minute() {
     assert_eq!(look(&mut world, &mut watch), ["settled", "ended"]);
     let leases = world.leases.unwrap();
     let words = &leases.over().next().unwrap().words;
-    expect!["switch sw-b is back and healthy"].assert_eq(&words);
+    expect!["switch sw-b is back and healthy"].assert_eq(words);
 }
 
 #[test]

@@ -59,11 +59,7 @@ fn two_collectors_get_everything_and_exactly_one_decides() {
     let mut observer = Collector::start_observer(&mut rack, 1).unwrap();
     let init = rack.init(observer.station()).unwrap();
     let hook = Hook::listen(init, |_| Reply::Status(200)).unwrap();
-    let receiver = format!(
-        "[[receiver.webhook]]\nname = \"hook\"\nurl = \"{}\"\n",
-        hook.url()
-    );
-    observer.configure(&rack, &receiver).unwrap();
+    observer.configure(&rack, &hook.receiver()).unwrap();
     let second = Collector::start_second(&mut rack, 1, "second").unwrap();
     let node = rack.nodes().next().unwrap().to_owned();
     let _journal = Journal::start(&rack, &node).unwrap();
