@@ -53,11 +53,7 @@ impl Collector {
     /// The same with this text as its collector.toml.
     pub fn start_configured(rack: &mut Rack, links: usize, toml: &str) -> Result<Self> {
         rack.add_station(STATION)?;
-        let path = rack.path(STATION, CONFIG)?;
-        if let Some(dir) = path.parent() {
-            std::fs::create_dir_all(dir)?;
-        }
-        std::fs::write(&path, toml).with_context(|| format!("cannot write {}", path.display()))?;
+        write_config(rack, STATION, toml)?;
         Self::begin(STATION, rack, links, &["init"])
     }
 
@@ -80,6 +76,35 @@ impl Collector {
         Self::begin(station, rack, links, &["init"])
     }
 
+    /// Another member of this collector, which is on PostgreSQL.
+    pub fn add_member(&self, rack: &mut Rack, station: &'static str, toml: &str) -> Result<Self> {
+        const FILE: &str = "/var/member.tar";
+        rack.add_station(station)?;
+        write_config(rack, station, toml)?;
+        self.command(
+            rack,
+            &[
+                "member",
+                "add",
+                station,
+                "--address",
+                &rack.address(station, 0)?,
+                "--out",
+                FILE,
+            ],
+        )?;
+        std::fs::copy(rack.path(self.station, FILE)?, rack.path(station, FILE)?)?;
+        std::fs::remove_file(rack.path(self.station, FILE)?)?;
+        let mut member = Self {
+            station,
+            running: None,
+        };
+        member.command(rack, &["restore", FILE, "--member", station])?;
+        member.command(rack, &["operator", "add", station, "--out", OPERATOR])?;
+        member.run(rack)?;
+        Ok(member)
+    }
+
     fn begin(station: &'static str, rack: &Rack, links: usize, init: &[&str]) -> Result<Self> {
         let mut collector = Self {
             station,
@@ -98,17 +123,13 @@ impl Collector {
 
     /// Makes its configuration another one, and lets it know.
     pub fn configure(&self, rack: &Rack, toml: &str) -> Result<()> {
-        let path = rack.path(self.station, CONFIG)?;
-        if let Some(dir) = path.parent() {
-            std::fs::create_dir_all(dir)?;
-        }
-        std::fs::write(&path, toml).with_context(|| format!("cannot write {}", path.display()))?;
+        write_config(rack, self.station, toml)?;
         self.program()?.signal(Signal::SIGHUP)
     }
 
     /// A file of what it keeps, as a path of outside.
     pub fn state(&self, rack: &Rack, file: &str) -> Result<PathBuf> {
-        Ok(rack.path(STATION, STATE)?.join(file))
+        Ok(rack.path(self.station, STATE)?.join(file))
     }
 
     /// What grpc.health.v1 says of a service, asked as the operator.
@@ -369,4 +390,12 @@ fn output(mut command: Command, args: &[&str]) -> Result<String> {
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{args:?}: {said}");
     Ok(String::from_utf8(output.stdout)?)
+}
+
+fn write_config(rack: &Rack, station: &str, toml: &str) -> Result<()> {
+    for dir in ["/etc/quorate", "/var/lib/quorate"] {
+        std::fs::create_dir_all(rack.path(station, dir)?)?;
+    }
+    std::fs::write(rack.path(station, CONFIG)?, toml)
+        .with_context(|| format!("cannot write {CONFIG} of {station}"))
 }

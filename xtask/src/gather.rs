@@ -31,7 +31,7 @@ struct Figure {
     command: &'static str,
 }
 
-const FIGURES: [Figure; 12] = [
+const FIGURES: [Figure; 13] = [
     Figure {
         name: "oracle",
         unit: "stories",
@@ -86,6 +86,12 @@ const FIGURES: [Figure; 12] = [
         part: 10,
         command: "QUORATE_ASKERS=50 QUORATE_ROUNDS={many} QUORATE_SEED={seed} \
             cargo test -p quorate-tests --test clusters leases::never_two -- --nocapture",
+    },
+    Figure {
+        name: "failovers",
+        unit: "rounds",
+        part: 25,
+        command: "QUORATE_ROUNDS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test clusters members::failover -- --nocapture",
     },
     Figure {
         name: "wire",

@@ -1,6 +1,7 @@
 //! The keepers of all clusters of this collector: one each, started when it is first needed.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +48,7 @@ impl From<KeepersError> for Status {
 
 /// A dead member's clusters have another decider by then.
 const DECIDER_TIMEOUT: Duration = Duration::from_secs(10);
+const SPREAD_MS: u64 = 10_000;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Which collector this is for a cluster; asked when the cluster's keeper is started.
@@ -67,6 +69,8 @@ pub struct Keepers {
     alert_news: watch::Sender<u64>,
     /// Announces that a member has other clusters.
     moves: watch::Sender<()>,
+    /// Announces that a member was added or removed.
+    other_members: watch::Sender<()>,
     keepers: Mutex<BTreeMap<ClusterId, Keeper>>,
     /// Of the collector.
     newest_backup: watch::Sender<Option<Timestamp>>,
@@ -99,6 +103,7 @@ impl Keepers {
             policy: Mutex::default(),
             alert_news: watch::Sender::default(),
             moves: watch::Sender::default(),
+            other_members: watch::Sender::default(),
             keepers: Mutex::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
         }
@@ -244,6 +249,11 @@ impl Keepers {
             tracing::info!(%cluster, "handed over");
             tokio::spawn(keeper.stop());
         }
+        let [was, is] =
+            [&before, &now].map(|placement| placement.members.values().map(|state| &state.member));
+        if !was.eq(is) {
+            self.other_members.send_replace(());
+        }
         if now.clusters.keys().any(has_moved) {
             self.moves.send_replace(());
         }
@@ -277,6 +287,17 @@ impl Keepers {
 
     pub(crate) fn alert_news(&self) -> watch::Receiver<u64> {
         self.alert_news.subscribe()
+    }
+
+    /// Ready some seconds after the members changed: not for all streams at once.
+    pub(crate) fn members_change(&self) -> impl Future<Output = ()> + use<> {
+        let mut changes = self.other_members.subscribe();
+        async move {
+            // The sender lives as long as any stream.
+            let _ = changes.changed().await;
+            let spread_ms = RandomState::new().hash_one(()) % SPREAD_MS;
+            tokio::time::sleep(Duration::from_millis(spread_ms)).await;
+        }
     }
 
     pub(crate) fn moves(&self) -> watch::Receiver<()> {

@@ -217,6 +217,7 @@ impl From<Status> for StreamStop {
 
 impl AgentStream {
     async fn run(mut self, to_agent: mpsc::Sender<ToAgent>, without_hello: OwnedSemaphorePermit) {
+        let members = self.keepers.members_change();
         let greeted = self.greeted().await;
         drop(without_hello);
         match greeted {
@@ -224,7 +225,11 @@ impl AgentStream {
                 let intake = Intake::new(greeting.version.clone(), greeting.spool);
                 // Nothing of the way is kept here: it would stay open after the keeper has ended the stream.
                 if let Some(mailbox) = keeper.open(greeting, to_agent).await {
-                    self.read(intake, &keeper, &mailbox).await;
+                    tokio::select! {
+                        () = self.read(intake, &keeper, &mailbox) => {}
+                        // The next Welcome has the new addresses.
+                        () = members => mailbox.end(Status::unavailable("the collector has other members now")).await,
+                    }
                 }
             }
             Err(why) => {

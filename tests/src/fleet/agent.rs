@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
@@ -17,6 +18,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Interval, MissedTickBehavior, interval_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
+use tonic::codec::CompressionEncoding;
 
 use super::enrol::{Enrolled, software};
 use super::report;
@@ -26,6 +28,8 @@ use super::tally::{Counted, Tally};
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 const HEARTBEAT: Duration = Duration::from_secs(2);
+/// As an agent does: every so many heartbeats say that all was read again.
+const AGES_EVERY: u64 = 5;
 /// Messages between the agent and its connection.
 const UNDER_WAY: usize = 16;
 /// Messages that wait for room there; flaps beyond are left out, as an agent that reads the state instead would.
@@ -44,6 +48,9 @@ const MOST_HEARTBEATS: usize = 64;
 pub(super) struct Part {
     pub(super) events_per_second: f64,
     pub(super) flaps: bool,
+    pub(super) compresses: bool,
+    /// While it is set, one agent in a hundred changes each second.
+    pub(super) is_changing: Arc<AtomicBool>,
     /// From the first stream on; without it they never end.
     pub(super) flaps_for: Option<Duration>,
     /// Whether the cable of its bond is pulled and plugged in again and again.
@@ -59,6 +66,8 @@ pub(super) struct Part {
 pub(super) struct Agent {
     enrolled: Enrolled,
     addresses: Vec<String>,
+    /// Where a member has just sent it.
+    decider: Option<String>,
     tls: Arc<ClientConfig>,
     facts: Arc<[v1::Fact]>,
     part: Part,
@@ -100,6 +109,7 @@ impl Agent {
         Ok(Self {
             enrolled,
             addresses,
+            decider: None,
             tls,
             facts,
             part,
@@ -123,7 +133,19 @@ impl Agent {
             let mut course = Course::default();
             match self.stream(&mut course).await {
                 Ok(never) => match never {},
-                Err(error) => self.tally.error(format!("{error:#}")),
+                Err(error) => {
+                    self.decider = error
+                        .downcast_ref()
+                        .map(proto::redirect::addresses)
+                        .unwrap_or_default()
+                        .into_iter()
+                        .next();
+                    if self.decider.is_some() {
+                        pause = FIRST_PAUSE;
+                    } else {
+                        self.tally.error(format!("{error:#}"));
+                    }
+                }
             }
             if course.revision > 0 {
                 self.tally.lost(course.answered);
@@ -173,7 +195,11 @@ impl Agent {
         mpsc::Sender<v1::AgentMessage>,
         Streaming<v1::CollectorMessage>,
     )> {
-        let address = fastrand::choice(&self.addresses).context("no address is known")?;
+        let address = self
+            .decider
+            .as_ref()
+            .or(fastrand::choice(&self.addresses))
+            .context("no address is known")?;
         let channel = dial(address, Arc::clone(&self.tls)).await?;
         let (sender, receiver) = mpsc::channel(UNDER_WAY);
         let node = self.part.claims_node.as_ref();
@@ -194,9 +220,11 @@ impl Agent {
             trust: Vec::new(),
         };
         sender.send(message(Said::Hello(hello))?).await?;
-        let answers = FleetClient::new(channel)
-            .stream(ReceiverStream::new(receiver))
-            .await?;
+        let mut client = FleetClient::new(channel);
+        if self.part.compresses {
+            client = client.send_compressed(CompressionEncoding::Deflate);
+        }
+        let answers = client.stream(ReceiverStream::new(receiver)).await?;
         Ok((sender, answers.into_inner()))
     }
 
@@ -293,12 +321,28 @@ impl Agent {
     }
 
     fn heartbeat(&mut self, course: &mut Course) -> Result<()> {
+        if self.part.is_changing.load(Ordering::Relaxed)
+            && fastrand::u64(..100) < HEARTBEAT.as_secs()
+        {
+            self.owed += 1.0;
+            self.tell(course)?;
+            self.move_cable(course)?;
+        }
         self.tally.add(&mut self.counted);
         course.heartbeats += 1;
         if course.sent.len() < MOST_HEARTBEATS {
             course.sent.push_back((course.heartbeats, Instant::now()));
         }
+        let has_ages = course.heartbeats.is_multiple_of(AGES_EVERY);
+        let aged = self
+            .facts
+            .iter()
+            .filter(|_| has_ages)
+            .map(|fact| (fact.family, 1));
+        let (aged, age_s) = aged.unzip();
         let heartbeat = v1::Heartbeat {
+            aged,
+            age_s,
             number: course.heartbeats,
             unix_ms: unix_ms()?,
             revision: course.revision,
@@ -361,6 +405,10 @@ impl Agent {
         if fastrand::u8(0..CABLE_CHANGES) > 0 {
             return Ok(());
         }
+        self.move_cable(course)
+    }
+
+    fn move_cable(&mut self, course: &mut Course) -> Result<()> {
         course.is_pulled = !course.is_pulled;
         let change = report::cable(&self.facts, !course.is_pulled, boottime_ms()?, unix_ms()?);
         self.tell_change(course, change)

@@ -123,10 +123,10 @@ async fn enrol(options: &Options, names: Vec<Name>, tally: &Tally) -> Result<Vec
         let (address, stranger) = (address.clone(), Arc::clone(&stranger));
         let dir = options.identities.clone();
         workers.push(tokio::spawn(async move {
-            let channel = dial(&address, stranger).await?;
             let mut enrolled = Vec::new();
             for name in names {
-                let one = one(channel.clone(), &name).await;
+                let channel = dial(&address, Arc::clone(&stranger)).await?;
+                let one = one(channel, &name).await;
                 let one = one.with_context(|| format!("{} of {}", name.node, name.cluster))?;
                 if let Some(dir) = &dir {
                     save(&file(dir, &name), &one)?;

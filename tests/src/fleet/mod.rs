@@ -16,10 +16,12 @@ pub mod watch;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use facts::identity::ClusterId;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -30,7 +32,8 @@ use tally::Tally;
 #[derive(Debug, Clone, clap::Parser)]
 #[command(
     name = "fleet",
-    about = "Simulated agents for one collector; prints a line of JSON for what happens"
+    about = "Simulated agents for one collector; prints a line of JSON for what happens",
+    after_help = "SIGUSR1 begins or ends this: each second one agent in a hundred has a cable pulled or plugged in."
 )]
 pub struct Options {
     /// How many agents
@@ -66,6 +69,9 @@ pub struct Options {
     /// Each agent's bond loses a port now and then, and has it again
     #[arg(long)]
     pull_cables: bool,
+    /// Compresses each message, as real agents do
+    #[arg(long)]
+    compress: bool,
     /// Asks the collector, with an operator's file, for its incidents again and again; prints them whenever they changed
     #[arg(long, value_name = "FILE")]
     watch_incidents: Option<PathBuf>,
@@ -99,6 +105,8 @@ pub fn run(options: &Options) -> Result<()> {
         (1..=MOST_AGENTS).contains(&options.agents) && options.per_cluster > 0,
         "a fleet has 1 to {MOST_AGENTS} agents"
     );
+    let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
@@ -124,10 +132,22 @@ async fn live(options: &Options) -> Result<()> {
     let facts = report::facts()?;
     tally.begin();
     let mut agents = JoinSet::new();
+    let is_changing = Arc::new(AtomicBool::new(false));
+    let (mut toggles, toggled) = (
+        signal(SignalKind::user_defined1())?,
+        Arc::clone(&is_changing),
+    );
+    agents.spawn(async move {
+        while toggles.recv().await.is_some() {
+            toggled.fetch_not(Ordering::Relaxed);
+        }
+    });
     for (number, enrolled) in enrolled.into_iter().enumerate() {
         let part = agent::Part {
             events_per_second: options.events_per_second,
             flaps: options.flap && number == 0,
+            compresses: options.compress,
+            is_changing: Arc::clone(&is_changing),
             pulls_cables: options.pull_cables,
             flaps_for: options.flap_for.map(Duration::from_secs),
             address: options.address.clone(),

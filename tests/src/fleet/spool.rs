@@ -78,7 +78,10 @@ impl Spool {
         let events: Vec<v1::Event> = self
             .waiting
             .iter()
-            .skip_while(|event| event.number < self.unsent)
+            .skip(
+                self.waiting
+                    .partition_point(|event| event.number < self.unsent),
+            )
             .take(BATCH)
             .cloned()
             .collect();

@@ -27,6 +27,7 @@ mod gate;
 mod healthy;
 mod http;
 mod leases;
+mod members;
 mod on_a_node;
 mod outage_mail;
 mod owner;

@@ -1,0 +1,187 @@
+//! Five members. Round after round the one that decides fails, or the primary does, while people ask for maintenance.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+
+use super::site::{DATABASE, Site, wait};
+use crate::{text, wanted};
+
+const MEMBERS: usize = 5;
+const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
+const PAUSE: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Fault {
+    Killed,
+    Paused,
+    CutOff,
+    CutFromDatabase,
+    PrimaryKilled,
+}
+
+impl Fault {
+    fn set(self, site: &mut Site, victim: usize, is_broken: bool) {
+        let rack = &mut site.stage.rack;
+        let member = victim
+            .checked_sub(1)
+            .map_or(&mut site.stage.collector, |other| &mut site.others[other]);
+        let done = match (self, is_broken) {
+            (Self::Killed, true) => member.kill(),
+            (Self::Killed, false) => member.run(rack),
+            (Self::Paused, true) => member.program().unwrap().signal(Signal::SIGSTOP),
+            (Self::Paused, false) => member.program().unwrap().signal(Signal::SIGCONT),
+            (Self::CutOff, true) => {
+                (0..2).try_for_each(|link| rack.cut_cable(member.station(), link))
+            }
+            (Self::CutOff, false) => {
+                (0..2).try_for_each(|link| rack.plug_cable(member.station(), link))
+            }
+            (Self::CutFromDatabase, _) => {
+                let route = [
+                    "route",
+                    if is_broken { "add" } else { "del" },
+                    "blackhole",
+                    &rack.address(member.station(), 0).unwrap(),
+                ];
+                assert!(
+                    rack.command(DATABASE, "ip")
+                        .unwrap()
+                        .args(route)
+                        .status()
+                        .unwrap()
+                        .success()
+                );
+                Ok(())
+            }
+            (Self::PrimaryKilled, _) => {
+                let line = if is_broken {
+                    "fail_over >old"
+                } else {
+                    "clone $(cat old)"
+                };
+                site.postgres.run(line).map(drop).map_err(Into::into)
+            }
+        };
+        done.unwrap();
+    }
+}
+
+/// Three people ask three members at once, each for another node. Gives who got a lease.
+fn race(site: &Site, members: [usize; 3]) -> Vec<&'static str> {
+    let asking = members
+        .into_iter()
+        .zip(NODES)
+        .map(|(member, node)| (node, site.asking_to_begin(member, node).spawn().unwrap()));
+    let answers = Vec::from_iter(asking)
+        .into_iter()
+        .map(|(node, asking)| (node, asking.wait_with_output().unwrap()));
+    answers
+        .filter(|(_, output)| output.status.code().unwrap() <= 1)
+        .map(|(node, _)| node)
+        .collect()
+}
+
+/// Plays one fault. Gives the times until each cluster had a decider, and until the real agents were with it.
+fn round(site: &mut Site, fault: Fault, begins_before: bool) -> (Duration, Duration) {
+    let victim = site.deciding();
+    let others = [1, 2, 3].map(|more| (victim + more) % MEMBERS);
+    let mut holders = if begins_before {
+        race(site, others)
+    } else {
+        Vec::new()
+    };
+    fault.set(site, victim, true);
+    let struck = Instant::now();
+    // A decider counts when its pulse has gone on since.
+    let pulses = site.sql("SELECT string_agg(format('(%L, %s)', member, counter), ',') FROM pulse");
+    let dead = if fault == Fault::PrimaryKilled {
+        ""
+    } else {
+        site.member(victim).station()
+    };
+    let orphans = format!(
+        "SELECT cluster FROM head JOIN pulse ON member = decider WHERE (member, counter) IN ({pulses}) OR member = '{dead}'"
+    );
+    wait("a decider for each cluster", || {
+        site.sql(&orphans).is_empty()
+    });
+    let decided = struck.elapsed();
+    let decider = site.sql("SELECT decider FROM head WHERE cluster NOT LIKE 'f1ee7%'");
+    site.wait_for_agents(
+        (0..MEMBERS)
+            .find(|number| site.member(*number).station() == decider)
+            .unwrap(),
+    );
+    let heard = struck.elapsed();
+    wait("a lease", || {
+        holders.extend(race(site, others));
+        !holders.is_empty()
+    });
+    if fault == Fault::Paused {
+        thread::sleep(PAUSE.saturating_sub(struck.elapsed()));
+    }
+    fault.set(site, victim, false);
+    // It has missed the lease.
+    let other_node = NODES.into_iter().find(|node| *node != holders[0]).unwrap();
+    let check = site.ask(victim, &["check", other_node]);
+    assert!(check.status.code().unwrap() >= 2, "{}", text(&check));
+    holders.extend(race(site, [victim; 3]));
+    holders.dedup();
+    assert_eq!(holders.len(), 1, "{fault:?}: {holders:?}");
+    wait("the lease to end", || {
+        site.ask(
+            others[0],
+            &["maintenance", "break", holders[0], "--reason", "next round"],
+        )
+        .status
+        .success()
+    });
+    wait("the member to be back", || {
+        let status = crate::json(
+            &site
+                .member(victim)
+                .asked(&site.stage.rack, &["status", "--json"])
+                .unwrap(),
+        );
+        let store = &status["collector"]["store"];
+        store["trouble"].is_null()
+            && status["clusters"]
+                .as_array()
+                .is_some_and(|clusters| clusters.len() == 9)
+    });
+    (decided, heard)
+}
+
+#[test]
+fn never_two_leases_each_event_once_each_alert_at_least_once() {
+    let (rounds, seed) = (
+        wanted("QUORATE_ROUNDS").unwrap_or(5),
+        wanted("QUORATE_SEED").unwrap_or(1),
+    );
+    let mut random = fastrand::Rng::with_seed(seed);
+    let mut site = Site::build(MEMBERS);
+    let fleet = site.start_fleet();
+    let mut faults = Vec::new();
+    let (mut decided, mut heard) = (Duration::ZERO, Duration::ZERO);
+    for _ in 0..rounds {
+        if faults.is_empty() {
+            faults = vec![
+                Fault::Killed,
+                Fault::Paused,
+                Fault::CutOff,
+                Fault::CutFromDatabase,
+                Fault::PrimaryKilled,
+            ];
+        }
+        let fault = faults.swap_remove(random.usize(..faults.len()));
+        let times = round(&mut site, fault, random.bool());
+        eprintln!("{fault:?}: {times:.1?}");
+        (decided, heard) = (decided.max(times.0), heard.max(times.1));
+    }
+    let (events, alerts) = site.all_is_kept_and_told(&fleet);
+    println!(
+        "{rounds} rounds: never two leases, {events} events once, {alerts} alerts arrived; at most {decided:.1?} without a decider, {heard:.1?} without agents"
+    );
+}

@@ -1,0 +1,99 @@
+//! Several collectors on a real PostgreSQL of three instances, with a real cluster and simulated ones.
+//!
+//! Needs root, corosync, iproute2, util-linux and postgresql.
+
+mod failover;
+mod site;
+
+use std::time::{Duration, Instant};
+
+use quorate_tests::{TIMEOUT, wait_until};
+
+use super::text;
+use site::{Site, wait};
+
+#[test]
+fn without_the_database_alerts_go_out_and_nothing_is_promised() {
+    let mut site = Site::build(2);
+    let fleet = site.start_fleet();
+    wait("a GO", || site.check() <= 1);
+    site.postgres.run("crash 1").unwrap();
+    let gone = Instant::now();
+    assert_eq!(site.check(), 3, "UNKNOWN from the first moment");
+    let begun = site.asking_to_begin(0, "pve-02").output().unwrap();
+    assert_eq!(begun.status.code(), Some(3));
+    site.stage.rack.kill_switch(1).unwrap();
+    wait("the alert", || {
+        site.alerts()
+            .iter()
+            .any(|one| one.body["incident"]["rule"] == "switch-down")
+    });
+    wait("status to say it", || {
+        site.status()["collector"]["store"]["trouble"].is_string()
+    });
+    site.stage.rack.revive_switch(1).unwrap();
+    let acknowledged = site::next_state(&fleet)["events_kept"].clone();
+    std::thread::sleep(Duration::from_secs(60).saturating_sub(gone.elapsed()));
+    assert_eq!(site::next_state(&fleet)["events_kept"], acknowledged);
+    site.postgres.run("start 1").unwrap();
+    wait("a GO", || site.check() <= 1);
+    site.all_is_kept_and_told(&fleet);
+}
+
+#[test]
+fn members_share_identities_and_the_database_cannot_invent_one() {
+    let site = Site::build(2);
+    let (rack, first, second) = (&site.stage.rack, site.member(0), site.member(1));
+    eprintln!("{}", text(&second.asked(rack, &["status"]).unwrap()));
+    assert_eq!(
+        site.status()["collector"]["store"]["synchronous_standbys"],
+        "ANY 1 (pg1, pg2, pg3)"
+    );
+    assert!(
+        first
+            .terminal(rack, &["silence", "list"])
+            .unwrap()
+            .contains("before the move")
+    );
+
+    second.command(rack, &["node", "revoke", "pve-03"]).unwrap();
+    first.wait_for_agents(rack, 2).unwrap();
+
+    first.command(rack, &["ca", "rotate"]).unwrap();
+    let switch = || first.command(rack, &["ca", "switch", "--force"]);
+    assert!(switch().unwrap_err().to_string().contains("key-2.pem"));
+    let key = |member: &quorate_tests::Collector| member.state(rack, "ca/key-2.pem").unwrap();
+    std::fs::copy(key(first), key(second)).unwrap();
+
+    // The administrator adds a change, with the best MAC that he has.
+    let undo =
+        "UPDATE certificate SET revoked_unix_s = NULL; UPDATE node SET standing = ''enrolled''";
+    site.sql(&format!(
+        "LOCK identity_change; INSERT INTO identity_change SELECT number + 1, '{undo}', mac FROM identity_change ORDER BY number DESC LIMIT 1"
+    ));
+    wait("status to say it", || {
+        site.status()["collector"]["store"]["trouble"]
+            .to_string()
+            .contains("identity_change")
+    });
+    for member in [first, second] {
+        assert!(
+            member
+                .command(rack, &["node", "list"])
+                .unwrap()
+                .contains("revoked")
+        );
+    }
+    site.sql(&format!(
+        "DELETE FROM identity_change WHERE body = '{undo}'"
+    ));
+
+    wait_until("the new CA to sign", TIMEOUT, || Ok(switch().ok())).unwrap();
+    second.command(rack, &["audit", "--verify"]).unwrap();
+    second
+        .command(rack, &["member", "remove", first.station()])
+        .unwrap();
+    wait("the second to decide", || {
+        site.sql("SELECT decider FROM head") == second.station()
+    });
+}

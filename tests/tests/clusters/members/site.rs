@@ -1,0 +1,287 @@
+//! A collector with a real cluster that moves to PostgreSQL and gets more members, as docs/collector.md says.
+
+use std::collections::BTreeSet;
+use std::process::{Command, Output, Stdio};
+
+use quorate_collector::database::testing::PostgresTrio;
+use quorate_tests::truth::{Stage, UNHURRIED, declaration};
+use quorate_tests::{Collector, Delivery, Hook, Plan, Program, Reply, TIMEOUT, wait_until};
+use serde_json::Value;
+
+use crate::{ask, json};
+
+const OTHERS: [&str; 4] = ["member-b", "member-c", "member-d", "member-e"];
+pub(super) const DATABASE: &str = "database";
+const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
+
+pub(super) struct Site {
+    pub(super) postgres: PostgresTrio,
+    pub(super) others: Vec<Collector>,
+    pub(super) stage: Stage,
+    hooks: Vec<Hook>,
+}
+
+#[track_caller]
+pub(super) fn wait(what: &str, mut is_so: impl FnMut() -> bool) {
+    let ask = || {
+        let is_so = is_so();
+        if !is_so {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+        }
+        Ok(is_so.then_some(()))
+    };
+    wait_until(what, TIMEOUT, ask).unwrap();
+}
+
+pub(super) fn next_state(fleet: &Program) -> Value {
+    drop(fleet.stdout.rest());
+    fleet
+        .expect_line("a state", |line| line["event"] == "state")
+        .unwrap()
+        .json()
+        .unwrap()
+}
+
+impl Site {
+    pub(super) fn build(members: usize) -> Self {
+        let plan = Plan::new(3, 2).token_ms(5_000).playing_boot();
+        let toml = format!(
+            "{UNHURRIED}{}[[dependency]]\nservice = \"collector\"\non = \"external\"\n",
+            declaration(&plan)
+        );
+        let mut stage = Stage::set(plan, &toml).unwrap();
+        let Stage {
+            rack, collector, ..
+        } = &mut stage;
+        rack.add_station(DATABASE).unwrap();
+        let postgres = PostgresTrio::start(
+            rack.command(DATABASE, "sh").unwrap(),
+            &rack.address(DATABASE, 0).unwrap(),
+        )
+        .unwrap();
+        let silence = [
+            "silence",
+            "add",
+            "--rule",
+            "bond-flapping",
+            "--until",
+            "8h",
+            "--reason",
+            "before the move",
+        ];
+        collector.terminal(rack, &silence).unwrap();
+        let to = ["move", "--to", &postgres.url()];
+        assert!(
+            collector
+                .command(rack, &to)
+                .unwrap_err()
+                .to_string()
+                .contains("systemctl stop")
+        );
+        collector.end().unwrap();
+        collector.command(rack, &to).unwrap();
+        collector.run(rack).unwrap();
+        collector
+            .program()
+            .unwrap()
+            .stderr
+            .expect("its cluster", TIMEOUT, |line| {
+                line.text.contains("taking over")
+            })
+            .unwrap();
+        let others = Vec::from_iter(
+            OTHERS[..members - 1]
+                .iter()
+                .map(|name| collector.add_member(rack, name, &toml).unwrap()),
+        );
+        let mut site = Self {
+            postgres,
+            others,
+            stage,
+            hooks: Vec::new(),
+        };
+        for number in 0..members {
+            let (rack, member) = (&site.stage.rack, site.member(number));
+            let hook =
+                Hook::listen(rack.init(member.station()).unwrap(), |_| Reply::Status(200)).unwrap();
+            member
+                .configure(rack, &format!("{toml}{}", hook.receiver()))
+                .unwrap();
+            site.hooks.push(hook);
+        }
+        // Nobody tells the agents of the new members but the collector.
+        for node in site.stage.rack.nodes() {
+            let last = site.address(members - 1);
+            let mut grep = site.stage.rack.command(node, "grep").unwrap();
+            grep.args(["-rqF", &last, "/var/lib/quorate/agent/collectors"]);
+            wait("the agents to know all members", || {
+                grep.status().unwrap().success()
+            });
+        }
+        site.wait_for_agents(0);
+        site
+    }
+
+    pub(super) fn member(&self, number: usize) -> &Collector {
+        number
+            .checked_sub(1)
+            .map_or(&self.stage.collector, |other| &self.others[other])
+    }
+
+    fn address(&self, member: usize) -> String {
+        format!(
+            "{}:7460",
+            self.stage
+                .rack
+                .address(self.member(member).station(), 0)
+                .unwrap()
+        )
+    }
+
+    /// Eight more clusters, whose agents send events all the time.
+    pub(super) fn start_fleet(&self) -> Program {
+        let invitation = self
+            .stage
+            .collector
+            .tokens(&self.stage.rack, 8, &[])
+            .unwrap();
+        let words = format!(
+            "--agents 16 --per-cluster 2 --events-per-second 1 --enrolment {} --token {}",
+            invitation.enrolment, invitation.token
+        );
+        let fleet = self
+            .stage
+            .rack
+            .start(
+                "pve-01",
+                env!("CARGO_BIN_EXE_fleet"),
+                &Vec::from_iter(words.split(' ')),
+            )
+            .unwrap();
+        fleet
+            .expect_line("all", |line| line["event"] == "all_answered")
+            .unwrap();
+        fleet
+    }
+
+    pub(super) fn sql(&self, statement: &str) -> String {
+        self.postgres
+            .run(&format!("sql $(primary) \"{statement}\""))
+            .unwrap()
+    }
+
+    /// `quorate` on a member, about the real cluster.
+    fn asking(&self, member: usize, words: &[&str]) -> Command {
+        let mut command = self.member(member).asking(&self.stage.rack, words).unwrap();
+        command
+            .args(["--cluster", CLUSTER, "--collector", &self.address(member)])
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        command
+    }
+
+    pub(super) fn ask(&self, member: usize, words: &[&str]) -> Output {
+        self.asking(member, words).output().unwrap()
+    }
+
+    pub(super) fn status(&self) -> Value {
+        json(&ask(&self.stage, &["status", "--json"]))
+    }
+
+    /// The member that answers for the real cluster.
+    pub(super) fn deciding(&self) -> usize {
+        let found = wait_until("a member to answer", TIMEOUT, || {
+            let status = json(&self.ask(0, &["status", "--json"]));
+            Ok((0..=self.others.len())
+                .find(|member| status["collector"]["address"] == self.address(*member)))
+        });
+        found.unwrap()
+    }
+
+    pub(super) fn wait_for_agents(&self, asked: usize) {
+        wait("the agents to be heard", || {
+            let status = json(&self.ask(asked, &["status", "--json"]));
+            let nodes = status["clusters"][0]["nodes"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            nodes.filter(|node| node["standing"] == "connected").count() == 3
+        });
+    }
+
+    pub(super) fn check(&self) -> i32 {
+        self.ask(0, &["check", "pve-02"]).status.code().unwrap()
+    }
+
+    /// Exit code 0 or 1: a lease was given.
+    pub(super) fn asking_to_begin(&self, member: usize, node: &str) -> Command {
+        self.asking(
+            member,
+            &["maintenance", "begin", node, "--reason", "a test"],
+        )
+    }
+
+    pub(super) fn alerts(&self) -> Vec<Delivery> {
+        self.hooks.iter().flat_map(Hook::deliveries).collect()
+    }
+
+    /// Each event is there once, and each alert that was decided has arrived under its key. Says how many.
+    pub(super) fn all_is_kept_and_told(&self, fleet: &Program) -> (u64, usize) {
+        let made = next_state(fleet)["events_made"].as_u64();
+        let state = fleet
+            .expect_line("all events kept", |line| {
+                line["events_kept"].as_u64() >= made
+            })
+            .unwrap()
+            .json()
+            .unwrap();
+        let of_fleet = "FROM event WHERE cluster LIKE 'f1ee7%'";
+        let kept: u64 = self
+            .sql(&format!("SELECT count(*) {of_fleet}"))
+            .parse()
+            .unwrap();
+        assert!(
+            Some(kept) >= state["events_kept"].as_u64(),
+            "{kept}: {state}"
+        );
+        let is_wrong = "count(*) != max(number) OR count(DISTINCT number) != max(number)";
+        assert_eq!(
+            self.sql(&format!(
+                "SELECT cluster, node {of_fleet} GROUP BY cluster, node, spool HAVING {is_wrong}"
+            )),
+            ""
+        );
+
+        let (mut wanted, mut missing) = (BTreeSet::new(), Vec::new());
+        let told = wait_until("all alerts", TIMEOUT, || {
+            wanted = self.decided_alerts();
+            let arrived: BTreeSet<String> = self.alerts().into_iter().map(|one| one.key).collect();
+            missing = wanted.difference(&arrived).cloned().collect();
+            Ok((missing.is_empty() && !wanted.is_empty()).then_some(()))
+        });
+        assert!(told.is_ok(), "{missing:?} of {}", wanted.len());
+        (kept, wanted.len())
+    }
+
+    /// The keys of those that ring: a silent edit can be overtaken by the next one.
+    fn decided_alerts(&self) -> BTreeSet<String> {
+        use model::alert::{AlertStep, AlertTransition, MessageKind};
+
+        let key = |body| match serde_json::from_str::<AlertTransition>(body).unwrap().step {
+            AlertStep::Owed(owed)
+                if owed.to.contains("hook")
+                    && !matches!(
+                        owed.message.kind,
+                        MessageKind::Changed | MessageKind::Closed
+                    ) =>
+            {
+                Some(owed.key("hook"))
+            }
+            _ => None,
+        };
+        self.sql("SELECT body FROM alert_step")
+            .lines()
+            .filter_map(key)
+            .collect()
+    }
+}
