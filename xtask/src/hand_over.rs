@@ -8,12 +8,12 @@ use std::process;
 use anyhow::{Context as _, Result};
 
 use crate::command::Command;
-use crate::command::rack::RackTask;
+
 use crate::programs::build;
 use crate::shell;
 
 pub(crate) fn to_lab(command: &Command) -> Result<()> {
-    let (profile, dir) = if is_timed(command) {
+    let (profile, dir) = if matches!(command, Command::Bench(_)) {
         ("bench", "target/release")
     } else {
         ("dev", "target/debug")
@@ -34,19 +34,6 @@ fn announcement(command: &Command, is_built: bool) -> &'static str {
         (Command::Demo(_), true) => "A cluster on this machine, and a switch that dies.",
         (_, false) => "First Quorate is built: about 5 minutes, this once.",
         (_, true) => "Quorate is built if anything changed.",
-    }
-}
-
-/// Measures of speed take programs that are optimised.
-fn is_timed(command: &Command) -> bool {
-    let Command::Rack(rack) = command else {
-        return false;
-    };
-    match rack.task {
-        RackTask::Fleet(_) => true,
-        RackTask::Footprint(_) | RackTask::Gate(_) | RackTask::Messages(_) | RackTask::Truth(_) => {
-            false
-        }
     }
 }
 

@@ -22,7 +22,7 @@ pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn commit_and_date() -> Result<String> {
+pub fn commit_and_date() -> Result<String> {
     let commit = shell::output(Command::new("git").args(["rev-parse", "--short=12", "HEAD"]))?;
     let changed = shell::output(Command::new("git").args(["status", "--porcelain", "-uno"]))?;
     let state = if changed.trim().is_empty() {

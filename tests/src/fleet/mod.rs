@@ -205,7 +205,7 @@ fn names(options: &Options) -> Result<Vec<Name>> {
         let nodelist: Arc<[String]> = (1..=size).map(|node| format!("pve-{node:02}")).collect();
         names.extend(nodelist.iter().map(|node| Name {
             cluster: id.clone(),
-            cluster_name: format!("fleet-{}", cluster + 1),
+            cluster_name: format!("fleet-{}", last + cluster as u64 + 1),
             node: node.clone(),
             nodelist: Arc::clone(&nodelist),
             token: options.token.get(cluster).cloned(),

@@ -7,7 +7,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use proto::fact::ReadFact;
 use proto::v1;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 const REPORT: &str = include_str!("../../fixtures/report.json");
 /// A card of the report, whose carrier comes and goes.
@@ -111,15 +111,7 @@ fn changed(
 
 /// An entry of the journal, as an agent tells it; its number is in its text.
 pub(super) fn event(number: u64) -> String {
-    let message = format!("bond0: (slave eno0): link status definitely down (event {number})");
-    json!({
-        "time": "2026-11-21T04:46:28.688291Z",
-        "boot_id": "52612c4798404c46a92227f771b61824",
-        "cursor": format!("s=07954a91510941d584fa7cc3d37fbaf6;i={number:x}"),
-        "identifier": "kernel",
-        "priority": 6,
-        "message": message,
-        "meaning": "port_lost",
-    })
-    .to_string()
+    format!(
+        r#"{{"time":"2026-11-21T04:46:28.688291Z","boot_id":"52612c4798404c46a92227f771b61824","cursor":"s=07954a91510941d584fa7cc3d37fbaf6;i={number:x}","identifier":"kernel","priority":6,"message":"bond0: (slave eno0): link status definitely down (event {number})","meaning":"port_lost"}}"#
+    )
 }

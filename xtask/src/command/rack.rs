@@ -1,6 +1,4 @@
-//! `cargo xtask rack`: what an agent is worth and what it costs, on a rack of real corosyncs.
-
-use std::path::PathBuf;
+//! `cargo xtask rack`: failures on a rack of real corosyncs.
 
 #[derive(Debug, clap::Args)]
 pub struct Rack {
@@ -10,36 +8,9 @@ pub struct Rack {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum RackTask {
-    Footprint(Footprint),
-    Fleet(Fleet),
     Truth(Truth),
     Gate(Gate),
     Messages(Messages),
-}
-
-/// Measures one agent alone on a rack of 8 nodes and 2 links
-#[derive(Debug, clap::Args)]
-pub struct Footprint {
-    /// How long it is measured; half of that before, for corosync without it
-    #[arg(long, default_value_t = 600)]
-    pub seconds: u64,
-    /// Another binary than one of this tree, built as it is shipped
-    #[arg(long, value_name = "PATH")]
-    pub agent: Option<PathBuf>,
-    /// Keeps the result in docs/measured
-    #[arg(long)]
-    pub record: bool,
-}
-
-/// Measures one collector with many simulated agents
-#[derive(Debug, clap::Args)]
-pub struct Fleet {
-    /// How many
-    #[arg(long, default_value_t = 2_000)]
-    pub agents: u32,
-    /// Keeps the result in docs/measured
-    #[arg(long)]
-    pub record: bool,
 }
 
 /// Asks what-if about failures, does them to real clusters, and compares

@@ -5,7 +5,7 @@ use std::process::{Command, Output, Stdio};
 
 use quorate_collector::database::testing::PostgresTrio;
 use quorate_tests::truth::{Stage, UNHURRIED, declaration};
-use quorate_tests::{Collector, Delivery, Hook, Plan, Program, Reply, TIMEOUT, wait_until};
+use quorate_tests::{Collector, Delivery, Hook, Plan, Program, Rack, Reply, TIMEOUT, wait_until};
 use serde_json::Value;
 
 use crate::{ask, json};
@@ -59,36 +59,7 @@ impl Site {
             &rack.address(DATABASE, 0).unwrap(),
         )
         .unwrap();
-        let silence = [
-            "silence",
-            "add",
-            "--rule",
-            "bond-flapping",
-            "--until",
-            "8h",
-            "--reason",
-            "before the move",
-        ];
-        collector.terminal(rack, &silence).unwrap();
-        let to = ["move", "--to", &postgres.url()];
-        assert!(
-            collector
-                .command(rack, &to)
-                .unwrap_err()
-                .to_string()
-                .contains("systemctl stop")
-        );
-        collector.end().unwrap();
-        collector.command(rack, &to).unwrap();
-        collector.run(rack).unwrap();
-        collector
-            .program()
-            .unwrap()
-            .stderr
-            .expect("its cluster", TIMEOUT, |line| {
-                line.text.contains("taking over")
-            })
-            .unwrap();
+        move_to(&postgres, rack, collector);
         let others = Vec::from_iter(
             OTHERS[..members - 1]
                 .iter()
@@ -284,4 +255,37 @@ impl Site {
             .filter_map(key)
             .collect()
     }
+}
+
+fn move_to(postgres: &PostgresTrio, rack: &Rack, collector: &mut Collector) {
+    let silence = [
+        "silence",
+        "add",
+        "--rule",
+        "bond-flapping",
+        "--until",
+        "8h",
+        "--reason",
+        "before the move",
+    ];
+    collector.terminal(rack, &silence).unwrap();
+    let to = ["move", "--to", &postgres.url()];
+    assert!(
+        collector
+            .command(rack, &to)
+            .unwrap_err()
+            .to_string()
+            .contains("systemctl stop")
+    );
+    collector.end().unwrap();
+    collector.command(rack, &to).unwrap();
+    collector.run(rack).unwrap();
+    collector
+        .program()
+        .unwrap()
+        .stderr
+        .expect("its cluster", TIMEOUT, |line| {
+            line.text.contains("taking over")
+        })
+        .unwrap();
 }

@@ -1,6 +1,5 @@
 //! What a process and its children cost, as /proc tells it.
 
-use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -9,18 +8,14 @@ use quorate_tests::children;
 
 use xtask::shell;
 
-/// Follows a process over time. Processor time is the kernel's own account, with ended children in it; the switches of
-/// a child that came and went between two looks are lost.
+/// Follows a process over time. Processor time is the kernel's own account, with ended children in it.
 #[derive(Debug)]
 pub(super) struct Meter {
     root: Pid,
     ticks_a_second: f64,
     cpu_at_start: f64,
-    switches_at_start: u64,
-    /// By thread: the last count of those that ended meanwhile counts on.
-    switches: BTreeMap<String, u64>,
+
     pss_kib: Vec<u64>,
-    most_processes: usize,
 }
 
 impl Meter {
@@ -30,22 +25,19 @@ impl Meter {
             root,
             ticks_a_second: ticks.trim().parse()?,
             cpu_at_start: 0.0,
-            switches_at_start: 0,
-            switches: BTreeMap::new(),
+
             pss_kib: Vec::new(),
-            most_processes: 0,
         };
-        meter.sample()?;
-        meter.pss_kib.clear();
+
         meter.cpu_at_start = meter.cpu_seconds()?;
-        meter.switches_at_start = meter.switches.values().sum();
+
         Ok(meter)
     }
 
-    /// To be called about once a second.
+    /// Looks at its memory.
     pub(super) fn sample(&mut self) -> Result<()> {
         let tree = self.tree()?;
-        self.most_processes = self.most_processes.max(tree.len());
+
         let mut pss = 0;
         for pid in tree {
             // A child that has ended meanwhile takes nothing.
@@ -53,18 +45,6 @@ impl Meter {
                 continue;
             };
             pss += number_after(&rollup, "Pss:").unwrap_or(0);
-            let Ok(threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else {
-                continue;
-            };
-            for thread in threads.flatten() {
-                let Ok(status) = std::fs::read_to_string(thread.path().join("status")) else {
-                    continue;
-                };
-                let count = number_after(&status, "\nvoluntary_ctxt_switches:").unwrap_or(0)
-                    + number_after(&status, "nonvoluntary_ctxt_switches:").unwrap_or(0);
-                let name = thread.file_name().to_string_lossy().into_owned();
-                self.switches.insert(name, count);
-            }
         }
         self.pss_kib.push(pss);
         Ok(())
@@ -75,22 +55,9 @@ impl Meter {
         Ok(self.cpu_seconds()? - self.cpu_at_start)
     }
 
-    pub(super) fn switches_since_start(&self) -> u64 {
-        let all: u64 = self.switches.values().sum();
-        all - self.switches_at_start
-    }
-
     pub(super) fn mean_pss_mib(&self) -> f64 {
         let sum: u64 = self.pss_kib.iter().sum();
         sum as f64 / self.pss_kib.len().max(1) as f64 / 1024.0
-    }
-
-    pub(super) fn most_pss_mib(&self) -> f64 {
-        self.pss_kib.iter().max().copied().unwrap_or(0) as f64 / 1024.0
-    }
-
-    pub(super) fn most_processes(&self) -> usize {
-        self.most_processes
     }
 
     fn cpu_seconds(&self) -> Result<f64> {

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: how long what a person waits for takes, process start included.
+//! How long what a person waits for takes, process start included.
 
 use std::path::Path;
 use std::process::Command;
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
         lines.push(said);
     }
     if args.record {
-        let command = format!("cargo xtask bench --runs {}", args.runs);
+        let command = format!("cargo xtask bench commands --runs {}", args.runs);
         record::keep("bench", &command, &lines.join("\n"))?;
     }
     ensure!(slow.is_empty(), "over its limit: {}", slow.join(", "));

@@ -2,7 +2,6 @@
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
-use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_tests::{Collector, Rack, TIMEOUT, give_cluster_id, wait_until};
@@ -31,10 +30,6 @@ pub(super) struct Bytes {
 impl Uplink {
     /// Starts the collector, and enrols the node with it.
     pub(super) fn begin(rack: &mut Rack, links: usize, node: &str, agent: &str) -> Result<Self> {
-        if std::env::var_os("QUORATE_COLLECTOR").is_none() {
-            let mut build = Command::new("cargo");
-            shell::run(build.args(["build", "--locked", "--quiet", "-p", "quorate-collector"]))?;
-        }
         give_cluster_id(rack, CLUSTER)?;
         let collector = Collector::start(rack, links)?;
         let invitation = collector.token(rack, &[])?;

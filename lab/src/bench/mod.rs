@@ -1,0 +1,58 @@
+//! `cargo xtask bench`: what Quorate costs and how fast it is, beside its peers from Debian. Each part gives a table.
+
+mod commands;
+mod cost;
+mod detect;
+mod fleet;
+mod footprint;
+mod ingest;
+mod plot;
+mod simulated;
+mod sink;
+mod uplink;
+
+use anyhow::{Context as _, Result};
+use clap::ValueEnum as _;
+use xtask::command::bench::{Bench, BenchPart};
+use xtask::{record, shell};
+
+const PAGE: &str = "docs/performance.md";
+
+pub(crate) fn run(args: &Bench) -> Result<()> {
+    shell::need(crate::rack::PROGRAMS)?;
+    let all = BenchPart::value_variants().iter();
+    for part in all.filter(|part| args.parts.is_empty() || args.parts.contains(part)) {
+        let name = format!("{part:?}").to_lowercase();
+        println!("== {name}");
+        let lines = match part {
+            BenchPart::Detect => detect::run()?,
+            BenchPart::Footprint => footprint::run(args)?,
+            BenchPart::Ingest => ingest::run()?,
+            BenchPart::Fleet => fleet::run(args)?,
+            BenchPart::Commands => {
+                commands::run(args)?;
+                continue;
+            }
+        };
+        println!("\n{}", lines.join("\n"));
+        if args.record {
+            put_into_page(&name, &lines.join("\n"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Between the two marks `<!-- NAME -->`.
+fn put_into_page(name: &str, table: &str) -> Result<()> {
+    let (page, mark) = (std::fs::read_to_string(PAGE)?, format!("<!-- {name} -->"));
+    let around = page.split_once(&mark).zip(page.rsplit_once(&mark));
+    let ((before, _), (_, after)) = around.with_context(|| format!("{PAGE} has no {mark}"))?;
+    let (when, cores) = (
+        record::commit_and_date()?,
+        std::thread::available_parallelism()?,
+    );
+    Ok(std::fs::write(
+        PAGE,
+        format!("{before}{mark}\n{table}\n\n*{cores} cores, {when}*\n{mark}{after}"),
+    )?)
+}
