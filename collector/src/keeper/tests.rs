@@ -370,7 +370,8 @@ fn a_hello_that_makes_no_sense_is_refused_by_name() {
     );
     let newer = refusal_of(|hello| hello.agent.as_mut().unwrap().version = "0.9.0".to_owned());
     assert!(matches!(newer, StreamRefusal::Version { .. }), "{newer}");
-    let cases: [(&str, fn(&mut v1::Hello)); 7] = [
+    type Spoil = fn(&mut v1::Hello);
+    let cases: [(&str, Spoil); 7] = [
         ("hello.boot_id", |hello| hello.boot_id = "x\n".to_owned()),
         ("hello.spool_id", |hello| hello.spool_id = vec![1; 3]),
         ("hello.spool_first", |hello| hello.spool_first = 0),

@@ -292,9 +292,9 @@ fn links(site: &Site, node: &Node) -> Vec<Link> {
         })
         .collect();
     all.extend(node.guest_link.map(|carrier| Link {
-        kind: Some(LinkKind::Tun),
+        kind: Some("tun".to_owned()),
         master: Some(iface("vmbr0")),
-        ..base("tap100i0", carrier)
+        ..base("tap900i0", carrier)
     }));
     let mtu = |name: &str| {
         let below = |card: &&Card| {

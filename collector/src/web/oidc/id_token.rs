@@ -221,7 +221,7 @@ mod tests {
         })
     }
 
-    fn check(header: Value, claims: Value) -> Result<String, IdTokenError> {
+    fn check(header: &Value, claims: &Value) -> Result<String, IdTokenError> {
         let signer = Signer::new();
         let expected = ExpectedToken {
             issuer: "https://login.example",
@@ -229,7 +229,7 @@ mod tests {
             nonce: "n",
             now: Timestamp::from_second(NOW).unwrap(),
         };
-        let claims = verify(&signer.token(&header, &claims), &signer.keys(), expected)?;
+        let claims = verify(&signer.token(header, claims), &signer.keys(), expected)?;
         Ok(claims.others["preferred_username"]
             .as_str()
             .unwrap()
@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn a_token_counts_if_all_of_it_is_right() {
         let header = || json!({ "alg": "ES256", "kid": "a" });
-        assert_eq!(check(header(), good()).unwrap(), "anna");
+        assert_eq!(check(&header(), &good()).unwrap(), "anna");
         for (claim, value, expected) in [
             ("iss", json!("https://evil.example"), "another issuer"),
             ("aud", json!("other"), "another client"),
@@ -252,7 +252,7 @@ mod tests {
         ] {
             let mut claims = good();
             claims[claim] = value;
-            let refused = check(header(), claims).unwrap_err().to_string();
+            let refused = check(&header(), &claims).unwrap_err().to_string();
             assert!(refused.contains(expected), "{claim}: {refused}");
         }
     }
@@ -266,7 +266,7 @@ mod tests {
             json!({ "alg": "ES256", "kid": "b" }),
             json!({ "alg": "ES256", "kid": "a", "crit": ["exp"] }),
         ] {
-            let refused = check(header.clone(), good()).unwrap_err();
+            let refused = check(&header, &good()).unwrap_err();
             assert!(matches!(refused, IdTokenError::Signature(_)), "{header}");
         }
         let (signer, other) = (Signer::new(), Signer::new());

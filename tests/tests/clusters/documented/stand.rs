@@ -328,7 +328,13 @@ impl Stand {
     fn start(&self, place: &str, unit: &str) -> Result<Program> {
         let program = self.rack.start(place, &format!("{BIN}/{unit}"), &["run"])?;
         let is_ready = |line: &quorate_tests::Line| {
-            line.text.contains("ready in") || line.text.contains("listening")
+            // Nobody types faster than the first collector opens its second port.
+            let listens = if self.running.is_empty() {
+                "enrolment is open"
+            } else {
+                "listening"
+            };
+            line.text.contains("ready in") || line.text.contains(listens)
         };
         program.stderr.expect("ready", TIMEOUT, is_ready)?;
         Ok(program)
