@@ -25,7 +25,7 @@ use crate::tls::listener::{self, EnrolmentAdmission, PeerAdmission};
 use crate::tls::{OwnCertificate, for_strangers, server, with_certificates};
 
 /// Of agents and people, together and of one certificate: an agent has one, and one more while it renews.
-const MOST_CONNECTIONS: usize = 16_384;
+const MOST_CONNECTIONS: usize = 60_000;
 const MOST_OF_A_CERTIFICATE: usize = 16;
 /// Of strangers, together and of one address.
 const MOST_ENROLMENTS: usize = 256;

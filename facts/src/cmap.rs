@@ -1,6 +1,8 @@
 //! Keys of corosync's map (man cmap_keys(8)), as `corosync-cmapctl` prints them.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
 
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -11,7 +13,19 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Cmap {
-    pub keys: BTreeMap<String, CmapValue>,
+    /// Nodes can share the texts of their keys.
+    pub keys: BTreeMap<Arc<str>, CmapValue>,
+}
+
+impl<K: Into<Arc<str>>> FromIterator<(K, CmapValue)> for Cmap {
+    fn from_iter<I: IntoIterator<Item = (K, CmapValue)>>(keys: I) -> Self {
+        Self {
+            keys: keys
+                .into_iter()
+                .map(|(key, value)| (key.into(), value))
+                .collect(),
+        }
+    }
 }
 
 impl Cmap {
@@ -34,7 +48,7 @@ impl Cmap {
         prefix: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a CmapValue)> + use<'a> {
         self.keys
-            .range(prefix.to_owned()..)
+            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
             .map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
     }
 }
@@ -56,11 +70,8 @@ pub enum CmapValue {
     Str(String),
     /// `None` unless the tool was asked to show binary values; then as it escapes them: `\x00\x1F`.
     Bin(Option<String>),
-    /// A type of a newer corosync.
-    Other {
-        kind: String,
-        text: String,
-    },
+    /// Of a type of a newer corosync, as it was printed.
+    Other(String),
 }
 
 impl CmapValue {
@@ -74,7 +85,7 @@ impl CmapValue {
             Self::U16(number) => Some(number.into()),
             Self::U32(number) => Some(number.into()),
             Self::U64(number) => Some(number),
-            Self::Flt(_) | Self::Dbl(_) | Self::Str(_) | Self::Bin(_) | Self::Other { .. } => None,
+            Self::Flt(_) | Self::Dbl(_) | Self::Str(_) | Self::Bin(_) | Self::Other(_) => None,
         }
     }
 }
@@ -91,7 +102,7 @@ impl Serialize for CmapValue {
             Self::U32(number) => serializer.serialize_u32(*number),
             Self::U64(number) => serializer.serialize_u64(*number),
             Self::Flt(number) | Self::Dbl(number) => serializer.serialize_f64(*number),
-            Self::Str(text) | Self::Other { text, .. } => serializer.serialize_str(text),
+            Self::Str(text) | Self::Other(text) => serializer.serialize_str(text),
             Self::Bin(shown) => shown.serialize(serializer),
         }
     }
@@ -146,9 +157,7 @@ mod tests {
             ("c.name", CmapValue::Str("lab".into())),
             ("d.key", CmapValue::Bin(None)),
         ];
-        let map = Cmap {
-            keys: keys.map(|(key, value)| (key.to_owned(), value)).into(),
-        };
+        let map = Cmap::from_iter(keys.map(|(key, value)| (key.to_owned(), value)));
         let json = r#"{"a.count":18446744073709551615,"a.delta":-1,"b.load":0.5,"c.name":"lab","d.key":null}"#;
         assert_eq!(serde_json::to_string(&map).unwrap(), json);
         assert_eq!(serde_json::from_str::<Cmap>(json).unwrap(), map);

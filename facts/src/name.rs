@@ -1,6 +1,7 @@
 //! Names of things in a cluster, validated on construction, so that nothing else has to check them again.
 
 use std::fmt;
+use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -24,7 +25,7 @@ pub enum BadName {
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(try_from = "String", into = "String")]
-pub struct NodeName(String);
+pub struct NodeName(Arc<str>);
 
 impl NodeName {
     /// Accepts what corosync accepts as a host name, dots included.
@@ -35,7 +36,7 @@ impl NodeName {
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
         if fits {
-            Ok(Self(name))
+            Ok(Self(name.into()))
         } else {
             Err(BadName::Node { name })
         }
@@ -51,7 +52,7 @@ impl NodeName {
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(try_from = "String", into = "String")]
-pub struct IfaceName(String);
+pub struct IfaceName(Arc<str>);
 
 impl IfaceName {
     /// Follows the kernel's `dev_valid_name`: not empty, not "." or "..", no '/', ':' or white space.
@@ -65,7 +66,7 @@ impl IfaceName {
                 .chars()
                 .any(|letter| letter == '/' || letter.is_whitespace() || letter == '\0');
         if fits {
-            Ok(Self(name))
+            Ok(Self(name.into()))
         } else {
             Err(BadName::Iface { name })
         }
@@ -112,7 +113,7 @@ macro_rules! text_name {
 
         impl From<$name> for String {
             fn from(name: $name) -> Self {
-                name.0
+                name.0.to_string()
             }
         }
     };

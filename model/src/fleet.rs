@@ -175,8 +175,7 @@ impl fmt::Display for FleetFinding {
                 before: Some(before),
             } => write!(
                 f,
-                "{node} was not heard since the collector started; its last report on disk is of {before:.0}, and \
-                 proves nothing about now"
+                "{node} was not heard since the collector started; before that it was, at about {before:.0}"
             ),
             Self::Skewed { node, skew_ms } => write!(
                 f,

@@ -302,9 +302,7 @@ impl CorosyncConnection {
         let quorate = quorate.map_err(CorosyncError::lost("quorum_getquorate"))?;
         let mut problems: Vec<Problem> = self.keys.problems().collect();
         let at = Timestamp::now();
-        let map = Cmap {
-            keys: self.keys.known.clone(),
-        };
+        let map = Cmap::from_iter(self.keys.known.clone());
         let mut corosync = map::corosync(&map, Some(self.own_id));
         let votes = self.votes_of_members(&mut problems)?;
         let (membership, own_id) = (&self.membership, self.own_id);

@@ -362,10 +362,7 @@ fn float(number: f64, kind: fn(f64) -> CmapValue) -> CmapValue {
     if number.is_finite() {
         kind(number)
     } else {
-        CmapValue::Other {
-            kind: "dbl".to_owned(),
-            text: number.to_string(),
-        }
+        CmapValue::Other(number.to_string())
     }
 }
 

@@ -10,7 +10,7 @@ use super::map;
 
 /// Every link to every peer of the nodelist, in order.
 pub(super) fn to_peers(keys: &BTreeMap<String, CmapValue>, own_id: u32) -> Vec<PeerLink> {
-    let nodes = map::nodelist(&Cmap { keys: keys.clone() });
+    let nodes = map::nodelist(&Cmap::from_iter(keys.clone()));
     let links: BTreeSet<PeerLink> = nodes
         .iter()
         .filter(|node| node.id != own_id)

@@ -69,6 +69,7 @@ reasons! {
     Version "version" = "its version does not go with this collector's",
     Authority "authority" = "another collector decides for its cluster already",
     NotListed "not-listed" = "its node is not in the nodelist of its cluster",
+    NoMemory "no-memory" = "the collector has no memory for one more node",
     TooOften "too-often" = "it asks for certificates or tokens too often",
     TooManyFailures "too-many-failures" = "too many of its attempts failed of late",
     Unfinished "unfinished" = "its request was not done in time",

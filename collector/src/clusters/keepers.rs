@@ -17,8 +17,8 @@ use crate::declarations::Declarations;
 use crate::exit::chain;
 use crate::identity::member::CollectorMember;
 use crate::keeper::CollectorRole;
-use crate::keeper::cache::Cache;
 use crate::keeper::handle::{ActorOptions, CollectorClock, Keeper};
+use crate::keeper::last_heard::LastHeardFiles;
 use crate::keeper::view::ClusterView;
 use crate::ledger::Ledger;
 use crate::verdicts::Verdicts;
@@ -56,7 +56,7 @@ pub type OwnOf = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
 
 pub struct Keepers {
     ledger: Arc<dyn Ledger>,
-    cache: Option<Cache>,
+    last_heard: Option<LastHeardFiles>,
     version: &'static str,
     own: Box<OwnOf>,
     /// `None`: this collector is alone, and keeps all clusters.
@@ -86,14 +86,14 @@ impl Keepers {
     /// `writer`: random, made at every start of the collector.
     pub fn new(
         ledger: Arc<dyn Ledger>,
-        cache: Option<Cache>,
+        last_heard: Option<LastHeardFiles>,
         version: &'static str,
         writer: u64,
         own: impl Fn(&ClusterId) -> CollectorRole + Send + Sync + 'static,
     ) -> Self {
         Self {
             ledger,
-            cache,
+            last_heard,
             version,
             own: Box::new(own),
             placement: None,
@@ -185,7 +185,7 @@ impl Keepers {
             },
             version: self.version,
             ledger: Arc::clone(&self.ledger),
-            cache: self.cache.clone(),
+            last_heard: self.last_heard.clone(),
             clock: CollectorClock::start(),
             // A cluster that comes back counts its decisions anew.
             writer: self.writer.wrapping_add(member_epoch.unwrap_or_default()),
@@ -326,24 +326,11 @@ impl Keepers {
         &self,
         cluster: &ClusterId,
     ) -> Vec<(facts::name::NodeName, jiff::Timestamp)> {
-        let Some(cache) = self.cache.clone() else {
+        let Some(last_heard) = self.last_heard.clone() else {
             return Vec::new();
         };
         let cluster = cluster.clone();
-        let read = tokio::task::spawn_blocking(move || cache.read(&cluster)).await;
-        match read {
-            Ok(Ok(copies)) => {
-                let copies = copies.into_iter();
-                copies.map(|copy| (copy.node, copy.copied)).collect()
-            }
-            Ok(Err(error)) => {
-                tracing::warn!("{error}: {:?}", std::error::Error::source(&error));
-                Vec::new()
-            }
-            Err(error) => {
-                tracing::warn!("the copies of reports cannot be read: {error}");
-                Vec::new()
-            }
-        }
+        let read = tokio::task::spawn_blocking(move || last_heard.read(&cluster)).await;
+        read.into_iter().flatten().collect()
     }
 }

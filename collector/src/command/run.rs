@@ -30,7 +30,7 @@ use crate::health;
 use crate::http::{HttpListener, MetricSources};
 use crate::identity::Identities;
 use crate::keeper::CollectorRole;
-use crate::keeper::cache::Cache;
+use crate::keeper::last_heard::LastHeardFiles;
 use crate::ledger::LEDGER;
 use crate::ledger::retention::Retention;
 use crate::ledger::store::LedgerStore;
@@ -50,8 +50,8 @@ use crate::web::Web;
 /// At the end: for messages that are on their way, and until their arrival is on the disk.
 const LAST_WORD: Duration = Duration::from_secs(3);
 const WRITTEN_DOWN: Duration = Duration::from_millis(100);
-/// Below the state directory: copies of the latest reports.
-const REPORTS: &str = "reports";
+/// Below the state directory.
+const LAST_HEARD: &str = "last-heard";
 
 /// Runs the collector until it is told to end (SIGTERM)
 #[derive(Debug, clap::Args)]
@@ -252,7 +252,7 @@ async fn answer_http(door: Option<HttpListener>, sources: MetricSources) {
 }
 
 fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> Keepers {
-    let cache = Cache::new(config.state_dir.join(REPORTS));
+    let last_heard = LastHeardFiles(config.state_dir.join(LAST_HEARD));
     let identities = collector.identities();
     let is_member = identities.membership().is_some();
     let own = move |_: &ClusterId| CollectorRole {
@@ -262,7 +262,7 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
         is_authority: identities.duty() == Duty::Authority,
     };
     let version = env!("CARGO_PKG_VERSION");
-    Keepers::new(ledger, Some(cache), version, writer(), own)
+    Keepers::new(ledger, Some(last_heard), version, writer(), own)
         .of_a_member(is_member)
         .declaring(declared(config))
         .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))

@@ -12,9 +12,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 
-use super::cache::{COPY_EVERY, Cache};
 use super::handle::{ActorOptions, CollectorClock, KeeperCommand, ToAgent};
 use super::hello::Greeting;
+use super::last_heard::{LastHeardFiles, WRITE_EVERY};
 use super::mailbox::{Mailbox, MailboxItem, MailboxSender, mailbox};
 use super::refusal::StreamRefusal;
 use super::state::{
@@ -51,7 +51,7 @@ pub(super) fn begin(
         state,
         clock: options.clock,
         ledger: options.ledger,
-        cache: options.cache,
+        last_heard: options.last_heard,
         alert_news: options.alert_news,
         streams: BTreeMap::new(),
         paused: BTreeSet::new(),
@@ -79,7 +79,7 @@ struct Actor {
     state: KeeperState,
     clock: CollectorClock,
     ledger: Arc<dyn Ledger>,
-    cache: Option<Cache>,
+    last_heard: Option<LastHeardFiles>,
     streams: BTreeMap<StreamId, StreamHandle>,
     /// Have something, and must wait for the ledger.
     paused: BTreeSet<StreamId>,
@@ -105,11 +105,16 @@ impl Actor {
         mut line: mpsc::UnboundedReceiver<StreamId>,
         mut answers: mpsc::Receiver<LedgerAnswer>,
     ) {
+        // To put one timer off costs next to nothing.
+        let mut timer = std::pin::pin!(sleep_until(self.clock.start));
         loop {
             let wake = self
                 .state
                 .deadline_ms()
                 .map(|at_ms| self.clock.instant(at_ms));
+            if let Some(wake) = wake {
+                timer.as_mut().reset(wake);
+            }
             tokio::select! {
                 Some(answer) = answers.recv() => self.ledger_answered(answer),
                 command = to_do.recv() => match command {
@@ -125,7 +130,7 @@ impl Actor {
                         }
                     }
                 }
-                () = sleep_until(wake.unwrap_or(self.clock.start)), if wake.is_some() => {}
+                () = &mut timer, if wake.is_some() => {}
             }
             // After what had come in already: that is no silence. Under a flood there is always more of that.
             let now = self.clock.now();
@@ -142,7 +147,9 @@ impl Actor {
             self.say_trouble();
             self.show();
             // One agent that never stops must not keep the thread from others.
-            tokio::task::yield_now().await;
+            if !line.is_empty() {
+                tokio::task::yield_now().await;
+            }
         }
         let streams: Vec<StreamId> = self.streams.keys().copied().collect();
         for stream in streams {
@@ -180,6 +187,11 @@ impl Actor {
             KeeperCommand::NewTrust(trust) => self.state.new_trust(*trust),
             // Whoever asked may not wait any more.
             KeeperCommand::Turn(taken) => drop(taken.send(())),
+            KeeperCommand::Refresh(done) => {
+                self.state.refresh(now);
+                self.show();
+                let _ = done.send(());
+            }
             KeeperCommand::Stop => {}
         }
     }
@@ -406,15 +418,13 @@ impl Actor {
         if !Arc::ptr_eq(&before.alerts, &view.alerts) || before.tells() != view.tells() {
             self.alert_news.send_modify(|count| *count += 1);
         }
-        if let Some(cache) = self.cache.clone()
-            && self.copied.elapsed() >= COPY_EVERY
+        if let Some(last_heard) = self.last_heard.clone()
+            && self.copied.elapsed() >= WRITE_EVERY
         {
             self.copied = Instant::now();
-            tokio::task::spawn_blocking(move || {
-                if let Err(error) = cache.write(&view) {
-                    tracing::warn!("{error}: {:?}", std::error::Error::source(&error));
-                }
-            });
+            let now = self.clock.now();
+            // A disk that cannot be written is told by the ledger.
+            tokio::task::spawn_blocking(move || drop(last_heard.write(&view, now)));
         }
     }
 }

@@ -287,6 +287,7 @@ impl Events {
     /// When the ledger is to be asked again, or is to be called slow.
     pub(super) fn deadline_ms(&self) -> Option<u64> {
         Some(match self.on_its_way.as_ref()?.step {
+            Phase::Asked { .. } if self.trouble.is_some() => return None,
             Phase::Asked { since_ms } => since_ms.saturating_add(LEDGER_SLOW_MS),
             Phase::Append { at_ms } | Phase::Read { at_ms } => at_ms,
         })

@@ -14,9 +14,9 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::actor;
-use super::cache::Cache;
 use super::fresh_answers::AnswerCache;
 use super::hello::Greeting;
+use super::last_heard::LastHeardFiles;
 use super::mailbox::MailboxSender;
 use super::state::{AlertAnswer, KeeperState, LeaseAnswer, LeaseRequest, QuestionError};
 use super::view::ClusterView;
@@ -92,6 +92,8 @@ pub(super) enum KeeperCommand {
     NewTrust(Box<v1::NewTrust>),
     /// Somebody wants to know that it still takes its turns.
     Turn(oneshot::Sender<()>),
+    /// The same, and the rules run first.
+    Refresh(oneshot::Sender<()>),
     Stop,
 }
 
@@ -107,7 +109,7 @@ pub struct ActorOptions {
     /// The collector's own.
     pub version: &'static str,
     pub ledger: Arc<dyn Ledger>,
-    pub cache: Option<Cache>,
+    pub last_heard: Option<LastHeardFiles>,
     pub clock: CollectorClock,
     /// Random, of this run of the collector.
     pub writer: u64,
@@ -145,7 +147,7 @@ impl std::fmt::Debug for KeeperCommand {
 }
 
 impl Keeper {
-    /// Starts the actor. `remembered`: when reports were copied before this start.
+    /// Starts the actor. `remembered`: when nodes were heard before this start.
     pub fn start(beginning: ActorOptions, remembered: &[(NodeName, Timestamp)]) -> Option<Self> {
         let clock = beginning.clock;
         let mut state = KeeperState::new(
@@ -302,6 +304,14 @@ impl Keeper {
         let (taken, wait) = oneshot::channel();
         self.send(KeeperCommand::Turn(taken)).await;
         wait.await.is_ok()
+    }
+
+    /// Waits until the view is fit for a verdict.
+    pub async fn refresh(&self) {
+        let (done, wait) = oneshot::channel();
+        self.send(KeeperCommand::Refresh(done)).await;
+        // The view of an actor that has ended only gets older.
+        let _ = wait.await;
     }
 
     /// Ends the actor and its streams.

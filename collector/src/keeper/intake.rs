@@ -20,6 +20,7 @@ use super::fact_limits::{FactSizes, MAX_FACTS, memory_bytes};
 use super::hello::{MAX_NUMBER, boottime, quoted};
 use super::late_events::LateEventKind;
 use super::refusal::StreamRefusal;
+use super::shared_texts::compact;
 use super::{MAX_EVENT_BYTES, MAX_EVENTS};
 use crate::ledger::decision::SpoolId;
 
@@ -215,8 +216,11 @@ impl Intake {
             return failed(family, why, sent_ms);
         }
         match ReadFact::try_from(wire) {
-            Ok(fact) => DecodedFact {
-                fact: Arc::new(fact),
+            Ok(read) => DecodedFact {
+                fact: Arc::new(ReadFact {
+                    fact: compact(read.fact),
+                    ..read
+                }),
                 is_understood: true,
                 bytes,
             },

@@ -4,11 +4,11 @@
 //! the cluster's state, takes them in turn. Both are without I/O and clock, so that a simulation can drive them.
 //! The [`actor`] gives the state its messages, its time and its ledger, and publishes a [`view`] that nobody changes.
 
-pub mod cache;
 pub mod fresh_answers;
 pub mod handle;
 pub mod hello;
 pub mod intake;
+pub mod last_heard;
 pub mod late_events;
 pub mod mailbox;
 pub mod refusal;
@@ -25,6 +25,8 @@ mod pending_steps;
 mod questions;
 mod queue;
 pub(crate) mod rule_engine;
+mod rule_schedule;
+mod shared_texts;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -100,11 +102,10 @@ pub const LONE_WORD_MS: u64 = 600_000;
 pub const LONE_WORD_AGAIN_MS: u64 = 86_400_000;
 /// Questions to one node that wait for an answer.
 pub const MAX_QUESTIONS: usize = 8;
-/// The rules look at most this often, however large the cluster is, and after something changed this soon.
+
+/// After a change the rules run within this time, however large the cluster is.
 pub const LOOK_EVERY_MS: u64 = 100;
-/// They look sooner where it costs little: for so many nodes a millisecond later. A look at 32 nodes takes about 0.3 ms.
-pub const NODES_A_MS: usize = 4;
-/// And at least this often: time alone can end an incident, or a lease.
+/// And this often while seconds count.
 pub const LOOK_AGAIN_MS: u64 = 500;
 /// Steps of incidents that wait for the ledger. With more, the rules look and nothing is decided.
 pub const MAX_WAITING_STEPS: usize = 10_000;

@@ -16,13 +16,14 @@ use super::hello::Greeting;
 use super::intake::{DecodedFact, FactsMessage, HeartbeatMessage};
 use super::view::{AgedFact, NodeView};
 use super::{
-    CLONE_SAID_MS, CLONE_TIMES, CLONE_WITHIN_MS, CollectorRole, HEARS_NOTHING_AFTER_MS, Now,
-    SKEW_WORTH_SAYING_MS, StreamId,
+    CLONE_SAID_MS, CLONE_TIMES, CLONE_WITHIN_MS, CollectorRole, HEARS_NOTHING_AFTER_MS,
+    HEARTBEAT_MS, MISSED_HEARTBEATS, Now, SILENT_STREAM_ENDS_MS, SKEW_WORTH_SAYING_MS, StreamId,
 };
 use crate::ledger::decision::SpoolId;
 
 /// Openings of streams that are remembered.
 const MAX_OPENINGS: usize = 16;
+const SILENT_AFTER_MS: u64 = MISSED_HEARTBEATS * HEARTBEAT_MS as u64;
 
 #[derive(Debug)]
 pub(super) struct OpenStream {
@@ -252,15 +253,32 @@ impl NodeState {
         }
     }
 
-    /// The time for which a cloned identity is spoken of is over.
-    pub(super) fn forget_old(&mut self, now: Now) {
-        self.cloned = self
-            .cloned
-            .filter(|(at, _)| now.mono_ms < at.saturating_add(CLONE_SAID_MS));
+    /// When [`Self::tick`] has something to do. Each word of the node puts it off.
+    pub(super) fn deadline_ms(&self) -> Option<u64> {
+        let limit_ms = if self.is_silent {
+            SILENT_STREAM_ENDS_MS
+        } else {
+            SILENT_AFTER_MS
+        };
+        let silence = self
+            .stream
+            .as_ref()
+            .and(self.heard_ms)
+            .map(|heard_ms| heard_ms + limit_ms);
+        silence
+            .into_iter()
+            .chain(self.cloned.map(|(at, _)| at + CLONE_SAID_MS))
+            .min()
     }
 
-    pub(super) fn clone_said_until_ms(&self) -> Option<u64> {
-        self.cloned.map(|(at, _)| at.saturating_add(CLONE_SAID_MS))
+    /// Time has passed. Gives its stream, if that is dead.
+    pub(super) fn tick(&mut self, now: Now) -> Option<StreamId> {
+        self.cloned = self
+            .cloned
+            .filter(|(at, _)| now.mono_ms < at + CLONE_SAID_MS);
+        let silent_ms = now.mono_ms.saturating_sub(self.heard_ms?);
+        self.is_silent = silent_ms >= SILENT_AFTER_MS;
+        (silent_ms >= SILENT_STREAM_ENDS_MS).then_some(self.stream.as_ref()?.id)
     }
 
     fn hearing(&self) -> Hearing {

@@ -41,6 +41,8 @@ pub enum StreamRefusal {
     Silent { seconds: u64 },
     #[error("the agent does not take what the collector sends")]
     DoesNotRead,
+    #[error("{why}")]
+    NoMemory { why: String },
     #[error(
         "events were not taken while the ledger could not be written: connect again and send them again"
     )]
@@ -69,7 +71,7 @@ impl StreamRefusal {
             Self::Version { .. } => Code::FailedPrecondition,
             Self::Newer { .. } => Code::Aborted,
             Self::Silent { .. } => Code::DeadlineExceeded,
-            Self::DoesNotRead => Code::ResourceExhausted,
+            Self::NoMemory { .. } | Self::DoesNotRead => Code::ResourceExhausted,
             Self::EventsNotTaken | Self::Ends => Code::Unavailable,
         }
     }

@@ -1,14 +1,11 @@
 //! What the collector makes of what it hears: the rules look at the cluster, and incidents come of what they find.
-//!
-//! They look soon after something changed, and otherwise twice a second, because time alone can make a reading too old or end
-//! an incident.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use facts::name::NodeName;
 use facts::report::Family;
-use model::cluster::{Cluster, HeldFact, NodeFacts};
+use model::cluster::{Cluster, HeldFact, NodeFacts, limit_ms};
 use model::finding::Finding;
 use model::fleet::FleetFinding;
 use model::glance;
@@ -20,11 +17,15 @@ use model::scene::Scene;
 
 use crate::declarations::Declarations;
 
+use super::Now;
+use super::rule_schedule::RuleSchedule;
 use super::view::{AgedFact, ClusterView, NodeView};
-use super::{LOOK_AGAIN_MS, LOOK_EVERY_MS, NODES_A_MS, Now};
 
 /// Findings that are said without an incident, while nothing can be written.
 const MAX_NOT_WRITTEN: usize = 50;
+
+/// A clock that moves by more between two heartbeats was set.
+const CLOCK_JUMP_MS: u64 = 250;
 
 /// The steps that the rules lead to, to be written down.
 #[derive(Debug)]
@@ -40,10 +41,8 @@ pub(super) struct RuleEngine {
     watch: IncidentWatch,
     lease_watch: maintenance::LeaseWatch,
     found: Arc<Vec<Finding>>,
-    /// The cluster as the rules saw it last.
     seen: Arc<Cluster>,
-    looked_ms: u64,
-    has_news: bool,
+    pub(super) schedule: RuleSchedule,
     /// What open incidents were compared with is known again.
     has_recalled: bool,
     is_observer: bool,
@@ -51,6 +50,8 @@ pub(super) struct RuleEngine {
 
 impl RuleEngine {
     pub(super) fn new(declared: Declarations, is_observer: bool) -> Self {
+        let mut schedule = RuleSchedule::default();
+        schedule.has_news = true;
         Self {
             cluster: Cluster::default(),
             watch: IncidentWatch::waiting(declared.window_ms),
@@ -58,8 +59,7 @@ impl RuleEngine {
             lease_watch: maintenance::LeaseWatch::default(),
             found: Arc::default(),
             seen: Arc::default(),
-            looked_ms: 0,
-            has_news: true,
+            schedule,
             has_recalled: false,
             is_observer,
         }
@@ -69,28 +69,21 @@ impl RuleEngine {
         let seen = seen(view);
         let before = self.cluster.nodes.get(node);
         let is_known = before.is_some();
-        self.has_news |= before.is_some_and(|before| is_news(&before.seen, &seen));
+        self.schedule.has_news |= before.is_some_and(|before| is_news(&before.seen, &seen, now));
+        self.schedule.heard_a_node(now.mono_ms);
         self.cluster.apply(node, seen, now);
         // One beyond those that are kept is none, however often it speaks.
-        self.has_news |= !is_known && self.cluster.nodes.contains_key(node);
+        self.schedule.has_news |= !is_known && self.cluster.nodes.contains_key(node);
     }
 
     pub(super) fn forget(&mut self, node: &NodeName) {
         self.cluster.forget(node);
-        self.has_news = true;
+        self.schedule.has_news = true;
     }
 
     /// When [`Self::evaluate`] is to be called at the latest.
-    pub(super) fn deadline_ms(&self) -> u64 {
-        let nodes = self.cluster.nodes.len();
-        let soon_ms = u64::try_from(nodes / NODES_A_MS).unwrap_or(u64::MAX);
-        let soon_ms = self.looked_ms + soon_ms.saturating_add(1).min(LOOK_EVERY_MS);
-        if self.has_news {
-            return soon_ms;
-        }
-        let again_ms = self.looked_ms.saturating_add(LOOK_AGAIN_MS);
-        let settled_ms = self.watch.settled_ms().unwrap_or(again_ms);
-        settled_ms.clamp(soon_ms, again_ms)
+    pub(super) fn deadline_ms(&self) -> Option<u64> {
+        self.schedule.deadline_ms(self.cluster.nodes.len())
     }
 
     /// What the rules find now, and what is to be written down because of it. Without `incidents` (they could not be
@@ -101,10 +94,9 @@ impl RuleEngine {
         leases: Option<&Leases>,
         now: Now,
     ) -> RuleDecisions {
-        self.looked_ms = now.mono_ms;
-        self.has_news = false;
+        let mut runs_rules = self.schedule.begin_turn(now.mono_ms);
         if let Some(incidents) = incidents.filter(|_| !self.has_recalled) {
-            self.has_recalled = true;
+            (self.has_recalled, runs_rules) = (true, true);
             self.cluster.recall(incidents.recalls());
         }
         let scene = self
@@ -112,11 +104,23 @@ impl RuleEngine {
             .scene(&self.cluster, now)
             .with_leases(leases)
             .seen_by_observer(self.is_observer);
-        let found = rule::findings(&scene);
+        if let Some(found) = runs_rules
+            .then(|| rule::findings(&scene))
+            .filter(|found| *found != *self.found)
+        {
+            self.found = Arc::new(found);
+            self.schedule.stay_awake(now.mono_ms);
+        }
+        let found = Arc::clone(&self.found);
         let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
         let lease_steps = leases.map(|leases| self.lease_watch.update(leases, &found, &scene));
-        self.found = Arc::new(found);
-        self.seen = Arc::new(self.cluster.clone());
+        self.schedule.settled_ms = incidents.and(self.watch.settled_ms());
+        self.schedule.is_tense = leases.is_some_and(|leases| leases.current().is_some())
+            || self
+                .cluster
+                .nodes
+                .values()
+                .any(|node| !node.is_speaking(now));
         RuleDecisions {
             incidents: steps.unwrap_or_default(),
             leases: lease_steps.unwrap_or_default(),
@@ -162,7 +166,11 @@ impl RuleEngine {
     }
 
     /// The cluster as the rules saw it last: who asks judges what they judged.
-    pub(super) fn cluster(&self) -> Arc<Cluster> {
+    pub(super) fn cluster(&mut self) -> Arc<Cluster> {
+        // Without news only the ages are newer.
+        if !self.schedule.has_news {
+            self.seen = Arc::new(self.cluster.clone());
+        }
         Arc::clone(&self.seen)
     }
 
@@ -186,15 +194,21 @@ pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVot
 }
 
 /// Not a heartbeat, which only makes young again what is known: thousands of agents send one every two seconds.
-fn is_news(before: &NodeFacts, now: &NodeFacts) -> bool {
-    let is_same = |((family, held), (other, other_held)): ((&_, &HeldFact), (&_, &HeldFact))| {
-        family == other && Arc::ptr_eq(&held.fact, &other_held.fact)
+fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
+    let then = Now {
+        mono_ms: before.heard_at_ms.unwrap_or_default(),
+        ..now
     };
-    let facts = before.facts.iter().zip(&now.facts);
-    before.hearing != now.hearing
-        || before.boot_id != now.boot_id
-        || before.facts.len() != now.facts.len()
-        || !facts.into_iter().all(is_same)
+    let is_fresh =
+        |at| move |(family, held): (&Family, &HeldFact)| held.age_ms(at) <= limit_ms(*family);
+    let skew_ms = |facts: &NodeFacts| facts.skew_ms.unwrap_or_default();
+    !before.is_same_but_ages(seen)
+        || skew_ms(before).abs_diff(skew_ms(seen)) > CLOCK_JUMP_MS
+        || before
+            .facts
+            .iter()
+            .map(is_fresh(then))
+            .ne(seen.facts.iter().map(is_fresh(now)))
 }
 
 fn seen(view: &NodeView) -> NodeFacts {

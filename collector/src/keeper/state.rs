@@ -30,7 +30,7 @@ use super::questions::{Answered, PendingQuestions};
 use super::refusal::StreamRefusal;
 use super::rule_engine::RuleEngine;
 use super::view::{ClusterView, NodeView, TooLarge};
-use super::{CollectorRole, HEARTBEAT_MS, MISSED_HEARTBEATS, Now, SILENT_STREAM_ENDS_MS, StreamId};
+use super::{CollectorRole, Now, SILENT_STREAM_ENDS_MS, StreamId};
 use crate::declarations::Declarations;
 use crate::ledger::Snapshot;
 pub use alerts::AlertAnswer;
@@ -63,15 +63,6 @@ pub enum Output {
     Alerted { question: u64, answer: AlertAnswer },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Deadline {
-    /// The node may be silent by then.
-    Silent(NodeName),
-    /// Its stream may be dead by then.
-    Dead(StreamId),
-    CloneOver(NodeName),
-}
-
 /// One cluster.
 #[derive(Debug)]
 pub struct KeeperState {
@@ -92,7 +83,7 @@ pub struct KeeperState {
     endings: Vec<String>,
     trust: Option<v1::NewTrust>,
     alerts_asked: Vec<(u64, alert::AlertTransition)>,
-    deadlines: BTreeSet<(u64, Deadline)>,
+
     outputs: VecDeque<Output>,
     views: BTreeMap<NodeName, Arc<NodeView>>,
     changed: BTreeSet<NodeName>,
@@ -126,7 +117,7 @@ impl KeeperState {
             endings: Vec::new(),
             trust: None,
             alerts_asked: Vec::new(),
-            deadlines: BTreeSet::new(),
+
             outputs: VecDeque::new(),
             views: BTreeMap::new(),
             changed: BTreeSet::new(),
@@ -147,7 +138,7 @@ impl KeeperState {
         self.touch(name);
     }
 
-    /// When a report of it was kept on disk, before this collector started.
+    /// When it was heard last, before this collector started.
     pub fn remembered(&mut self, name: &NodeName, before: Timestamp) {
         self.node(name).before = Some(before);
         self.touch(name);
@@ -197,15 +188,7 @@ impl KeeperState {
         node.contests = contests;
         node.compare_spool(greeting, kept.up_to);
         node.opened(stream, greeting, now);
-        if let Some(until_ms) = node.clone_said_until_ms() {
-            self.deadlines
-                .insert((until_ms, Deadline::CloneOver(name.clone())));
-        }
-        let silent_ms = now.mono_ms.saturating_add(silent_after_ms());
-        self.deadlines
-            .insert((silent_ms, Deadline::Silent(name.clone())));
-        let dead_ms = now.mono_ms.saturating_add(SILENT_STREAM_ENDS_MS);
-        self.deadlines.insert((dead_ms, Deadline::Dead(stream)));
+
         self.look_who_decides(now);
         self.welcome(stream, greeting, kept.up_to);
         self.tell_trust(stream, greeting);
@@ -281,17 +264,15 @@ impl KeeperState {
 
     /// Time has passed.
     pub fn tick(&mut self, now: Now) {
-        while let Some((at_ms, _)) = self.deadlines.first()
-            && *at_ms <= now.mono_ms
-            && let Some((_, deadline)) = self.deadlines.pop_first()
-        {
-            self.due(deadline, now);
+        let is_due =
+            |node: &NodeState| node.deadline_ms().is_some_and(|at_ms| at_ms <= now.mono_ms);
+        let due = self.nodes.iter().filter(|(_, node)| is_due(node));
+        for name in Vec::from_iter(due.map(|(name, _)| name.clone())) {
+            self.due(&name, now);
         }
         let late = self.questions.late(now);
         self.hand_out(late);
-        if self.events.trouble(now).is_some() {
-            self.has_changed = true;
-        }
+        self.has_changed |= self.events.notice_trouble(now);
         self.look_who_decides(now);
         let is_authority = self.is_authority();
         if self.deciding.take_news(is_authority, now) {
@@ -303,10 +284,10 @@ impl KeeperState {
 
     /// When [`Self::tick`] is to be called at the latest.
     pub fn deadline_ms(&self) -> Option<u64> {
-        let first = self.deadlines.first().map(|(at_ms, _)| *at_ms);
+        let first = self.nodes.values().filter_map(NodeState::deadline_ms).min();
         let all = [
             first,
-            Some(self.rules.deadline_ms()),
+            self.rules.deadline_ms(),
             self.questions.deadline_ms(),
             self.events.deadline_ms(),
             self.deciding.deadline_ms(self.is_authority()),
@@ -379,11 +360,31 @@ impl KeeperState {
     /// The rules look, if it is time, and what comes of it goes to the ledger.
     fn understand(&mut self, now: Now) {
         self.see(now);
-        if self.rules.deadline_ms() > now.mono_ms {
-            return;
+        if self
+            .rules
+            .deadline_ms()
+            .is_some_and(|at_ms| at_ms <= now.mono_ms)
+        {
+            self.evaluate(now);
         }
+    }
+
+    /// Before a verdict: the rules of a quiet cluster may not have run for a while.
+    pub fn refresh(&mut self, now: Now) {
+        self.see(now);
+        if !self.rules.schedule.is_current(now.mono_ms) {
+            self.rules.schedule.has_news = true;
+            self.evaluate(now);
+            self.ask_ledger(now);
+        }
+    }
+
+    fn evaluate(&mut self, now: Now) {
         let (incidents, leases) = (self.events.incidents(), self.events.leases());
         let decided = self.rules.evaluate(incidents, leases, now);
+        if !decided.incidents.is_empty() {
+            self.rules.schedule.stay_awake(now.mono_ms);
+        }
         self.events.decide(decided.incidents);
         self.events.decide_leases(decided.leases);
         self.alert(now);
@@ -403,47 +404,12 @@ impl KeeperState {
         self.deciding.agreed()
     }
 
-    fn due(&mut self, deadline: Deadline, now: Now) {
-        match deadline {
-            Deadline::Silent(name) => {
-                let Some(node) = self.nodes.get_mut(&name) else {
-                    return;
-                };
-                let (Some(heard_ms), Some(_)) = (node.heard_ms, &node.stream) else {
-                    return;
-                };
-                let silent_ms = heard_ms.saturating_add(silent_after_ms());
-                if silent_ms <= now.mono_ms {
-                    node.is_silent = true;
-                    self.touch(&name);
-                }
-                // Heard again it may be silent again.
-                let next_ms = silent_ms.max(now.mono_ms.saturating_add(u64::from(HEARTBEAT_MS)));
-                self.deadlines.insert((next_ms, Deadline::Silent(name)));
-            }
-            Deadline::Dead(stream) => {
-                let name = self.streams.get(&stream);
-                let Some(heard_ms) = name
-                    .and_then(|name| self.nodes.get(name))
-                    .and_then(|node| node.heard_ms)
-                else {
-                    return;
-                };
-                let dead_ms = heard_ms.saturating_add(SILENT_STREAM_ENDS_MS);
-                if dead_ms <= now.mono_ms {
-                    let seconds = SILENT_STREAM_ENDS_MS / 1000;
-                    self.end(stream, StreamRefusal::Silent { seconds });
-                } else {
-                    self.deadlines.insert((dead_ms, Deadline::Dead(stream)));
-                }
-            }
-            Deadline::CloneOver(name) => {
-                if let Some(node) = self.nodes.get_mut(&name) {
-                    node.forget_old(now);
-                    self.touch(&name);
-                }
-            }
+    fn due(&mut self, name: &NodeName, now: Now) {
+        if let Some(dead) = self.node(name).tick(now) {
+            let seconds = SILENT_STREAM_ENDS_MS / 1000;
+            self.end(dead, StreamRefusal::Silent { seconds });
         }
+        self.touch(name);
     }
 
     fn end(&mut self, stream: StreamId, refusal: StreamRefusal) {
@@ -461,8 +427,6 @@ impl KeeperState {
         let node = self.node(&name);
         if node.stream.as_ref().is_some_and(|open| open.id == stream) {
             node.closed();
-            self.deadlines
-                .retain(|(_, deadline)| *deadline != Deadline::Silent(name.clone()));
         }
         self.touch(&name);
     }
@@ -483,8 +447,4 @@ impl KeeperState {
         self.changed.insert(name.clone());
         self.has_changed = true;
     }
-}
-
-fn silent_after_ms() -> u64 {
-    MISSED_HEARTBEATS * u64::from(HEARTBEAT_MS)
 }

@@ -76,6 +76,13 @@ pub struct Decision {
     pub alerts: Vec<alert::AlertTransition>,
 }
 
+impl Decision {
+    /// Whether it holds more than events.
+    pub fn has_steps(&self) -> bool {
+        !(self.transitions.is_empty() && self.leases.is_empty() && self.alerts.is_empty())
+    }
+}
+
 /// A decision in its place. The events' bodies are not repeated here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LedgerRecord {

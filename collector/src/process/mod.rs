@@ -2,5 +2,6 @@
 
 pub(crate) mod log;
 pub(crate) mod machine;
+pub(crate) mod memory;
 pub(crate) mod owner;
 pub(crate) mod systemd;

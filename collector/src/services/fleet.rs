@@ -28,6 +28,7 @@ use crate::keeper::hello::{self, Greeting};
 use crate::keeper::intake::Intake;
 use crate::keeper::mailbox::MailboxSender;
 use crate::keeper::refusal::StreamRefusal;
+use crate::process::memory;
 
 /// How long a stream may be open without a Hello.
 const HELLO_WITHIN: Duration = Duration::from_secs(10);
@@ -254,6 +255,17 @@ impl AgentStream {
             .keeper_or_living_decider(&self.cluster)
             .await
             .map_err(Status::from)?;
+        // A node that was heard before has its memory already.
+        if keeper
+            .view()
+            .nodes
+            .get(&self.node)
+            .is_none_or(|node| node.heard_at_ms.is_none())
+        {
+            memory::check_room().map_err(|full| StreamRefusal::NoMemory {
+                why: full.to_string(),
+            })?;
+        }
         greeting.addresses = self.identities.addresses();
         Ok((keeper, greeting))
     }
@@ -339,6 +351,7 @@ fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
         StreamRefusal::OtherCluster { .. } => Some(RefusalReason::OtherCluster),
         StreamRefusal::Version { .. } => Some(RefusalReason::Version),
         StreamRefusal::Revoked { .. } => Some(RefusalReason::Revoked),
+        StreamRefusal::NoMemory { .. } => Some(RefusalReason::NoMemory),
         StreamRefusal::Left { .. } => Some(RefusalReason::NotListed),
         StreamRefusal::Newer { .. }
         | StreamRefusal::Silent { .. }

@@ -133,6 +133,7 @@ impl GateService {
                 ));
             }
         };
+        keeper.refresh().await;
         let view = keeper.view();
         if let Err(why) = self.keepers.confirm(&view).await {
             let remedy = "ask again in a moment; `quorate status` shows the members".to_owned();

@@ -151,11 +151,12 @@ impl Judging {
                 sleep(ASKING_PACE).await;
                 continue;
             };
+            let why_not = self.judge.judging_keeper(&self.cluster).await.err();
             let mut views = keeper.views();
             let view = Arc::clone(&views.borrow_and_update());
             let (begun, version) = (Instant::now(), PageVersion::of(&view));
             let said = just_said.borrow().clone().unwrap_or_default();
-            let why_not = self.judge.judging_keeper(&self.cluster).await.err();
+
             let outlook = self.judge(keeper.now(), view, said, why_not).await;
             sender.send_replace(Some(Arc::new(outlook)));
             sleep((begun.elapsed() * REST).min(LONGEST_REST)).await;

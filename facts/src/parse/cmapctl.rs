@@ -31,8 +31,8 @@ pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
             ("totem.key", CmapValue::Str(_)) => CmapValue::Str(SECRET.to_owned()),
             (_, value) => value,
         };
-        if map.keys.len() < MAX_KEYS || map.keys.contains_key(&key) {
-            map.keys.insert(key, value);
+        if map.keys.len() < MAX_KEYS || map.keys.contains_key(key.as_str()) {
+            map.keys.insert(key.into(), value);
         } else {
             let (_, dropped) = over.get_or_insert((line, 0_usize));
             *dropped += 1;
@@ -91,10 +91,7 @@ fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), Bad
         ("u64", Some(number)) => CmapValue::U64(line.number(number, "the value")?),
         ("flt", Some(number)) => CmapValue::Flt(finite(line, number)?),
         ("dbl", Some(number)) => CmapValue::Dbl(finite(line, number)?),
-        (kind, Some(text)) => CmapValue::Other {
-            kind: kind.to_owned(),
-            text: text.to_owned(),
-        },
+        (_, Some(text)) => CmapValue::Other(text.to_owned()),
     };
     Ok((entry.key.to_owned(), value))
 }
@@ -227,10 +224,7 @@ mod tests {
             "k",
             &CmapValue::Bin(Some("\\x00a".into())),
         );
-        let other = CmapValue::Other {
-            kind: "u128".into(),
-            text: "7".into(),
-        };
+        let other = CmapValue::Other("7".into());
         check("k (u128) = 7", "k", &other);
     }
 

@@ -90,7 +90,7 @@ impl Cluster {
             .or_insert_with(|| Arc::new(Node::new(node.clone())));
         let kept = Arc::make_mut(kept);
         for recall in self.recalled.remove(node).unwrap_or_default() {
-            kept.past.recall(&recall);
+            Arc::make_mut(&mut kept.past).recall(&recall);
         }
         kept.apply(seen, now);
     }
@@ -102,7 +102,7 @@ impl Cluster {
     ) {
         for (node, recall) in recalls {
             match self.nodes.get_mut(node) {
-                Some(node) => Arc::make_mut(node).past.recall(recall),
+                Some(node) => Arc::make_mut(&mut Arc::make_mut(node).past).recall(recall),
                 None => {
                     let later = self.recalled.entry(node.clone()).or_default();
                     later.insert(recall.clone());

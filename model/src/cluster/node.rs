@@ -37,6 +37,13 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
+    /// As after a heartbeat.
+    pub fn is_same_but_ages(&self, other: &Self) -> bool {
+        let [own, others] =
+            [self, other].map(|node| node.facts.values().map(|held| Arc::as_ptr(&held.fact)));
+        self.hearing == other.hearing && self.boot_id == other.boot_id && own.eq(others)
+    }
+
     pub fn never_heard() -> Self {
         Self {
             hearing: Hearing::NeverHeard,
@@ -56,7 +63,8 @@ const SPEAKS_WITHIN_MS: u64 = 8_000;
 pub struct Node {
     pub name: NodeName,
     pub seen: NodeFacts,
-    pub past: NodePast,
+    /// Shared with copies of the node until it changes.
+    pub past: Arc<NodePast>,
 }
 
 impl Node {
@@ -64,13 +72,17 @@ impl Node {
         Self {
             name,
             seen: NodeFacts::never_heard(),
-            past: NodePast::default(),
+            past: Arc::default(),
         }
     }
 
     pub(super) fn apply(&mut self, seen: NodeFacts, now: Now) {
-        self.past.learn(&self.seen, &seen, now);
-        self.past.learn_countdowns(&self.name, &seen, now);
+        // A way down that was recalled may be over already.
+        if !self.seen.is_same_but_ages(&seen) || self.past.going_down.is_some() {
+            let past = Arc::make_mut(&mut self.past);
+            past.learn(&self.seen, &seen, now);
+            past.learn_countdowns(&self.name, &seen, now);
+        }
         self.seen = seen;
     }
 

@@ -70,7 +70,7 @@ struct NodeJson {
     heard_at_ms: Option<u64>,
     boot_id: String,
     skew_ms: Option<i64>,
-    past: NodePast,
+    past: Arc<NodePast>,
     facts: BTreeMap<Family, HeldJson>,
 }
 

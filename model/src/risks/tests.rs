@@ -61,11 +61,11 @@ fn unknown_switches_make_the_distance_an_upper_bound() {
         }
         value(&mut report.bonds)[0].partner_mac = None;
     });
-    world
-        .cluster
-        .nodes
-        .values_mut()
-        .for_each(|node| std::sync::Arc::make_mut(node).past.ports.clear());
+    world.cluster.nodes.values_mut().for_each(|node| {
+        std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).past)
+            .ports
+            .clear()
+    });
     let told = edge(&mut what_if(&world, &Site::default()));
     assert_eq!(told.to_string(), "at most 1 (switches of 24 ports unknown)");
 }

@@ -103,7 +103,7 @@ mod tests {
             world.edit("pve-03", |report| forget_speed(report, driver));
             // A collector that has just begun has no past of it.
             let node = world.cluster.nodes.values_mut().nth(2).unwrap();
-            std::sync::Arc::make_mut(node).past = crate::cluster::NodePast::default();
+            std::sync::Arc::make_mut(node).past = crate::cluster::NodePast::default().into();
             assert_eq!(world.found(RULE).len(), findings, "{driver}");
         }
     }

@@ -118,9 +118,7 @@ mod tests {
                     CmapValue::U32(us(from, to)),
                 )
             });
-            let cmap = Cmap {
-                keys: keys.collect(),
-            };
+            let cmap = Cmap::from_iter(keys);
             world.edit(&format!("pve-{from:02}"), |report| {
                 report.cmap = known(cmap)
             });

@@ -111,7 +111,7 @@ mod tests {
             )
         });
         world.edit("pve-01", |report| {
-            report.cmap = known(Cmap { keys: keys.into() })
+            report.cmap = known(Cmap::from_iter(keys))
         });
         world.advance_s(10);
     }

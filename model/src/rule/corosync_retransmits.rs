@@ -49,8 +49,8 @@ mod tests {
     const RULE: &str = "corosync-retransmits";
 
     fn sent_again(world: &mut World, count: u64) {
-        let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))].into();
-        world.edit("pve-01", |report| report.cmap = known(Cmap { keys }));
+        let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))];
+        world.edit("pve-01", |report| report.cmap = known(Cmap::from_iter(keys)));
         world.advance_s(60);
     }
 

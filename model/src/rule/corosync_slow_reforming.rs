@@ -49,7 +49,7 @@ mod tests {
         let keys = [("token", token), ("consensus", consensus)]
             .map(|(key, ms)| (format!("runtime.config.totem.{key}"), CmapValue::U32(ms)));
         world.edit("pve-01", |report| {
-            report.cmap = known(Cmap { keys: keys.into() })
+            report.cmap = known(Cmap::from_iter(keys))
         });
     }
 

@@ -94,7 +94,7 @@ mod tests {
 
     fn forget(world: &mut World) {
         for node in world.cluster.nodes.values_mut() {
-            std::sync::Arc::make_mut(node).past = NodePast::default();
+            std::sync::Arc::make_mut(node).past = NodePast::default().into();
         }
     }
 

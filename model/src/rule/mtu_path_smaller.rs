@@ -162,9 +162,7 @@ mod tests {
         let mut world = World::healthy();
         world.edit_all(|_, report| {
             let key = "runtime.config.totem.knet_mtu".to_owned();
-            report.cmap = known(Cmap {
-                keys: [(key, CmapValue::U32(knet_mtu))].into(),
-            });
+            report.cmap = known(Cmap::from_iter([(key, CmapValue::U32(knet_mtu))]));
             value(&mut report.links)[2].mtu_bytes = Some(mtu);
             let links = value(&mut report.corosync).links.as_mut().unwrap();
             for peer in links[1].peers.as_mut().unwrap() {

@@ -392,7 +392,7 @@ mod tests {
         let mut world = World::healthy();
         let forget = |world: &mut World| {
             for node in world.cluster.nodes.values_mut() {
-                for port in std::sync::Arc::make_mut(node).past.ports.values_mut() {
+                for port in std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).past).ports.values_mut() {
                     (port.chassis, port.lacp_partner) = (None, None);
                 }
             }

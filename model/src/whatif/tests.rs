@@ -127,11 +127,7 @@ pub(crate) fn with_qdevice(world: &mut World) {
 pub(crate) fn token(world: &mut World, token_ms: u64, consensus_ms: u64) {
     let key = |name: &str, ms| (format!("runtime.config.totem.{name}"), CmapValue::U64(ms));
     let keys = [key("token", token_ms), key("consensus", consensus_ms)].into();
-    world.edit_all(|_, report| {
-        report.cmap = known(Cmap {
-            keys: BTreeMap::clone(&keys),
-        })
-    });
+    world.edit_all(|_, report| report.cmap = known(Cmap::from_iter(BTreeMap::clone(&keys))));
 }
 
 /// Two nodes do not hear each other over this link.

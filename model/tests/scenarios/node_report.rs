@@ -586,7 +586,7 @@ fn cmap(site: &Site, ring: &Ring, node: &Node) -> Cmap {
             set(key, ring.is_up((node.id, peer.id, shape.number)).into());
         }
     }
-    Cmap { keys }
+    Cmap::from_iter(keys)
 }
 
 fn neighbour(site: &Site, card: &Card, now: &Moment) -> Option<Neighbour> {

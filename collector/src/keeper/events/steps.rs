@@ -7,6 +7,7 @@ use model::incident::{IncidentTransition, Incidents};
 use model::lease::{self, Leases};
 
 use super::Events;
+use crate::keeper::Now;
 
 /// The fate of a step that somebody asked for.
 #[derive(Debug, Clone, PartialEq)]
@@ -61,6 +62,12 @@ impl Events {
 
     pub(in crate::keeper) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
         self.steps.decide_alerts(steps);
+    }
+
+    /// Whether nothing can be kept now. A ledger that is slow needs no timer any more after this.
+    pub(in crate::keeper) fn notice_trouble(&mut self, now: Now) -> bool {
+        self.trouble = self.trouble(now);
+        self.trouble.is_some()
     }
 
     /// What the ledger holds was read, and nobody of a higher epoch writes there.

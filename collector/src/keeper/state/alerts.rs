@@ -35,6 +35,7 @@ impl KeeperState {
             Arc::make_mut(&mut policy).weekly = None;
         }
         self.policy = policy;
+        self.rules.schedule.has_news = true;
     }
 
     /// An observer tells in the place of the collector that decides, as long as most nodes do not reach that.

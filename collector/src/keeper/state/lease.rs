@@ -124,7 +124,7 @@ impl KeeperState {
         ask: &LeaseRequest,
         now: Now,
     ) -> Result<(), Box<LeaseAnswer>> {
-        self.see(now);
+        self.refresh(now);
         let leases = self.decides(now).map_err(|verdict| {
             Box::new(LeaseAnswer {
                 verdict,

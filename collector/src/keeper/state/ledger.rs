@@ -2,7 +2,7 @@
 
 use facts::name::NodeName;
 
-use super::{KeeperState, Output};
+use super::{KeeperState, LedgerRequest, Output};
 use crate::keeper::Now;
 use crate::keeper::refusal::StreamRefusal;
 use crate::ledger::decision::{LedgerRecord, SpoolId};
@@ -27,6 +27,7 @@ impl KeeperState {
     /// What the ledger has behind the revision that was named, and what all of it adds up to, read after that.
     pub fn read(&mut self, read: Result<(Vec<LedgerRecord>, Snapshot), String>, now: Now) {
         let rows = self.events.read(read, now);
+        self.rules.schedule.stay_awake(now.mono_ms);
         self.kept_more(rows, now);
     }
 
@@ -51,6 +52,9 @@ impl KeeperState {
 
     pub(super) fn ask_ledger(&mut self, now: Now) {
         if let Some(wish) = self.events.next_wish(now) {
+            if matches!(&wish, LedgerRequest::Append { decision, .. } if decision.has_steps()) {
+                self.rules.schedule.stay_awake(now.mono_ms);
+            }
             self.outputs.push_back(Output::Ledger(wish));
         }
     }

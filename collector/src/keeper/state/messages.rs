@@ -43,6 +43,7 @@ impl KeeperState {
             }
         }
         self.has_changed = true;
+        self.rules.schedule.has_news = true;
     }
 
     /// What the facts of a node may take: what the others leave, and its share in any case.

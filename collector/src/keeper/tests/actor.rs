@@ -21,7 +21,7 @@ use crate::keeper::mailbox::MailboxSender;
 use crate::keeper::questions::QuestionError;
 use crate::keeper::refusal::StreamRefusal;
 use crate::keeper::state::BeginLease;
-use crate::keeper::{CollectorRole, cache::Cache};
+use crate::keeper::{CollectorRole, last_heard::LastHeardFiles};
 use crate::ledger::testing::Memory;
 use crate::ledger::{EventsWanted, Ledger as _};
 
@@ -46,7 +46,7 @@ fn cluster() -> ClusterId {
     ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap()
 }
 
-pub(crate) fn keeper(ledger: Arc<Memory>, cache: Option<Cache>) -> Keeper {
+pub(crate) fn keeper(ledger: Arc<Memory>, last_heard: Option<LastHeardFiles>) -> Keeper {
     let snapshot = ledger.snapshot_now(&cluster()).unwrap();
     let beginning = ActorOptions {
         alert_news: tokio::sync::watch::Sender::default(),
@@ -61,7 +61,7 @@ pub(crate) fn keeper(ledger: Arc<Memory>, cache: Option<Cache>) -> Keeper {
         },
         version: "0.1.0",
         ledger,
-        cache,
+        last_heard,
         clock: CollectorClock::start(),
         writer: 1,
         snapshot: Ok(snapshot),
@@ -302,10 +302,10 @@ async fn a_question_that_is_not_answered_ends_after_its_time() {
 }
 
 #[tokio::test]
-async fn the_copy_of_a_report_is_read_again_as_a_hint_and_no_more() {
+async fn it_is_remembered_when_a_node_was_heard() {
     let dir = tempfile::tempdir().unwrap();
-    let cache = Cache::new(dir.path().join("reports"));
-    assert_eq!(cache.read(&cluster()).unwrap(), []);
+    let last_heard = LastHeardFiles(dir.path().join("reports"));
+    assert!(last_heard.read(&cluster()).is_empty());
     let keeper = keeper(Arc::new(Memory::new()), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     agent
@@ -322,9 +322,6 @@ async fn the_copy_of_a_report_is_read_again_as_a_hint_and_no_more() {
         .await
         .unwrap()
         .clone();
-    cache.write(&view).unwrap();
-    let copies = cache.read(&cluster()).unwrap();
-    assert_eq!(copies.len(), 1);
-    assert_eq!(copies[0].node, node);
-    assert_eq!(copies[0].report.facts.len(), 1);
+    last_heard.write(&view, keeper.now()).unwrap();
+    assert!(last_heard.read(&cluster()).into_keys().eq([node]));
 }

@@ -36,7 +36,7 @@ fn begun_anew(world: &mut World) {
         .cluster
         .nodes
         .values_mut()
-        .for_each(|node| std::sync::Arc::make_mut(node).past = NodePast::default());
+        .for_each(|node| std::sync::Arc::make_mut(node).past = NodePast::default().into());
 }
 
 pub(super) fn conf(report: &mut NodeReport, slaves: &[&str]) {

@@ -73,7 +73,7 @@ fn cmap(second: u64) -> Fact {
         "stats.srp.time_since_token_last_received".to_owned(),
         wavering(second, 9),
     );
-    Fact::Cmap(known(Cmap { keys }))
+    Fact::Cmap(known(Cmap::from_iter(keys)))
 }
 
 fn links() -> Fact {

@@ -248,7 +248,5 @@ fn without_services(situation: &Situation) -> Ha {
 
 fn slow_token() -> Cmap {
     let key = |name: &str, ms| (format!("runtime.config.totem.{name}"), CmapValue::U64(ms));
-    Cmap {
-        keys: [key("token", 15_000), key("consensus", 18_000)].into(),
-    }
+    Cmap::from_iter([key("token", 15_000), key("consensus", 18_000)])
 }

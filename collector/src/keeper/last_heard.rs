@@ -1,0 +1,43 @@
+//! When each node was heard last, as one small file for each cluster: a hint for people after a restart, and never evidence.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use facts::identity::ClusterId;
+use facts::name::NodeName;
+use jiff::Timestamp;
+
+use super::Now;
+use super::view::ClusterView;
+
+pub const WRITE_EVERY: Duration = Duration::from_mins(5);
+
+/// Their folder. All calls block.
+#[derive(Debug, Clone)]
+pub struct LastHeardFiles(pub PathBuf);
+
+impl LastHeardFiles {
+    pub fn write(&self, view: &ClusterView, now: Now) -> io::Result<()> {
+        let mut heard = self.read(&view.cluster);
+        heard.retain(|name, _| view.nodes.contains_key(name));
+        heard.extend(view.nodes.iter().filter_map(|(name, node)| {
+            let unix_ms = now
+                .unix_ms
+                .saturating_sub_unsigned(now.mono_ms.saturating_sub(node.heard_at_ms?));
+            Some((name.clone(), Timestamp::from_millisecond(unix_ms).ok()?))
+        }));
+        fs::create_dir_all(&self.0)?;
+        fs::write(
+            self.0.join(view.cluster.as_str()),
+            serde_json::to_vec(&heard)?,
+        )
+    }
+
+    /// Empty where the file is missing or cut short.
+    pub fn read(&self, cluster: &ClusterId) -> BTreeMap<NodeName, Timestamp> {
+        let text = fs::read(self.0.join(cluster.as_str())).unwrap_or_default();
+        serde_json::from_slice(&text).unwrap_or_default()
+    }
+}

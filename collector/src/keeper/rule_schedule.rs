@@ -1,0 +1,95 @@
+//! When the rules of a cluster run. A quiet cluster has no timer.
+//!
+//! | cluster | rules | incidents and alerts |
+//! | --- | --- | --- |
+//! | a fact changed, or a finding has settled | at once | at once |
+//! | a node is not heard, or in maintenance | twice a second | twice a second |
+//! | for a minute after anything was found or decided | every 10 s | every second |
+//! | else | every 30 s with a heartbeat, and before each verdict | with the rules |
+
+use super::{LOOK_AGAIN_MS, LOOK_EVERY_MS};
+
+/// After a change the rules wait a millisecond for so many nodes.
+const NODES_A_MS: usize = 4;
+
+/// A warning is told when it has lasted for a minute.
+const AWAKE_FOR_MS: u64 = 62_000;
+const AWAKE_EVERY_MS: u64 = 1_000;
+const AWAKE_RULES_EVERY_MS: u64 = 10_000;
+/// For what comes with the calendar: a certificate ends, a silence is over, the weekly message.
+const QUIET_EVERY_MS: u64 = 30_000;
+
+#[derive(Debug, Default)]
+pub(super) struct RuleSchedule {
+    pub(super) has_news: bool,
+    /// A node is not heard, or in maintenance: seconds count.
+    pub(super) is_tense: bool,
+    /// When the next finding has been there for long enough.
+    pub(super) settled_ms: Option<u64>,
+    turn_ms: u64,
+    rules_ms: u64,
+    awake_until_ms: u64,
+}
+
+impl RuleSchedule {
+    pub(super) fn deadline_ms(&self, nodes: usize) -> Option<u64> {
+        let soon_ms = self.turn_ms + ((nodes / NODES_A_MS) as u64 + 1).min(LOOK_EVERY_MS);
+        let due = [
+            self.has_news.then_some(soon_ms),
+            self.settled_ms.map(|at_ms| at_ms.max(soon_ms)),
+            self.is_tense.then_some(self.turn_ms + LOOK_AGAIN_MS),
+            (self.turn_ms < self.awake_until_ms).then_some(self.turn_ms + AWAKE_EVERY_MS),
+        ];
+        due.into_iter().flatten().min()
+    }
+
+    /// Begins a turn, and says whether the rules run in it.
+    pub(super) fn begin_turn(&mut self, now_ms: u64) -> bool {
+        self.turn_ms = now_ms;
+        let has_settled = self.settled_ms.is_some_and(|at_ms| at_ms <= now_ms);
+        let runs = std::mem::take(&mut self.has_news)
+            || self.is_tense
+            || has_settled
+            || now_ms >= self.rules_ms + AWAKE_RULES_EVERY_MS;
+        if runs {
+            self.rules_ms = now_ms;
+        }
+        runs
+    }
+
+    /// Something was found or decided, and more may follow from it.
+    pub(super) fn stay_awake(&mut self, now_ms: u64) {
+        self.awake_until_ms = now_ms + AWAKE_FOR_MS;
+    }
+
+    pub(super) fn heard_a_node(&mut self, now_ms: u64) {
+        self.has_news |= now_ms >= self.rules_ms + QUIET_EVERY_MS;
+    }
+
+    /// Whether a verdict can rest on what the rules found last.
+    pub(super) fn is_current(&self, now_ms: u64) -> bool {
+        !self.has_news && now_ms < self.rules_ms + LOOK_AGAIN_MS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_calms_down_and_then_has_no_timer() {
+        let mut schedule = RuleSchedule::default();
+        schedule.stay_awake(0);
+        let (mut last_ms, mut runs) = (0, 0);
+        while let Some(at_ms) = schedule.deadline_ms(8) {
+            last_ms = at_ms;
+            runs += u32::from(schedule.begin_turn(at_ms));
+        }
+        assert_eq!((last_ms, runs), (62_000, 6));
+        schedule.heard_a_node(89_000);
+        assert_eq!(schedule.deadline_ms(8), None);
+        assert!(!schedule.is_current(89_000));
+        schedule.heard_a_node(91_000);
+        assert!(schedule.deadline_ms(8).is_some_and(|at_ms| at_ms <= 91_000));
+    }
+}

@@ -1,0 +1,86 @@
+//! Whether there is memory for one more node. The limit is the lowest of the machine's and those of this process's control groups.
+
+use std::path::Path;
+
+/// The rest is for nodes that are let in already, and for questions.
+const FULL_PERCENT: u64 = 80;
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the collector uses {used_mib} of {limit_mib} MiB: give it more (MemoryMax, with `systemctl edit quorate-collector`), or add a member"
+)]
+pub(crate) struct MemoryFull {
+    used_mib: u64,
+    limit_mib: u64,
+}
+
+pub(crate) fn check_room() -> Result<(), MemoryFull> {
+    check(|path| std::fs::read_to_string(path).ok())
+}
+
+/// What cannot be read is no limit.
+fn check(read: impl Fn(&Path) -> Option<String>) -> Result<(), MemoryFull> {
+    let after = |file: &str, key: &str| {
+        Some(
+            read(Path::new(file))?
+                .split_once(key)?
+                .1
+                .split_whitespace()
+                .next()?
+                .to_owned(),
+        )
+    };
+    let mib = |file, key| Some(after(file, key)?.parse::<u64>().ok()? >> 10);
+    let group = format!(
+        "/sys/fs/cgroup{}",
+        after("/proc/self/cgroup", "0::").unwrap_or_default()
+    );
+    let of_group =
+        |dir: &Path| Some(read(&dir.join("memory.max"))?.trim().parse::<u64>().ok()? >> 20);
+    let limits = Path::new(&group)
+        .ancestors()
+        .filter_map(of_group)
+        .chain(mib("/proc/meminfo", "MemTotal:"));
+    match (mib("/proc/self/status", "RssAnon:"), limits.min()) {
+        (Some(used_mib), Some(limit_mib)) if used_mib * 100 >= limit_mib * FULL_PERCENT => {
+            Err(MemoryFull {
+                used_mib,
+                limit_mib,
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_a_slice_counts_before_that_of_the_machine() {
+        let with = |used_mib: u64| {
+            check(|path| {
+                Some(match path.to_str()? {
+                    "/proc/self/cgroup" => {
+                        "0::/system.slice/quorate-collector.service\n".to_owned()
+                    }
+                    "/sys/fs/cgroup/system.slice/quorate-collector.service/memory.max" => {
+                        "max\n".to_owned()
+                    }
+                    "/sys/fs/cgroup/system.slice/memory.max" => "2147483648\n".to_owned(),
+                    "/proc/meminfo" => "MemTotal:       24000000 kB\n".to_owned(),
+                    "/proc/self/status" => format!("RssAnon:\t{} kB\n", used_mib << 10),
+                    _ => return None,
+                })
+            })
+        };
+        assert_eq!(with(1_600), Ok(()));
+        assert_eq!(
+            with(1_700),
+            Err(MemoryFull {
+                used_mib: 1_700,
+                limit_mib: 2_048
+            })
+        );
+    }
+}
