@@ -61,7 +61,7 @@ pub(super) async fn watch(shared: UplinkContext) {
             && !is_told
             && reached.elapsed() >= GONE_AFTER
         {
-            let name = collector.as_deref().unwrap_or("its machine");
+            let name = collector.as_deref();
             let since = reached_at.strftime("%H:%M UTC");
             mail(
                 &format!("nobody is watching: no collector since {since}"),
@@ -86,7 +86,10 @@ fn corosync(shared: &UplinkContext) -> Corosync {
     }
 }
 
-fn mail_text(collector: &str, since: &str, corosync: &Corosync) -> String {
+fn mail_text(collector: Option<&str>, since: &str, corosync: &Corosync) -> String {
+    let place = collector
+        .map(|address| format!(" on {address}"))
+        .unwrap_or_default();
     let votes = match corosync.total_votes.zip(corosync.quorum) {
         Some((total, needed)) if total >= needed => {
             format!("The cluster runs: {total} votes, {needed} needed.")
@@ -102,7 +105,7 @@ fn mail_text(collector: &str, since: &str, corosync: &Corosync) -> String {
         None => "",
     };
     format!(
-        "Nobody is watching: the collector on {collector} has been gone since {since}.\n\n{votes}{qdevice}\n\n\
+        "Nobody is watching: the collector{place} has been gone since {since}.\n\n{votes}{qdevice}\n\n\
          Reboot no node until it is back. On its machine: systemctl status quorate-collector"
     )
 }
@@ -225,8 +228,8 @@ mod tests {
             qdevice: Some(qdevice),
             ..Corosync::default()
         };
-        expect![""].assert_eq(&mail_text("qdevice-pi:7460", "03:02 UTC", &corosync));
+        expect![""].assert_eq(&mail_text(Some("qdevice-pi:7460"), "03:02 UTC", &corosync));
         (corosync.total_votes, corosync.qdevice) = (Some(1), None);
-        assert!(mail_text("x", "03:02 UTC", &corosync).contains("no quorum"));
+        assert!(mail_text(None, "03:02 UTC", &corosync).contains("no quorum"));
     }
 }

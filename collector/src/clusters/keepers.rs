@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::identity::ClusterId;
+use facts::name::NodeName;
 use jiff::Timestamp;
 use model::alert::Policy;
 use tokio::sync::{Mutex, watch};
@@ -13,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::placement::ClusterPlacement;
+use super::redirects::RedirectCounts;
 use crate::declarations::Declarations;
 use crate::exit::chain;
 use crate::identity::member::CollectorMember;
@@ -69,6 +71,7 @@ pub struct Keepers {
     alert_news: watch::Sender<u64>,
     /// Announces that a member has other clusters.
     moves: watch::Sender<()>,
+    pub(crate) redirects: Mutex<RedirectCounts>,
     /// Announces that a member was added or removed.
     other_members: watch::Sender<()>,
     keepers: Mutex<BTreeMap<ClusterId, Keeper>>,
@@ -103,6 +106,7 @@ impl Keepers {
             policy: Mutex::default(),
             alert_news: watch::Sender::default(),
             moves: watch::Sender::default(),
+            redirects: Mutex::default(),
             other_members: watch::Sender::default(),
             keepers: Mutex::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
@@ -204,6 +208,7 @@ impl Keepers {
     pub(crate) async fn keeper_or_living_decider(
         &self,
         cluster: &ClusterId,
+        node: &NodeName,
     ) -> Result<Keeper, KeepersError> {
         if let Some(placement) = &self.placement {
             let (came, mut placements) = (Some(Instant::now()), placement.subscribe());
@@ -215,6 +220,17 @@ impl Keepers {
                         .is_some_and(|decider| decider.lived_after >= came)
             });
             drop(timeout(DECIDER_TIMEOUT, settled).await);
+            let now = Arc::clone(&placement.borrow());
+            if let Some(placed) = now
+                .clusters
+                .get(cluster)
+                .filter(|placed| !placed.is_own && now.trouble.is_none())
+            {
+                self.redirects
+                    .lock()
+                    .await
+                    .count(cluster, placed.epoch, node);
+            }
         }
         self.keeper(cluster).await
     }
@@ -322,10 +338,7 @@ impl Keepers {
         )
     }
 
-    async fn remembered(
-        &self,
-        cluster: &ClusterId,
-    ) -> Vec<(facts::name::NodeName, jiff::Timestamp)> {
+    async fn remembered(&self, cluster: &ClusterId) -> Vec<(NodeName, Timestamp)> {
         let Some(last_heard) = self.last_heard.clone() else {
             return Vec::new();
         };

@@ -3,4 +3,5 @@
 pub mod keepers;
 pub mod membership;
 pub(crate) mod placement;
+pub(crate) mod redirects;
 pub mod roster;

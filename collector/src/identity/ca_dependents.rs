@@ -166,7 +166,7 @@ impl Identities {
         now: Timestamp,
     ) -> Result<(), IdentityError> {
         let (identity, trust) = (peer.identity.to_string(), trust.concat());
-        if self.is_known(&identity, &peer.serial, &trust)? {
+        if self.is_known(&identity, &peer.serial, &trust)? || self.is_too_often(&peer.serial) {
             return Ok(());
         }
         self.write(|changes| {
@@ -176,6 +176,17 @@ impl Identities {
                 .doing("keeping what an agent trusts")?;
             end_older(changes, peer, now)
         })
+    }
+
+    /// Counts it. Each change is a write, on every member.
+    fn is_too_often(&self, serial: &str) -> bool {
+        let mut changes = self
+            .trust_changes
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let now = std::time::Instant::now();
+        changes.add(serial.to_owned(), now);
+        changes.is_too_many(serial.to_owned(), now)
     }
 
     /// Each stream that is opened again, and each word that is said twice, would write.

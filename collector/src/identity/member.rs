@@ -38,13 +38,18 @@ impl Identities {
             return Ok(());
         };
         loop {
-            let (last, _) = replica::position(&self.reader())?;
-            let changes = replica.fetch(last)?;
+            let position = replica::position(&*self.reader())?;
+            let Some(changes) = replica.fetch(&position)? else {
+                return self.write(|_| Ok(()));
+            };
             if changes.is_empty() {
                 return Ok(());
             }
             self.write_here(|copy| replica.apply(copy, &changes))?;
             self.forget_keys()?;
+            if changes.len() < replica::READ_AT_ONCE {
+                return Ok(());
+            }
         }
     }
 
@@ -129,10 +134,7 @@ impl Identities {
         )?;
         self.act(&AuditActor::terminal(), now, |changes| {
             insert(&**changes, member)?;
-            changes.query(
-                "INSERT INTO replica VALUES (?1, 0, zeroblob(32))",
-                params![member.name],
-            )?;
+            changes.query("INSERT INTO replica VALUES (?1)", params![member.name])?;
             Ok((
                 (),
                 Some(format!(

@@ -36,6 +36,7 @@ use jiff::Timestamp;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior, params};
 
+use crate::access::rate_limit::RateLimit;
 use crate::authority::Duty;
 use crate::database::sql::DatabaseError;
 use audit::AuditActor;
@@ -47,6 +48,8 @@ pub(crate) const DATABASE: &str = "identity.db";
 pub(crate) use ca::DIR as CA_DIR;
 /// How long a command waits for another one that writes.
 const BUSY: Duration = Duration::from_secs(5);
+/// Replacing the CA takes three.
+const TRUST_CHANGES_A_MINUTE: u32 = 12;
 
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
@@ -100,6 +103,11 @@ pub enum IdentityError {
     )]
     BrokenList { number: i64 },
     #[error(
+        "the store has lost changes that this member has. Repeat on another member what `quorate-collector audit` shows only here, \
+         then set this member up anew with `quorate-collector member add`"
+    )]
+    LostChanges,
+    #[error(
         "there is no member {name}: `quorate-collector member add` on another member makes one"
     )]
     NoMember { name: String },
@@ -126,6 +134,8 @@ pub struct Identities {
     writer: Mutex<Connection>,
     /// Who looks up a certificate does not wait for a command that writes.
     reader: Mutex<Connection>,
+    /// How often each agent changed its word on the CAs.
+    trust_changes: Mutex<RateLimit<String>>,
     replica: Option<replica::IdentityReplica>,
 }
 
@@ -183,6 +193,7 @@ impl Identities {
         let own = schema::collector(&writer)?.ok_or_else(not_made)?;
         Ok(Self {
             own,
+            trust_changes: Mutex::new(RateLimit::new(TRUST_CHANGES_A_MINUTE)),
             replica: replica::IdentityReplica::open(state_dir, &writer)?,
             reader: Mutex::new(connect(&path, here)?),
             is_read_only: writer

@@ -12,14 +12,16 @@ use rusqlite::{Connection, params};
 use super::ca::CaError;
 use super::{CA_DIR, IdentityError, row_changes};
 use crate::database::postgres::Postgres;
-use crate::database::sql::{DatabaseError, Sql, SqlAccess, SqlResult, SqlRow};
+use crate::database::sql::{Sql, SqlAccess, SqlResult, SqlRow};
 
 /// Beside the CA's key.
 pub(super) const KEY_FILE: &str = "store.key";
 pub(super) const URL_FILE: &str = "store.url";
 /// A member that missed more must be added anew.
-const KEPT_CHANGES: i64 = 200_000;
-const READ_AT_ONCE: usize = 1_000;
+const KEPT_CHANGES: i64 = 1_000_000;
+/// A copy gives the list back so many changes, if a failover or a restore has lost them.
+const KEPT_IN_COPY: i64 = 1_000;
+pub(super) const READ_AT_ONCE: usize = 1_000;
 
 /// This member's way to the list.
 #[derive(Debug)]
@@ -58,6 +60,13 @@ impl IdentityReplica {
     ) -> Result<T, E> {
         let written = self.store.transaction(SqlAccess::Write, |sql| {
             sql.script("LOCK TABLE identity_change IN EXCLUSIVE MODE")?;
+            let (of_list, own) = (position(sql)?, position(copy)?);
+            if has(copy, &of_list)? {
+                sql.insert("identity_change", &changes_after(copy, of_list.0)?)?;
+            }
+            if !has(sql, &own)? {
+                return Ok(Err(IdentityError::LostChanges.into()));
+            }
             loop {
                 let missed = changes_after(sql, position(copy)?.0)?;
                 if let Err(error) = self.apply(copy, &missed) {
@@ -78,24 +87,23 @@ impl IdentityReplica {
 
     fn publish(&self, sql: &dyn Sql, copy: &Connection) -> SqlResult<()> {
         let body = row_changes::take(copy)?;
+        if body.is_empty() {
+            return Ok(());
+        }
         let (last, before) = position(copy)?;
         let number = last + 1;
         let mac = hmac::sign(&self.key, &signed(number, &before, &body));
-        sql.execute(
-            "INSERT INTO identity_change VALUES (?1, ?2, ?3)",
-            params![number, body, mac.as_ref()],
-        )?;
-        sql.execute(
-            "DELETE FROM identity_change WHERE number <= ?1",
-            params![number - KEPT_CHANGES],
-        )?;
-        set_position(copy, number, mac.as_ref())
+        push(sql, number, &body, mac.as_ref(), KEPT_CHANGES)?;
+        push(copy, number, &body, mac.as_ref(), KEPT_IN_COPY)
     }
 
-    /// The next changes behind this number.
-    pub(super) fn fetch(&self, after: i64) -> SqlResult<Vec<SqlRow>> {
-        self.store
-            .transaction(SqlAccess::Read, |sql| changes_after(sql, after))
+    /// The next changes for a copy at this position. `None`: the list lacks that position, and a write has to mend it.
+    pub(super) fn fetch(&self, after: &(i64, Vec<u8>)) -> SqlResult<Option<Vec<SqlRow>>> {
+        self.store.transaction(SqlAccess::Read, |sql| {
+            has(sql, after)?
+                .then(|| changes_after(sql, after.0))
+                .transpose()
+        })
     }
 
     /// Skips those that the copy has already.
@@ -110,7 +118,7 @@ impl IdentityReplica {
             hmac::verify(&self.key, &signed(number, &before, &body), &mac)
                 .map_err(|_| IdentityError::BrokenList { number })?;
             copy.script(&body)?;
-            set_position(copy, number, &mac)?;
+            push(copy, number, &body, &mac, KEPT_IN_COPY)?;
         }
         row_changes::take(copy)?;
         Ok(())
@@ -128,16 +136,33 @@ fn changes_after(sql: &dyn Sql, after: i64) -> SqlResult<Vec<SqlRow>> {
     sql.query(&select, params![after])
 }
 
-/// Number and MAC of the last change that a copy has.
-pub(super) fn position(copy: &Connection) -> SqlResult<(i64, Vec<u8>)> {
-    let row = copy.query("SELECT number, mac FROM replica", &[])?.pop();
-    let row = row.ok_or_else(|| DatabaseError::row("identity.db is no member's"))?;
-    Ok((row.get(0)?, row.get(1)?))
+/// Number and MAC of the last change in the list, or in a copy.
+pub(super) fn position(list: &dyn Sql) -> SqlResult<(i64, Vec<u8>)> {
+    match list
+        .query(
+            "SELECT number, mac FROM identity_change ORDER BY number DESC LIMIT 1",
+            &[],
+        )?
+        .pop()
+    {
+        Some(row) => Ok((row.get(0)?, row.get(1)?)),
+        None => Ok((0, vec![0; 32])),
+    }
 }
 
-fn set_position(copy: &dyn Sql, number: i64, mac: &[u8]) -> SqlResult<()> {
-    copy.execute(
-        "UPDATE replica SET number = ?1, mac = ?2",
-        params![number, mac],
+fn push(list: &dyn Sql, number: i64, body: &str, mac: &[u8], kept: i64) -> SqlResult<()> {
+    list.execute(
+        "INSERT INTO identity_change VALUES (?1, ?2, ?3)",
+        params![number, body, mac],
+    )?;
+    list.execute(
+        "DELETE FROM identity_change WHERE number <= ?1",
+        params![number - kept],
     )
+}
+
+/// Whether the list goes on from where a copy is: it has the same change under that number.
+fn has(list: &dyn Sql, (number, mac): &(i64, Vec<u8>)) -> SqlResult<bool> {
+    let same = "SELECT count(*) FROM identity_change WHERE number = ?1 AND mac = ?2";
+    Ok(*number == 0 || list.count(same, params![number, mac])? == 1)
 }

@@ -7,7 +7,7 @@ use crate::database::sql::{Sql as _, SqlResult};
 /// Each member has its own addresses, its own place in the list of changes, and its own log.
 const SHARED_COLUMNS: &str = "
     SELECT list.name, col.name, col.type FROM sqlite_schema AS list, pragma_table_info(list.name) AS col
-    WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica') AND col.name != 'logged'
+    WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change') AND col.name != 'logged'
     ORDER BY list.name, col.cid";
 
 /// From now on this connection records its changes. Rows keep their rowid, which says which one is newer.

@@ -134,10 +134,11 @@ CREATE TABLE approval (
 ) STRICT;
 ";
 
-/// The fifth format: the members of a collector on PostgreSQL, and in one row which of them this is and its last change.
+/// The fifth format: the members of a collector on PostgreSQL, which of them this is, and its newest changes.
 const MEMBERS: &str = "
 CREATE TABLE member (name TEXT PRIMARY KEY, fleet TEXT NOT NULL, enrolment TEXT NOT NULL) STRICT;
-CREATE TABLE replica (member TEXT NOT NULL, number INTEGER NOT NULL, mac BLOB NOT NULL) STRICT;
+CREATE TABLE replica (member TEXT NOT NULL) STRICT;
+CREATE TABLE identity_change (number INTEGER PRIMARY KEY, body TEXT NOT NULL, mac BLOB NOT NULL) STRICT;
 ";
 
 /// Makes the tables where they are missing, and brings forward those of an older program.

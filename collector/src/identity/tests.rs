@@ -110,7 +110,7 @@ fn a_database_of_a_newer_version_is_refused() {
     let refused = Identities::open(dir.path()).unwrap_err();
     let text = refused.to_string();
     assert!(
-        text.contains("its format is 99, and 4 is known here"),
+        text.contains("its format is 99, and 5 is known here"),
         "{text}"
     );
 }

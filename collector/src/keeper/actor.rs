@@ -108,6 +108,7 @@ impl Actor {
         // To put one timer off costs next to nothing.
         let mut timer = std::pin::pin!(sleep_until(self.clock.start));
         loop {
+            let mut is_busy = false;
             let wake = self
                 .state
                 .deadline_ms()
@@ -128,6 +129,7 @@ impl Actor {
                             Ok(stream) => self.message(stream),
                             Err(_) => break,
                         }
+                        is_busy = true;
                     }
                 }
                 () = &mut timer, if wake.is_some() => {}
@@ -147,7 +149,7 @@ impl Actor {
             self.say_trouble();
             self.show();
             // One agent that never stops must not keep the thread from others.
-            if !line.is_empty() {
+            if is_busy {
                 tokio::task::yield_now().await;
             }
         }

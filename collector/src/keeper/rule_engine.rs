@@ -114,6 +114,7 @@ impl RuleEngine {
         let found = Arc::clone(&self.found);
         let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
         let lease_steps = leases.map(|leases| self.lease_watch.update(leases, &found, &scene));
+        self.seen = Arc::new(self.cluster.clone());
         self.schedule.settled_ms = incidents.and(self.watch.settled_ms());
         self.schedule.is_tense = leases.is_some_and(|leases| leases.current().is_some())
             || self

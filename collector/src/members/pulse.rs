@@ -1,9 +1,11 @@
 //! Once a second a member catches up on the identities, raises its counter, and takes the clusters that are its to take.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use facts::identity::ClusterId;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -11,6 +13,7 @@ use super::tables;
 use super::takeover::{Liveness, TakeReason};
 use crate::clusters::keepers::Keepers;
 use crate::clusters::placement::{ClusterPlacement, MemberState, PlacedCluster};
+use crate::clusters::redirects::StrandedNodes;
 use crate::database::postgres::Postgres;
 use crate::database::sql::SqlAccess;
 use crate::exit::chain;
@@ -21,11 +24,16 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Clusters that are taken in one pulse: the next pulse must not be late, and healthy clusters move a few at a time.
 const MAX_TAKEN: usize = 256;
 const MAX_TAKEN_FOR_BALANCE: usize = 4;
+/// A cluster whose nodes do not reach this member goes back, and stays there for so long.
+const BALANCE_AGAIN: Duration = Duration::from_hours(24);
 
 struct MemberPulse {
     identities: Arc<Identities>,
     liveness: Liveness,
     run: u64,
+    stranded: StrandedNodes,
+    /// When a cluster was taken from a living member.
+    balanced: BTreeMap<ClusterId, Instant>,
     last_began: Option<Instant>,
     placement: ClusterPlacement,
 }
@@ -39,6 +47,8 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
         identities,
         liveness: Liveness::default(),
         run: 0,
+        stranded: StrandedNodes::new(),
+        balanced: BTreeMap::new(),
         last_began: None,
         placement: ClusterPlacement::default(),
     };
@@ -59,7 +69,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
                 let why = chain(error.as_ref());
                 if !was_away {
                     tracing::error!(
-                        "cannot use the store: {why}; alerts go on, and every verdict is UNKNOWN"
+                        "cannot use the store: {why}; this member only sends alerts, and only for the clusters that it has"
                     );
                 }
                 pulse.liveness.store_was_away();
@@ -70,6 +80,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
         }
         was_away = result.is_err();
         sleep(EVERY).await;
+        pulse.stranded = keepers.redirects.lock().await.stranded();
     }
 }
 
@@ -145,22 +156,39 @@ impl MemberPulse {
         Ok(())
     }
 
-    fn take_clusters(&self, store: &Postgres, next: &mut ClusterPlacement) -> Result<()> {
+    /// Whether most nodes of a cluster come here because they do not reach its decider.
+    fn is_stranded(&self, cluster: &ClusterId, epoch: u64) -> Result<bool> {
+        let Some(nodes) = self.stranded.get(&(cluster.clone(), epoch)) else {
+            return Ok(false);
+        };
+        let voters = self.identities.nodelist(cluster)?.voters;
+        Ok(nodes.iter().filter(|node| voters.contains(node)).count() * 2 > voters.len())
+    }
+
+    fn take_clusters(&mut self, store: &Postgres, next: &mut ClusterPlacement) -> Result<()> {
         let mut wanted = Vec::new();
+        self.balanced.retain(|_, at| at.elapsed() < BALANCE_AGAIN);
         for (id, placed) in next
             .clusters
             .iter_mut()
             .filter(|(_, placed)| !placed.is_own)
         {
-            let most = match self
-                .liveness
-                .reason_to_take(id.as_str(), &placed.decider, &next.own)
-            {
-                Some(TakeReason::NoDecider) => MAX_TAKEN,
-                Some(TakeReason::Balance) => MAX_TAKEN_FOR_BALANCE,
-                None => 0,
-            };
-            if wanted.len() < most {
+            let is_wanted =
+                match self
+                    .liveness
+                    .reason_to_take(id.as_str(), &placed.decider, &next.own)
+                {
+                    Some(TakeReason::NoDecider) => true,
+                    Some(TakeReason::Balance)
+                        if wanted.len() < MAX_TAKEN_FOR_BALANCE
+                            && !self.balanced.contains_key(id) =>
+                    {
+                        self.balanced.insert(id.clone(), Instant::now());
+                        true
+                    }
+                    _ => self.is_stranded(id, placed.epoch)?,
+                };
+            if is_wanted && wanted.len() < MAX_TAKEN {
                 wanted.push((id, placed));
             }
         }

@@ -252,7 +252,7 @@ impl AgentStream {
         self.identities.spoke(&self.peer, trust).await;
         let keeper = self
             .keepers
-            .keeper_or_living_decider(&self.cluster)
+            .keeper_or_living_decider(&self.cluster, &self.node)
             .await
             .map_err(Status::from)?;
         // A node that was heard before has its memory already.

@@ -155,6 +155,8 @@ fn every_metric_has_its_lines() {
         quorate_connections 3
         # TYPE quorate_refusals_total counter
         quorate_refusals_total{reason="no-certificate"} 2
+        # TYPE quorate_over_quota_total counter
+        quorate_over_quota_total{method="quorate.v1.Gate/Check"} 1
         # TYPE quorate_verdicts_total counter
         quorate_verdicts_total{answer="GO"} 1
         quorate_verdicts_total{answer="WARN"} 0

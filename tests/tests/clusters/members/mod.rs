@@ -58,6 +58,13 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
 
     second.command(rack, &["node", "revoke", "pve-03"]).unwrap();
     first.wait_for_agents(rack, 2).unwrap();
+    // The administrator takes the revocation out, and the members put it back.
+    let number = site.sql("DELETE FROM identity_change WHERE number = (SELECT max(number) FROM identity_change) RETURNING number");
+    wait("the change to be back", || {
+        site.sql(&format!(
+            "SELECT count(*) FROM identity_change WHERE number = {number}"
+        )) == "1"
+    });
 
     first.command(rack, &["ca", "rotate"]).unwrap();
     let switch = || first.command(rack, &["ca", "switch", "--force"]);
@@ -96,4 +103,32 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
     wait("the second to decide", || {
         site.sql("SELECT decider FROM head") == second.station()
     });
+}
+
+#[test]
+fn a_member_that_the_nodes_do_not_reach_loses_their_cluster() {
+    let site = Site::build(2);
+    let (rack, deaf) = (&site.stage.rack, site.member(site.deciding()).station());
+    for node in rack.nodes() {
+        for link in 0..2 {
+            let route = [
+                "route",
+                "add",
+                "blackhole",
+                &rack.address(deaf, link).unwrap(),
+            ];
+            assert!(
+                rack.command(node, "ip")
+                    .unwrap()
+                    .args(route)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        }
+    }
+    wait("the other member to decide", || {
+        site.sql("SELECT decider FROM head") != deaf
+    });
+    site.wait_for_agents(0);
 }

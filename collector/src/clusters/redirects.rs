@@ -1,0 +1,39 @@
+//! Nodes that were sent to the deciding member and came back again and again: that member has the store, but they do not reach it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use facts::identity::ClusterId;
+use facts::name::NodeName;
+use tokio::time::Instant;
+
+const TIMES: u32 = 3;
+/// An agent tries at least every half minute; one that stays away for longer has arrived.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(75);
+
+/// How often and when last, by cluster, its epoch, and node.
+#[derive(Debug, Default)]
+pub(crate) struct RedirectCounts(BTreeMap<(ClusterId, u64, NodeName), (u32, Instant)>);
+
+impl RedirectCounts {
+    pub(crate) fn count(&mut self, cluster: &ClusterId, epoch: u64, node: &NodeName) {
+        let (key, now) = ((cluster.clone(), epoch, node.clone()), Instant::now());
+        let times = self.0.get(&key).map_or(0, |(times, _)| *times);
+        self.0.insert(key, (times.saturating_add(1), now));
+    }
+
+    pub(crate) fn stranded(&mut self) -> StrandedNodes {
+        self.0
+            .retain(|_, (_, last)| last.elapsed() < FORGOTTEN_AFTER);
+        let mut stranded = StrandedNodes::new();
+        for ((cluster, epoch, node), _) in self.0.iter().filter(|(_, (times, _))| *times >= TIMES) {
+            stranded
+                .entry((cluster.clone(), *epoch))
+                .or_default()
+                .push(node.clone());
+        }
+        stranded
+    }
+}
+
+pub(crate) type StrandedNodes = BTreeMap<(ClusterId, u64), Vec<NodeName>>;
