@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::fleet::Hearing;
+use crate::topology::dark_ports;
 use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Facts as _;
@@ -115,10 +116,11 @@ impl<'a> MatrixInput<'a> {
         let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
         for link in links.into_iter().flatten() {
             self.links.insert(link.link);
+            let has_carrier = dark_ports(node, link).is_none();
             for peer in link.peers.iter().flatten() {
                 if let (Some(connected), Some(to)) = (peer.connected, names.get(&peer.node_id)) {
                     let key = (link.link, node.name(), to.clone());
-                    self.said.insert(key, connected);
+                    self.said.insert(key, connected && has_carrier);
                 }
             }
         }

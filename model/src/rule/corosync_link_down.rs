@@ -1,7 +1,7 @@
 //! Links of corosync that are down on both sides, but not all of their network. Those that share a node are one
 //! finding.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Scene;
 use super::membership::{
@@ -9,7 +9,8 @@ use super::membership::{
 };
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
-use facts::name::{LinkNumber, NodeName};
+use crate::topology::dark_ports;
+use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
 /// Corosync's pings miss a link on one pair after the other: until then it is not known whether all of a node's links, or of
@@ -18,14 +19,15 @@ pub(super) const SETTLES_MS: u64 = 7_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    if !is_any_down(&nodes) {
+    let dark = dark_links(&nodes);
+    if dark.is_empty() && !is_any_down(&nodes) {
         return Vec::new();
     }
     let pairs = pairs(&nodes);
     let known: BTreeSet<NodePair> = pairs.keys().cloned().collect();
     let down: BTreeSet<NodePair> = pairs
         .iter()
-        .filter(|(_, is_down)| **is_down)
+        .filter(|(pair, is_down)| **is_down || [&pair.one, &pair.other].iter().any(|end| dark.contains_key(&(end, pair.link))))
         .map(|(pair, _)| pair.clone())
         .collect();
     let waits_ms = SETTLES_MS.saturating_add(reforming_ms(&nodes));
@@ -33,7 +35,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // A node without any link leaves the membership next, and that is then what is told.
         let is_cut_off =
             matches!(&group, FaultGroup::Node(node, links) if has_no_more(node, links.len(), &known));
-        let (found, about) = finding(group, &known)?;
+        let (found, about) = finding(group, &known, &dark)?;
         Some((
             if is_cut_off {
                 found.settles_in(waits_ms)
@@ -48,6 +50,31 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
+/// A corosync link of a node whose ports have all lost their carrier.
+struct DarkLink {
+    ports: Vec<IfaceName>,
+    /// The loss was seen just now: the cause is certain, and nobody has to wait for corosync.
+    is_news: bool,
+}
+
+type DarkLinks<'a> = BTreeMap<(&'a NodeName, LinkNumber), DarkLink>;
+
+fn dark_links<'a>(nodes: &[FreshNode<'a>]) -> DarkLinks<'a> {
+    let mut dark = DarkLinks::new();
+    for node in nodes {
+        let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
+        for link in links.into_iter().flatten() {
+            let Some(ports) = dark_ports(node, link) else {
+                continue;
+            };
+            let lost_ms = ports.iter().filter_map(|port| node.node.past.ports.get(port)?.lost_carrier_ms).max();
+            let is_news = lost_ms.is_some_and(|lost_ms| node.now.mono_ms < lost_ms + SETTLES_MS);
+            dark.insert((node.name(), link.link), DarkLink { ports, is_news });
+        }
+    }
+    dark
+}
+
 fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool {
     let of_node = known
         .iter()
@@ -57,16 +84,21 @@ fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool
 }
 
 /// The finding, and the links that it is about.
-fn finding(group: FaultGroup, known: &BTreeSet<NodePair>) -> Option<(Finding, BTreeSet<Thing>)> {
+fn finding(group: FaultGroup, known: &BTreeSet<NodePair>, dark: &DarkLinks<'_>) -> Option<(Finding, BTreeSet<Thing>)> {
+    let mut settles_ms = SETTLES_MS;
     let (subject, sentence, about) = match group {
         // It has a rule of its own.
         FaultGroup::Network(_) => return None,
         FaultGroup::Node(node, links) => {
-            let part = |(link, peers): (_, &BTreeSet<_>)| {
-                format!(
-                    "link {link} of {node} is down to all {}",
-                    counted(peers.len() as u64, "peer")
-                )
+            let part = |(link, peers): (&LinkNumber, &BTreeSet<_>)| {
+                let peers = counted(peers.len() as u64, "peer");
+                let Some(DarkLink { ports, is_news }) = dark.get(&(&node, *link)) else {
+                    return format!("link {link} of {node} is down to all {peers}");
+                };
+                if *is_news {
+                    settles_ms = 0;
+                }
+                format!("{} of {node} lost link; corosync link {link} is down to all {peers}", listed(ports))
             };
             let parts: Vec<String> = links.iter().map(part).collect();
             let about = things_of(&node, &links);
@@ -101,7 +133,7 @@ fn finding(group: FaultGroup, known: &BTreeSet<NodePair>) -> Option<(Finding, BT
         }
     };
     let found = Finding::new(Severity::Warning, subject, sentence)
-        .settles_in(SETTLES_MS)
+        .settles_in(settles_ms)
         .is_loss_of(about.clone())
         .remedy(
             "`corosync-cfgtool -s` on both nodes names the addresses; ping the peer's address from the own one (`ping -I \

@@ -183,6 +183,20 @@ pub fn stacks_of_links(fresh: &FreshNode<'_>) -> Option<Vec<Stack>> {
     links.iter().map(stack).collect()
 }
 
+/// The ports under a corosync link, if all of them have lost their carrier. Corosync needs seconds to notice that.
+pub(crate) fn dark_ports(fresh: &FreshNode<'_>, link: &LinkStatus) -> Option<Vec<IfaceName>> {
+    let dark = fresh
+        .links()?
+        .iter()
+        .filter(|port| port.carrier == Some(false));
+    dark.clone().next()?;
+    let ports = stack::of_address(fresh, link.link, link.address.as_ref()?)
+        .ok()?
+        .ports;
+    let is_dark = |port: &IfaceName| dark.clone().any(|dark| dark.name == *port);
+    (!ports.is_empty() && ports.iter().all(is_dark)).then_some(ports)
+}
+
 /// What every address of a node stands on by which others may be reached.
 pub fn stacks_of_addresses(fresh: &FreshNode<'_>) -> Vec<Stack> {
     stack::of_all_addresses(fresh)
