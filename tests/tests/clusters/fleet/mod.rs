@@ -13,7 +13,7 @@ use serde_json::json;
 
 use stage::{Stage, is, of, spool};
 
-/// A tenth of what `cargo xtask rack fleet` starts.
+/// `cargo xtask bench fleet` starts many more.
 const MANY: usize = 200;
 
 #[test]
