@@ -164,7 +164,7 @@ impl GateService {
             return Ok(keeper);
         }
         let sentence = format!(
-            "seen from an observer: this collector, {}, only looks on",
+            "seen from an observer: this collector, {}, is read-only",
             view.own.collector
         );
         let remedy = match &view.authority {

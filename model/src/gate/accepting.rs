@@ -114,9 +114,12 @@ fn not_there<'a>(kind: ReasonKind, named: &str, there: impl Iterator<Item = &'a 
     let there: Vec<String> = there.map(ToString::to_string).collect();
     let instead = match there.as_slice() {
         [] => String::new(),
-        some => format!("; there is one of {}", some.join(", ")),
+        some => format!(". Did you mean {}?", some.join(", ")),
     };
-    format!("there is no {} of {named:?} now{instead}", kind.name())
+    format!(
+        "nothing to accept: {named:?} has no {} now{instead}",
+        kind.name()
+    )
 }
 
 fn refused(sentence: &str) -> Verdict {

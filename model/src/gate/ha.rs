@@ -281,7 +281,7 @@ enum ServiceFate {
 impl ServiceFate {
     fn words(self, node: &NodeName) -> String {
         match self {
-            Self::Freezes => format!("stops it, and starts it again on {node}"),
+            Self::Freezes => format!("stops it, and it stays down until {node} is back"),
             Self::IsTakenOver => "stops it, and another node takes it over".to_owned(),
             Self::Moves => "moves it to another node first".to_owned(),
         }

@@ -95,7 +95,7 @@ fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     }
     let name = node.name();
     let sentence = format!(
-        "what {name} says of its {} is missing or too old: something may be worse there",
+        "{name} has sent no recent data on {}, so that was not checked",
         enumerated(keys)
     );
     let subject = Thing::Node(name.clone());

@@ -18,7 +18,7 @@ mod switch_ports;
 mod vlans;
 
 use crate::cluster::FreshNode;
-use crate::finding::Finding;
+use crate::finding::{Finding, Thing};
 use crate::scene::{NodeThresholds, Scene};
 
 pub use collector_silent::RULE as COLLECTOR_SILENT;
@@ -51,6 +51,8 @@ pub struct Rule {
     /// Its first line is `# ` and one sentence.
     pub page: &'static str,
     pub urgency: Urgency,
+    /// What is well again at its end, for findings that do not say it themselves. It may be empty.
+    recovery: &'static str,
     evaluate: RuleFn,
 }
 
@@ -75,6 +77,12 @@ impl Rule {
     fn named(&self, mut findings: Vec<Finding>) -> Vec<Finding> {
         for finding in &mut findings {
             finding.rule = self.name;
+            if finding.recovery.is_empty() && !self.recovery.is_empty() {
+                finding.recovery = match &finding.subject {
+                    Thing::Cluster | Thing::Margin => self.recovery.to_owned(),
+                    subject => format!("{subject}: {}", self.recovery),
+                };
+            }
         }
         findings
     }
@@ -95,7 +103,7 @@ pub(crate) use switch_ports::ports_at;
 
 /// Makes of one table the modules, the rows and the pages.
 macro_rules! rules {
-    ($($file:ident: $name:literal, $scope:ident, $urgency:ident;)+) => {
+    ($($file:ident: $name:literal, $scope:ident, $urgency:ident $(, $recovery:literal)?;)+) => {
         $(mod $file;)+
 
         /// Every rule, the causes of each family before their symptoms.
@@ -104,6 +112,7 @@ macro_rules! rules {
                 name: $name,
                 page: include_str!(concat!("../../../docs/rules/", $name, ".md")),
                 urgency: Urgency::$urgency,
+                recovery: concat!($($recovery)?),
                 evaluate: RuleFn::$scope($file::evaluate),
             },)+
         ];
@@ -122,33 +131,33 @@ rules! {
     lease_overridden: "lease-overridden", Cluster, IfItLasts;
     lease_broken: "lease-broken", Cluster, IfItLasts;
     switch_down: "switch-down", Cluster, AtOnce;
-    bond_no_active_port: "bond-no-active-port", Node, IfItLasts;
-    bond_ports_missing: "bond-ports-missing", Node, IfItLasts;
-    bond_flapping: "bond-flapping", Node, IfItLasts;
-    bond_no_lacp_partner: "bond-no-lacp-partner", Node, IfItLasts;
-    bond_partners_differ: "bond-partners-differ", Node, IfItLasts;
-    bond_aggregators_differ: "bond-aggregators-differ", Node, IfItLasts;
-    bond_port_churned: "bond-port-churned", Node, IfItLasts;
-    bond_speeds_differ: "bond-speeds-differ", Node, IfItLasts;
+    bond_no_active_port: "bond-no-active-port", Node, IfItLasts, "the bond has an active port again";
+    bond_ports_missing: "bond-ports-missing", Node, IfItLasts, "the bond has all its ports again";
+    bond_flapping: "bond-flapping", Node, IfItLasts, "the bond is stable again";
+    bond_no_lacp_partner: "bond-no-lacp-partner", Node, IfItLasts, "LACP is answered again";
+    bond_partners_differ: "bond-partners-differ", Node, IfItLasts, "all ports have one LACP partner again";
+    bond_aggregators_differ: "bond-aggregators-differ", Node, IfItLasts, "all ports are in one aggregator again";
+    bond_port_churned: "bond-port-churned", Node, IfItLasts, "LACP is in sync again";
+    bond_speeds_differ: "bond-speeds-differ", Node, IfItLasts, "all ports have the same speed again";
     bond_speed_unknown: "bond-speed-unknown", Node, WeakPoint;
-    bond_degraded: "bond-degraded", Node, IfItLasts;
+    bond_degraded: "bond-degraded", Node, IfItLasts, "all ports are up again";
     bond_no_monitoring: "bond-no-monitoring", Node, WeakPoint;
-    link_hung: "link-hung", Node, IfItLasts;
-    link_flapping: "link-flapping", Node, IfItLasts;
-    link_errors: "link-errors", Node, IfItLasts;
-    link_slower_than_peers: "link-slower-than-peers", Cluster, IfItLasts;
-    mtu_stack_mismatch: "mtu-stack-mismatch", Node, IfItLasts;
-    mtu_peers_differ: "mtu-peers-differ", Cluster, IfItLasts;
-    mtu_path_smaller: "mtu-path-smaller", Cluster, IfItLasts;
-    link_slower_than_before: "link-slower-than-before", Node, IfItLasts;
-    bridge_without_port: "bridge-without-port", Cluster, IfItLasts;
-    bridge_missing: "bridge-missing", Cluster, IfItLasts;
-    bridge_not_vlan_aware: "bridge-not-vlan-aware", Cluster, IfItLasts;
-    vlan_missing_on_bridge: "vlan-missing-on-bridge", Cluster, IfItLasts;
-    vlan_interface_missing: "vlan-interface-missing", Cluster, IfItLasts;
-    vlan_missing_on_switch: "vlan-missing-on-switch", Cluster, IfItLasts;
-    vlan_not_seen: "vlan-not-seen", Cluster, IfItLasts;
-    switch_contradicted: "switch-contradicted", Cluster, IfItLasts;
+    link_hung: "link-hung", Node, IfItLasts, "the card has stopped hanging";
+    link_flapping: "link-flapping", Node, IfItLasts, "the link is stable again";
+    link_errors: "link-errors", Node, IfItLasts, "the errors have stopped";
+    link_slower_than_peers: "link-slower-than-peers", Cluster, IfItLasts, "the link is as fast as the others again";
+    mtu_stack_mismatch: "mtu-stack-mismatch", Node, IfItLasts, "the MTUs match again";
+    mtu_peers_differ: "mtu-peers-differ", Cluster, IfItLasts, "the MTUs match again";
+    mtu_path_smaller: "mtu-path-smaller", Cluster, IfItLasts, "the path carries the full MTU again";
+    link_slower_than_before: "link-slower-than-before", Node, IfItLasts, "the link is no longer reported as slow";
+    bridge_without_port: "bridge-without-port", Cluster, IfItLasts, "the bridge no longer lacks a port";
+    bridge_missing: "bridge-missing", Cluster, IfItLasts, "the bridge is no longer missing";
+    bridge_not_vlan_aware: "bridge-not-vlan-aware", Cluster, IfItLasts, "the bridge's VLAN setting fits again";
+    vlan_missing_on_bridge: "vlan-missing-on-bridge", Cluster, IfItLasts, "the VLAN is no longer missing";
+    vlan_interface_missing: "vlan-interface-missing", Cluster, IfItLasts, "the VLAN is no longer missing";
+    vlan_missing_on_switch: "vlan-missing-on-switch", Cluster, IfItLasts, "the VLAN is no longer missing";
+    vlan_not_seen: "vlan-not-seen", Cluster, IfItLasts, "the VLAN is no longer missing";
+    switch_contradicted: "switch-contradicted", Cluster, IfItLasts, "the cabling matches collector.toml again";
     cluster_out_of_sight: "cluster-out-of-sight", Cluster, IfItLasts;
     collector_silent: "collector-silent", Cluster, IfItLasts;
     late_history: "late-history", Cluster, AtOnce;
@@ -156,38 +165,38 @@ rules! {
     corosync_node_left: "corosync-node-left", Cluster, IfItLasts;
     node_silent: "node-silent", Cluster, IfItLasts;
     corosync_margin: "corosync-margin", Cluster, WeakPoint;
-    corosync_two_quorate_parts: "corosync-two-quorate-parts", Cluster, IfItLasts;
-    node_shutting_down: "node-shutting-down", Cluster, IfItLasts;
+    corosync_two_quorate_parts: "corosync-two-quorate-parts", Cluster, IfItLasts, "the cluster no longer has two quorate parts";
+    node_shutting_down: "node-shutting-down", Cluster, IfItLasts, "the shutdown is over";
     pmxcfs_silent: "pmxcfs-silent", Cluster, AtOnce;
     ha_watchdog_expiring: "ha-watchdog-expiring", Node, AtOnce;
     ha_lrm_lost_lock: "ha-lrm-lost-lock", Node, AtOnce;
     ha_lrm_silent: "ha-lrm-silent", Node, AtOnce;
-    ha_no_master: "ha-no-master", Cluster, IfItLasts;
-    ha_service_error: "ha-service-error", Cluster, IfItLasts;
-    corosync_network_down: "corosync-network-down", Cluster, IfItLasts;
-    corosync_link_down: "corosync-link-down", Cluster, IfItLasts;
-    corosync_one_way_link: "corosync-one-way-link", Cluster, IfItLasts;
-    corosync_qdevice_not_voting: "corosync-qdevice-not-voting", Cluster, IfItLasts;
-    corosync_expected_lowered: "corosync-expected-lowered", Cluster, IfItLasts;
-    corosync_tool_disagrees: "corosync-tool-disagrees", Node, IfItLasts;
-    corosync_retransmits: "corosync-retransmits", Cluster, IfItLasts;
+    ha_no_master: "ha-no-master", Cluster, IfItLasts, "HA no longer lacks a master";
+    ha_service_error: "ha-service-error", Cluster, IfItLasts, "the HA error is gone";
+    corosync_network_down: "corosync-network-down", Cluster, IfItLasts, "the network is up again";
+    corosync_link_down: "corosync-link-down", Cluster, IfItLasts, "the corosync link is up again";
+    corosync_one_way_link: "corosync-one-way-link", Cluster, IfItLasts, "the link works both ways again";
+    corosync_qdevice_not_voting: "corosync-qdevice-not-voting", Cluster, IfItLasts, "its vote is no longer missing";
+    corosync_expected_lowered: "corosync-expected-lowered", Cluster, IfItLasts, "expected votes match corosync.conf again";
+    corosync_tool_disagrees: "corosync-tool-disagrees", Node, IfItLasts, "pvecm and corosync agree again";
+    corosync_retransmits: "corosync-retransmits", Cluster, IfItLasts, "corosync's retransmits have stopped";
     corosync_slow_reforming: "corosync-slow-reforming", Cluster, WeakPoint;
-    corosync_config_drift: "corosync-config-drift", Cluster, IfItLasts;
-    corosync_address_differs: "corosync-address-differs", Node, IfItLasts;
-    corosync_link_flapping: "corosync-link-flapping", Cluster, IfItLasts;
-    corosync_latency: "corosync-latency", Cluster, IfItLasts;
+    corosync_config_drift: "corosync-config-drift", Cluster, IfItLasts, "corosync.conf is the same as on the others again";
+    corosync_address_differs: "corosync-address-differs", Node, IfItLasts, "corosync's address is right again";
+    corosync_link_flapping: "corosync-link-flapping", Cluster, IfItLasts, "the corosync link is stable again";
+    corosync_latency: "corosync-latency", Cluster, IfItLasts, "corosync's latency is normal again";
     corosync_captured_ring: "corosync-captured-ring", Node, IfItLasts;
     corosync_over_bond: "corosync-over-bond", Cluster, WeakPoint;
     corosync_single_link: "corosync-single-link", Cluster, WeakPoint;
     corosync_links_together: "corosync-links-together", Cluster, WeakPoint;
     corosync_shared_path: "corosync-shared-path", Cluster, WeakPoint;
-    ha_disarmed: "ha-disarmed", Cluster, IfItLasts;
-    ha_maintenance_lasting: "ha-maintenance-lasting", Cluster, IfItLasts;
+    ha_disarmed: "ha-disarmed", Cluster, IfItLasts, "HA is armed again";
+    ha_maintenance_lasting: "ha-maintenance-lasting", Cluster, IfItLasts, "HA's maintenance mode has ended";
     node_would_not_return: "node-would-not-return", Node, IfItLasts;
-    node_clock_skew: "node-clock-skew", Cluster, IfItLasts;
-    node_clock_unsynchronised: "node-clock-unsynchronised", Cluster, IfItLasts;
+    node_clock_skew: "node-clock-skew", Cluster, IfItLasts, "the clock is right again";
+    node_clock_unsynchronised: "node-clock-unsynchronised", Cluster, IfItLasts, "the clock is synchronised again";
     node_certificate: "node-certificate", Cluster, IfItLasts;
-    node_versions_differ: "node-versions-differ", Cluster, IfItLasts;
+    node_versions_differ: "node-versions-differ", Cluster, IfItLasts, "the versions match again";
     dependency_inside: "dependency-inside", Cluster, WeakPoint;
     corosync_even_votes: "corosync-even-votes", Cluster, WeakPoint;
 }

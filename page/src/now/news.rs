@@ -131,14 +131,16 @@ impl NowPage<'_> {
         let mut notices = Vec::new();
         if !status.is_authority && !status.nodes.is_empty() {
             let what = match status.is_observer {
-                true => "This collector is an observer, and only looks on",
-                false => "This collector does not decide until it is settled which one does",
+                true => "This collector is a read-only observer",
+                false => {
+                    "This collector gives no verdicts while another one also claims the cluster"
+                }
             };
             let who = status
                 .authority
                 .as_ref()
                 .map_or("unknown", |it| &it.collector);
-            notices.push(format!("{what}; the one that decides: {who}"));
+            notices.push(format!("{what}; deciding collector: {who}"));
         }
         let strangers = self.without_agent();
         if !strangers.is_empty() {

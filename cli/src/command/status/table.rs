@@ -67,11 +67,11 @@ fn of_cluster(
             None => "unknown".to_owned(),
         };
         let what = if status.is_observer {
-            "this collector is an observer, and only looks on"
+            "this collector is a read-only observer"
         } else {
-            "this collector does not decide until it is settled which one does"
+            "this collector gives no verdicts while another one also claims the cluster"
         };
-        let line = format!("  {what}; the one that decides: {of}");
+        let line = format!("  {what}; deciding collector: {of}");
         text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     }
     for finding in &status.findings {

@@ -34,8 +34,7 @@ const USUAL_FLAGS: &[&str] = &["noout", "norebalance", "noscrub", "nodeep-scrub"
 
 pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     let Some((node, health, status)) = newest(case) else {
-        let sentence =
-            "what Ceph says of its health is missing or too old: something may be worse there";
+        let sentence = "there is no recent data on Ceph's health, so it was not checked";
         let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, sentence.to_owned());
         return vec![reason.remedy("`ceph health detail` on a node that stays.")];
     };

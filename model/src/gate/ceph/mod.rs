@@ -114,7 +114,7 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
     match latest_answer(case.scene, question) {
         AnswerState::NotAsked => {
             let why = match askable(case).next() {
-                Some(_) => "nobody has asked it",
+                Some(_) => "its ok-to-stop check has not run",
                 None => "no other node with Ceph can ask it",
             };
             missing(ReasonKind::CephNotAsked, why.to_owned())
