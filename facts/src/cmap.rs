@@ -1,7 +1,6 @@
 //! Keys of corosync's map (man cmap_keys(8)), as `corosync-cmapctl` prints them.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::de::{self, Visitor};
@@ -10,28 +9,57 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// Every key of the map and of the statistics map, in order: `totem.cluster_name` -> `lab`.
 ///
 /// In JSON one object: numbers as numbers, strings as strings, binary values that were not shown as `null`.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(transparent)]
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(from = "BTreeMap<Box<str>, CmapValue>")]
 pub struct Cmap {
-    /// Nodes can share the texts of their keys.
-    pub keys: BTreeMap<Arc<str>, CmapValue>,
+    keys: CmapKeys,
+    /// One for each key.
+    values: Box<[CmapValue]>,
 }
 
-impl<K: Into<Arc<str>>> FromIterator<(K, CmapValue)> for Cmap {
-    fn from_iter<I: IntoIterator<Item = (K, CmapValue)>>(keys: I) -> Self {
+/// In order. Most nodes have the same as many others.
+pub type CmapKeys = Arc<[Box<str>]>;
+
+impl From<BTreeMap<Box<str>, CmapValue>> for Cmap {
+    fn from(map: BTreeMap<Box<str>, CmapValue>) -> Self {
+        let (keys, values): (Vec<_>, Vec<_>) = map.into_iter().unzip();
         Self {
-            keys: keys
-                .into_iter()
-                .map(|(key, value)| (key.into(), value))
-                .collect(),
+            keys: keys.into(),
+            values: values.into(),
         }
     }
 }
 
+impl<K: Into<Box<str>>> FromIterator<(K, CmapValue)> for Cmap {
+    fn from_iter<I: IntoIterator<Item = (K, CmapValue)>>(entries: I) -> Self {
+        let mut map = BTreeMap::new();
+        map.extend(entries.into_iter().map(|(key, value)| (key.into(), value)));
+        map.into()
+    }
+}
+
+impl Serialize for Cmap {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.entries())
+    }
+}
+
 impl Cmap {
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = (&str, &CmapValue)> {
+        self.keys.iter().map(|key| &**key).zip(&self.values)
+    }
+
+    pub fn get(&self, key: &str) -> Option<&CmapValue> {
+        self.values.get(
+            self.keys
+                .binary_search_by(|known| (**known).cmp(key))
+                .ok()?,
+        )
+    }
+
     /// The text of a key of type `str`.
     pub fn text(&self, key: &str) -> Option<&str> {
-        match self.keys.get(key)? {
+        match self.get(key)? {
             CmapValue::Str(text) => Some(text),
             _ => None,
         }
@@ -39,7 +67,7 @@ impl Cmap {
 
     /// The value of a key of any whole type; a negative one is no count of anything.
     pub fn count(&self, key: &str) -> Option<u64> {
-        self.keys.get(key)?.as_count()
+        self.get(key)?.as_count()
     }
 
     /// The keys that begin with `prefix`, each with what follows it.
@@ -47,13 +75,27 @@ impl Cmap {
         &'a self,
         prefix: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a CmapValue)> + use<'a> {
-        self.keys
-            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
-            .map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
+        let first = self.keys.partition_point(|key| **key < *prefix);
+        let entries = self
+            .keys
+            .iter()
+            .skip(first)
+            .zip(self.values.iter().skip(first));
+        entries.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
+    }
+
+    /// Uses the pool's copy of its keys, or puts them there.
+    pub fn share_keys(&mut self, pool: &mut BTreeSet<CmapKeys>) {
+        match pool.get(&self.keys) {
+            Some(known) => self.keys = Arc::clone(known),
+            None => drop(pool.insert(Arc::clone(&self.keys))),
+        }
     }
 }
 
 /// A value with its type. Read back from JSON, the type is the widest that the number fits.
+///
+/// Most are numbers. With texts behind a thin pointer, each takes 16 bytes.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CmapValue {
     I8(i8),
@@ -67,11 +109,11 @@ pub enum CmapValue {
     /// Held wider than corosync does, so that it is shown as it was printed. Always finite.
     Flt(f64),
     Dbl(f64),
-    Str(String),
+    Str(Arc<String>),
     /// `None` unless the tool was asked to show binary values; then as it escapes them: `\x00\x1F`.
-    Bin(Option<String>),
+    Bin(Option<Arc<String>>),
     /// Of a type of a newer corosync, as it was printed.
-    Other(String),
+    Other(Arc<String>),
 }
 
 impl CmapValue {
@@ -132,7 +174,7 @@ impl<'de> Deserialize<'de> for CmapValue {
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<CmapValue, E> {
-                Ok(CmapValue::Str(text.to_owned()))
+                Ok(CmapValue::Str(text.to_owned().into()))
             }
 
             fn visit_unit<E: de::Error>(self) -> Result<CmapValue, E> {
@@ -154,7 +196,7 @@ mod tests {
             ("a.count", CmapValue::U64(u64::MAX)),
             ("a.delta", CmapValue::I64(-1)),
             ("b.load", CmapValue::Dbl(0.5)),
-            ("c.name", CmapValue::Str("lab".into())),
+            ("c.name", CmapValue::Str("lab".to_owned().into())),
             ("d.key", CmapValue::Bin(None)),
         ];
         let map = Cmap::from_iter(keys.map(|(key, value)| (key.to_owned(), value)));

@@ -59,10 +59,9 @@ macro_rules! families {
             }
         }
 
-        /// One family, as it was just read.
+        /// One family, as it was just read. Each takes the room of the largest, so a large one is boxed.
         #[derive(Debug, Clone, PartialEq)]
-        // Facts are moved once or twice, never held in lists.
-        #[allow(clippy::large_enum_variant)]
+
         pub enum Fact {
             $($family(Reading<$value>),)+
         }
@@ -222,7 +221,7 @@ families! {
     bridges: Bridges(Vec<Bridge>) every 60 s,
     interfaces: Interfaces(Interfaces) every 300 s,
     corosync: Corosync(Corosync) every 30 s,
-    corosync_conf: CorosyncConf(CorosyncConfFiles) every 300 s,
+    corosync_conf: CorosyncConf(Box<CorosyncConfFiles>) every 300 s,
     cmap: Cmap(Cmap) every 30 s,
     quorumtool: Quorumtool(Corosync) every 60 s,
     members: Members(Members) every 30 s,

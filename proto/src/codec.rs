@@ -1,19 +1,31 @@
-//! prost's codec, which does not read an agent's message of too many fields.
+//! prost's codec, which unpacks an agent's message, and does not read one of too many fields.
 //!
 //! An empty fact takes two bytes on the wire and many times as much in memory: within the limit of a message's size, one agent could
 //! fill that of the collector.
 
-use std::any::TypeId;
+use std::any::{Any, TypeId};
+use std::io::Read as _;
 use std::marker::PhantomData;
 
+use flate2::Compression;
+use flate2::bufread::{DeflateDecoder, DeflateEncoder};
 use prost::Message;
 use prost::bytes::Buf as _;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 
 use crate::v1::AgentMessage;
+use crate::v1::agent_message::Message::Packed;
+
+/// Of an agent's message, also when it is unpacked.
+pub const MAX_MESSAGE_BYTES: usize = 5 << 20;
+/// Shorter messages hardly get smaller.
+const PACK_FROM_BYTES: usize = 200;
+/// Each stream keeps two buffers, which grow when they must.
+const BUFFER_BYTES: usize = 256;
+const YIELD_BYTES: usize = 32 << 10;
 
 /// Those of all messages inside are counted, too. 4,096 events have 20,000.
 pub const MAX_FIELDS: usize = 100_000;
@@ -41,7 +53,7 @@ where
     type Decoder = BoundedDecoder<U>;
 
     fn encoder(&mut self) -> Self::Encoder {
-        ProstEncoder::default()
+        ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_BYTES))
     }
 
     fn decoder(&mut self) -> Self::Decoder {
@@ -61,8 +73,50 @@ impl<U: Message + Default + 'static> Decoder for BoundedDecoder<U> {
         if TypeId::of::<U>() == TypeId::of::<AgentMessage>() {
             check_fields(buffer.chunk())?;
         }
-        self.0.decode(buffer)
+        let mut decoded = self.0.decode(buffer)?;
+        if let Some(Some(message)) =
+            (&mut decoded as &mut dyn Any).downcast_mut::<Option<AgentMessage>>()
+            && let Some(Packed(packed)) = &message.message
+        {
+            *message = unpack(packed)?;
+        }
+        Ok(decoded)
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, YIELD_BYTES)
+    }
+}
+
+/// Compresses a message if that is worth it.
+pub fn pack(message: AgentMessage) -> AgentMessage {
+    if message.encoded_len() < PACK_FROM_BYTES {
+        return message;
+    }
+    let (plain, mut packed) = (message.encode_to_vec(), Vec::new());
+    match DeflateEncoder::new(plain.as_slice(), Compression::default()).read_to_end(&mut packed) {
+        Ok(_) => AgentMessage {
+            boottime_ms: 0,
+            message: Some(Packed(packed)),
+        },
+        Err(_) => message,
+    }
+}
+
+fn unpack(packed: &[u8]) -> Result<AgentMessage, Status> {
+    let broken = |why: String| Status::invalid_argument(format!("packed: {why}"));
+    let mut plain = Vec::new();
+    DeflateDecoder::new(packed)
+        .take(MAX_MESSAGE_BYTES as u64 + 1)
+        .read_to_end(&mut plain)
+        .map_err(|error| broken(error.to_string()))?;
+    if plain.len() > MAX_MESSAGE_BYTES {
+        return Err(Status::out_of_range(format!(
+            "the message is too large: it unpacks to more than {MAX_MESSAGE_BYTES} bytes"
+        )));
+    }
+    check_fields(&plain)?;
+    AgentMessage::decode(plain.as_slice()).map_err(|error| broken(error.to_string()))
 }
 
 /// Refuses an encoded message with more than [`MAX_FIELDS`].
@@ -146,5 +200,35 @@ mod tests {
             events: (1..=4_096).map(event).collect(),
         };
         check(Said::Events(events), true);
+    }
+
+    #[test]
+    fn a_packed_message_has_the_limits_of_a_plain_one() {
+        use crate::v1::{Fact, Report, agent_message};
+        let through = |inner| {
+            let message = AgentMessage {
+                boottime_ms: 7,
+                message: Some(inner),
+            };
+            let Some(Packed(packed)) = pack(message.clone()).message else {
+                panic!("not packed")
+            };
+            unpack(&packed)
+                .map(|back| back == message)
+                .map_err(|status| status.code())
+        };
+        let report = |facts| {
+            agent_message::Message::Report(Report {
+                revision: 1,
+                facts: vec![Fact::default(); facts],
+            })
+        };
+        assert_eq!(through(report(200)), Ok(true));
+        assert_eq!(through(report(MAX_FIELDS)), Err(tonic::Code::OutOfRange));
+        assert_eq!(
+            through(Packed(vec![0; MAX_MESSAGE_BYTES])),
+            Err(tonic::Code::OutOfRange)
+        );
+        assert!(unpack(b"\xff\xff").is_err());
     }
 }

@@ -352,7 +352,7 @@ fn copied(data: &cmap::Data) -> Option<CmapValue> {
         Data::Float(number) => float(f64::from(*number), CmapValue::Flt),
         Data::Double(number) => float(*number, CmapValue::Dbl),
         // As it is read of the tool's lines, of which none is known to end in blanks: `r(0) ip(10.20.0.11) `.
-        Data::String(text) => CmapValue::Str(text.trim_end().to_owned()),
+        Data::String(text) => CmapValue::Str(text.trim_end().to_owned().into()),
         Data::Binary(_) => CmapValue::Bin(None),
         Data::Unknown => return None,
     })
@@ -362,7 +362,7 @@ fn float(number: f64, kind: fn(f64) -> CmapValue) -> CmapValue {
     if number.is_finite() {
         kind(number)
     } else {
-        CmapValue::Other(number.to_string())
+        CmapValue::Other(number.to_string().into())
     }
 }
 

@@ -27,7 +27,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use tonic::codec::CompressionEncoding;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
@@ -108,9 +107,7 @@ impl FakeCollector {
             .serve_with_incoming(incoming(enrolment, shared.server_tls(false, year)));
         tokio::spawn(server);
         let server = Server::builder()
-            .add_service(
-                FleetServer::new(shared.clone()).accept_compressed(CompressionEncoding::Deflate),
-            )
+            .add_service(FleetServer::new(shared.clone()))
             .serve_with_incoming(incoming(fleet, shared.server_tls(true, year)));
         tokio::spawn(server);
         Self { shared, streams }

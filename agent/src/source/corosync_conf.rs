@@ -11,7 +11,7 @@ const CLUSTER: &str = "etc/pve/corosync.conf";
 const LOCAL: &str = "etc/corosync/corosync.conf";
 pub(crate) const FILES: &[&str] = &[CLUSTER, LOCAL];
 
-pub(crate) fn collect(host: &Host) -> Reading<CorosyncConfFiles> {
+pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     let mut builder = ReadingBuilder::default();
     let mut copy = |path: &str| {
         let text = builder.found(path, host.read(path))?;
@@ -22,5 +22,5 @@ pub(crate) fn collect(host: &Host) -> Reading<CorosyncConfFiles> {
         local: copy(LOCAL),
     };
     let value = (files.cluster.is_some() || files.local.is_some()).then_some(files);
-    builder.finish(value)
+    builder.finish(value.map(Box::new))
 }

@@ -14,7 +14,6 @@ use proto::v1::fleet_client::FleetClient;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tonic::codec::CompressionEncoding;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
@@ -164,8 +163,7 @@ impl CollectorLink {
             // There is room for it, and it is what the collector waits for.
             let _ = outgoing.try_send(hello);
         }
-        let client = FleetClient::new(channel.clone());
-        let mut client = client.send_compressed(CompressionEncoding::Deflate);
+        let mut client = FleetClient::new(channel.clone());
         let answered = timeout(TIMEOUT, client.stream(Messages(messages))).await;
         let incoming = answered.map_err(|_| StreamEnd::NotTaken)?;
         Ok(CollectorStream {
@@ -476,6 +474,8 @@ impl Stream for Messages {
         mut self: std::pin::Pin<&mut Self>,
         context: &mut std::task::Context<'_>,
     ) -> std::task::Poll<Option<Self::Item>> {
-        self.0.poll_recv(context)
+        self.0
+            .poll_recv(context)
+            .map(|message| message.map(proto::codec::pack))
     }
 }

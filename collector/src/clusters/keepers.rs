@@ -1,6 +1,6 @@
 //! The keepers of all clusters of this collector: one each, started when it is first needed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use crate::declarations::Declarations;
 use crate::exit::chain;
 use crate::identity::member::CollectorMember;
 use crate::keeper::CollectorRole;
+use crate::keeper::handle::OwingClusters;
 use crate::keeper::handle::{ActorOptions, CollectorClock, Keeper};
 use crate::keeper::last_heard::LastHeardFiles;
 use crate::keeper::view::ClusterView;
@@ -68,7 +69,7 @@ pub struct Keepers {
     verdicts: Verdicts,
     policy: Mutex<Arc<Policy>>,
     /// Announces that a cluster has other alerts.
-    alert_news: watch::Sender<u64>,
+    alert_news: watch::Sender<OwingClusters>,
     /// Announces that a member has other clusters.
     moves: watch::Sender<()>,
     pub(crate) redirects: Mutex<RedirectCounts>,
@@ -200,7 +201,8 @@ impl Keepers {
         };
         let keeper = Keeper::start(beginning, &remembered).ok_or(KeepersError::NotBegun)?;
         keepers.insert(cluster.clone(), keeper.clone());
-        self.alert_news.send_modify(|count| *count += 1);
+        self.alert_news
+            .send_modify(|owing| owing.update(&keeper.view()));
         Ok(keeper)
     }
 
@@ -301,7 +303,16 @@ impl Keepers {
         }
     }
 
-    pub(crate) fn alert_news(&self) -> watch::Receiver<u64> {
+    pub(crate) async fn views_of(&self, clusters: &BTreeSet<ClusterId>) -> Vec<Arc<ClusterView>> {
+        let keepers = self.keepers.lock().await;
+        clusters
+            .iter()
+            .filter_map(|cluster| keepers.get(cluster))
+            .map(Keeper::view)
+            .collect()
+    }
+
+    pub(crate) fn alert_news(&self) -> watch::Receiver<OwingClusters> {
         self.alert_news.subscribe()
     }
 

@@ -22,6 +22,7 @@ use super::state::{
 };
 use super::view::ClusterView;
 use super::{Now, StreamId};
+use crate::keeper::handle::OwingClusters;
 use crate::ledger::decision::LedgerRecord;
 use crate::ledger::{AppendOutcome, Ledger, LedgerError, Snapshot};
 
@@ -90,7 +91,7 @@ struct Actor {
     line: mpsc::UnboundedSender<StreamId>,
     answers: mpsc::Sender<LedgerAnswer>,
     publish: watch::Sender<Arc<ClusterView>>,
-    alert_news: watch::Sender<u64>,
+    alert_news: watch::Sender<OwingClusters>,
     copied: Instant,
     is_in_trouble: bool,
 }
@@ -321,7 +322,7 @@ impl Actor {
         let Some(line) = self.streams.get(&stream) else {
             return;
         };
-        match line.to_agent.try_send(Ok(message)) {
+        match line.to_agent.try_send(Ok(Box::new(message))) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => {
                 self.end(stream, &StreamRefusal::DoesNotRead);
@@ -417,8 +418,14 @@ impl Actor {
         };
         let view = Arc::new(view);
         let before = self.publish.send_replace(Arc::clone(&view));
-        if !Arc::ptr_eq(&before.alerts, &view.alerts) || before.tells() != view.tells() {
-            self.alert_news.send_modify(|count| *count += 1);
+        // The keeper that this one replaces can have had the last word.
+        let is_unlisted = view.alerts.owed().next().is_some()
+            && !self.alert_news.borrow().0.contains(&view.cluster);
+        if is_unlisted
+            || !Arc::ptr_eq(&before.alerts, &view.alerts)
+            || before.tells() != view.tells()
+        {
+            self.alert_news.send_modify(|owing| owing.update(&view));
         }
         if let Some(last_heard) = self.last_heard.clone()
             && self.copied.elapsed() >= WRITE_EVERY

@@ -31,7 +31,7 @@ const MAX_COMMANDS: usize = 256;
 /// A lease is answered within this time, or not known to be given.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(8);
 /// What is sent to an agent, and how its stream ends.
-pub type ToAgent = Result<v1::CollectorMessage, Status>;
+pub type ToAgent = Result<Box<v1::CollectorMessage>, Status>;
 
 /// The collector's clocks. Copies of it show the same time.
 #[derive(Debug, Clone, Copy)]
@@ -102,6 +102,20 @@ pub fn way_to_agent() -> (mpsc::Sender<ToAgent>, mpsc::Receiver<ToAgent>) {
     mpsc::channel(MAX_UNSENT + 1)
 }
 
+/// The clusters that owe a receiver a message. Workers look at these, and not at thousands of quiet ones.
+#[derive(Debug, Default)]
+pub struct OwingClusters(pub(crate) std::collections::BTreeSet<ClusterId>);
+
+impl OwingClusters {
+    pub(crate) fn update(&mut self, view: &ClusterView) {
+        if view.alerts.owed().next().is_some() {
+            self.0.insert(view.cluster.clone());
+        } else {
+            self.0.remove(&view.cluster);
+        }
+    }
+}
+
 /// The parts that an actor needs to begin.
 pub struct ActorOptions {
     pub cluster: ClusterId,
@@ -115,7 +129,7 @@ pub struct ActorOptions {
     pub writer: u64,
     pub declared: Declarations,
     /// Raised whenever the view shows other alerts.
-    pub alert_news: watch::Sender<u64>,
+    pub alert_news: watch::Sender<OwingClusters>,
     /// Who is told what.
     pub policy: Arc<Policy>,
     /// What the ledger adds up to now, or why it cannot be read: then it is read as soon as it can be.

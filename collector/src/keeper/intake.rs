@@ -137,8 +137,8 @@ impl Intake {
                     None => Err("the answer is empty".to_owned()),
                 },
             },
-            // What it trusts is for whoever keeps the identities.
-            Some(Message::TrustKept(_)) | None => DecodedMessage::Nothing,
+            // What it trusts is for whoever keeps the identities. What is still packed was packed twice.
+            Some(Message::TrustKept(_) | Message::Packed(_)) | None => DecodedMessage::Nothing,
         };
         Ok(ArrivedMessage {
             at,
@@ -218,7 +218,7 @@ impl Intake {
         match ReadFact::try_from(wire) {
             Ok(read) => DecodedFact {
                 fact: Arc::new(ReadFact {
-                    fact: compact(read.fact),
+                    fact: compact(&read.fact),
                     ..read
                 }),
                 is_understood: true,

@@ -74,7 +74,7 @@ pub const SILENT_STREAM_ENDS_MS: u64 = 30_000;
 /// Clocks that differ by less are not worth a sentence.
 pub const SKEW_WORTH_SAYING_MS: i64 = 1_000;
 /// The largest message of an agent, which sends 4 MiB at most.
-pub const MAX_MESSAGE_BYTES: usize = 5 << 20;
+pub const MAX_MESSAGE_BYTES: usize = proto::codec::MAX_MESSAGE_BYTES;
 /// The largest event, encoded; an agent's spool takes none of more than 60 KiB.
 pub const MAX_EVENT_BYTES: usize = 64 << 10;
 /// Events in one message; an agent sends 256.

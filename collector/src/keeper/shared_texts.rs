@@ -1,41 +1,58 @@
-//! Makes a fact small before it is kept. Most of a report is corosync's map, whose keys are the same on all nodes of all clusters.
+//! Makes a fact small before it is kept. Half of a report is the keys of corosync's map, which many nodes have in common.
 
-use std::collections::HashSet;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use facts::cmap::CmapKeys;
 use facts::reading::Reading;
 use facts::report::Fact;
 
-/// A pool that is full begins anew: nobody fills it for good with keys that he made up.
-const MAX_TEXTS: usize = 50_000;
-const MAX_TEXT_BYTES: usize = 128;
+static POOL: Mutex<BTreeSet<CmapKeys>> = Mutex::new(BTreeSet::new());
 
-static POOL: LazyLock<Mutex<HashSet<Arc<str>>>> = LazyLock::new(Mutex::default);
-
-pub(super) fn compact(fact: Arc<Fact>) -> Arc<Fact> {
-    if !matches!(*fact, Fact::Cmap(_)) {
-        // Lists grow in steps while they are parsed; a copy has no spare room.
-        return Arc::new(Fact::clone(&fact));
-    }
-    let mut fact = Arc::unwrap_or_clone(fact);
+pub(super) fn compact(fact: &Fact) -> Arc<Fact> {
+    // Lists grow in steps while they are parsed; a copy has no spare room.
+    let mut fact = fact.clone();
     if let Fact::Cmap(Reading::Known { value, .. }) = &mut fact {
-        let keys = std::mem::take(&mut value.keys).into_iter();
-        value.keys = keys.map(|(key, value)| (shared(key), value)).collect();
+        let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = pool.len();
+        value.share_keys(&mut pool);
+        if pool.len() > before {
+            // Only keys in use stay: nobody fills the pool with keys that he made up.
+            pool.retain(|keys| Arc::strong_count(keys) > 1);
+        }
     }
     Arc::new(fact)
 }
 
-fn shared(text: Arc<str>) -> Arc<str> {
-    if text.len() > MAX_TEXT_BYTES {
-        return text;
+#[cfg(test)]
+mod tests {
+    use facts::report::Family;
+
+    use super::*;
+
+    fn kept(json: &str) -> Arc<Fact> {
+        let fact = Arc::new(
+            Family::Cmap
+                .known(json, jiff::Timestamp::UNIX_EPOCH, Vec::new())
+                .unwrap(),
+        );
+        let kept = compact(&fact);
+        assert_eq!(kept, fact);
+        kept
     }
-    let mut pool = POOL.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = pool.get(&text) {
-        return Arc::clone(known);
+
+    #[test]
+    fn equal_keys_are_kept_once_and_only_while_they_are_used() {
+        let users = || {
+            POOL.lock()
+                .unwrap()
+                .get(&["shared".into()][..])
+                .map(|keys| Arc::strong_count(keys) - 1)
+        };
+        let both = (kept(r#"{"shared":1}"#), kept(r#"{"shared":2}"#));
+        assert_eq!(users(), Some(2));
+        drop(both);
+        kept(r#"{"not shared":1}"#);
+        assert_eq!(users(), None);
     }
-    if pool.len() >= MAX_TEXTS {
-        pool.clear();
-    }
-    pool.insert(Arc::clone(&text));
-    text
 }

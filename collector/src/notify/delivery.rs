@@ -15,6 +15,7 @@ use super::outbox::Outbox;
 use super::receivers::OpenReceiver;
 use super::worker::Worker;
 use crate::clusters::keepers::Keepers;
+use crate::keeper::handle::OwingClusters;
 
 use crate::services::alerts::Receivers;
 
@@ -59,7 +60,7 @@ impl DeliveryService {
         &self,
         orders: DeliveryConfig,
         outboxes: &mut BTreeMap<String, Outbox>,
-        news: &watch::Receiver<u64>,
+        news: &watch::Receiver<OwingClusters>,
     ) -> WorkerSet {
         self.keepers.alert_by(Arc::new(orders.policy)).await;
         let names = orders.receivers.iter();

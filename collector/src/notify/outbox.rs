@@ -76,6 +76,12 @@ impl Outbox {
         next
     }
 
+    /// Those of which it remembers something. [`Self::next`] needs their views.
+    pub(super) fn clusters(&self) -> impl Iterator<Item = &ClusterId> {
+        let settled = self.settled.iter().map(|(cluster, ..)| cluster);
+        settled.chain(self.receipts.keys().map(|(cluster, _)| cluster))
+    }
+
     /// Those that need not be said any more.
     pub(super) fn overtaken(&self, views: &[Arc<ClusterView>]) -> Vec<(ClusterId, Arc<Owed>)> {
         let of_view = |view: &Arc<ClusterView>| {

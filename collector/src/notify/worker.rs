@@ -18,6 +18,7 @@ use super::receivers::OpenReceiver;
 use super::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
 use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::Keeper;
+use crate::keeper::handle::OwingClusters;
 use crate::keeper::view::ClusterView;
 
 /// A message that the service will not take is tried so often: the refusal may have come from a proxy between.
@@ -33,8 +34,8 @@ pub(super) struct Worker {
     pub(super) keepers: Arc<Keepers>,
     pub(super) transport: Transport,
     pub(super) health: Arc<DeliveryHealth>,
-    /// Goes up when any view shows other alerts.
-    pub(super) news: watch::Receiver<u64>,
+    /// Changes when any view shows other alerts.
+    pub(super) news: watch::Receiver<OwingClusters>,
     /// True: no message is begun any more.
     pub(super) stops: watch::Receiver<bool>,
 }
@@ -71,8 +72,9 @@ impl Worker {
         let every = self.receiver.chat.repeats_every();
         let mut repeat_at = every.map(|every| Instant::now() + every);
         while !*self.stops.borrow() {
-            self.news.mark_unchanged();
-            let views = self.views().await;
+            let mut clusters = self.news.borrow_and_update().0.clone();
+            clusters.extend(state.outbox.clusters().cloned());
+            let views = self.keepers.views_of(&clusters).await;
             for (cluster, owed) in state.outbox.overtaken(&views) {
                 state.outbox.settle(&cluster, &owed, None);
                 let (id, receiver) = (owed.id, self.receiver.name.clone());
@@ -90,7 +92,7 @@ impl Worker {
                 _ = self.stops.changed() => {}
                 () = until(state.outbox.wakes_at()) => {}
                 () = until(repeat_at) => {
-                    self.repeat(&views).await;
+                    self.repeat(&self.views().await).await;
                     repeat_at = every.map(|every| Instant::now() + every);
                 }
             }

@@ -15,6 +15,7 @@ use proto::v1::fleet_server::{Fleet, FleetServer};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 use tonic::codec::CompressionEncoding;
+use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
@@ -88,6 +89,7 @@ impl FleetService {
             refusals,
             without_hello: ConcurrencyLimit::new(MAX_WITHOUT_HELLO),
         })
+        // Older agents compress each message.
         .accept_compressed(CompressionEncoding::Deflate)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
     }
@@ -110,7 +112,7 @@ impl FleetService {
 
 #[tonic::async_trait]
 impl Fleet for FleetService {
-    type StreamStream = ReceiverStream<Result<v1::CollectorMessage, Status>>;
+    type StreamStream = tonic::codegen::BoxStream<v1::CollectorMessage>;
 
     async fn stream(
         &self,
@@ -136,8 +138,9 @@ impl Fleet for FleetService {
             messages: request.into_inner(),
         };
         // Answered before the Hello came: some clients say nothing before they are answered.
-        tokio::spawn(stream.run(to_agent, without_hello));
-        Ok(Response::new(ReceiverStream::new(from_here)))
+        tokio::spawn(Box::new(stream).run(to_agent, without_hello));
+        let messages = ReceiverStream::new(from_here).map(|sent| sent.map(|boxed| *boxed));
+        Ok(Response::new(Box::pin(messages)))
     }
 
     async fn get_decider(
@@ -217,15 +220,20 @@ impl From<Status> for StreamStop {
 }
 
 impl AgentStream {
-    async fn run(mut self, to_agent: mpsc::Sender<ToAgent>, without_hello: OwnedSemaphorePermit) {
+    async fn run(
+        mut self: Box<Self>,
+        to_agent: mpsc::Sender<ToAgent>,
+        without_hello: OwnedSemaphorePermit,
+    ) {
         let members = self.keepers.members_change();
-        let greeted = self.greeted().await;
+        // Boxed, or the task would keep the room for it as long as the stream lasts.
+        let greeted = Box::pin(self.greeted()).await;
         drop(without_hello);
         match greeted {
             Ok((keeper, greeting)) => {
                 let intake = Intake::new(greeting.version.clone(), greeting.spool);
                 // Nothing of the way is kept here: it would stay open after the keeper has ended the stream.
-                if let Some(mailbox) = keeper.open(greeting, to_agent).await {
+                if let Some(mailbox) = Box::pin(keeper.open(greeting, to_agent)).await {
                     tokio::select! {
                         () = self.read(intake, &keeper, &mailbox) => {}
                         // The next Welcome has the new addresses.
@@ -270,7 +278,7 @@ impl AgentStream {
         Ok((keeper, greeting))
     }
 
-    async fn read(mut self, mut intake: Intake, keeper: &Keeper, mailbox: &MailboxSender) {
+    async fn read(&mut self, mut intake: Intake, keeper: &Keeper, mailbox: &MailboxSender) {
         loop {
             let message = tokio::select! {
                 message = self.messages.message() => message,

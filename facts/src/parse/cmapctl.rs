@@ -1,6 +1,8 @@
 //! `corosync-cmapctl` and `corosync-cmapctl -m stats`: one `key (type) = value` a line (tools/corosync-cmapctl.c).
 //! A binary value stands there as `key (bin)` alone unless the tool was given `-b`.
 
+use std::collections::BTreeMap;
+
 use crate::cmap::{Cmap, CmapValue};
 use crate::text::{BadLine, BadLines, Line, Parsed, SECRET, Unreadable, lines};
 
@@ -11,7 +13,7 @@ const MAX_KEY_BYTES: usize = 255;
 
 /// Reads one dump. A text without a single key is none.
 pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
-    let mut map = Cmap::default();
+    let mut map = BTreeMap::<Box<str>, _>::new();
     let mut bad_lines = BadLines::default();
     let mut complaint = None;
     let mut known_lines = 0_usize;
@@ -28,11 +30,11 @@ pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
             continue;
         };
         let value = match (key.as_str(), value) {
-            ("totem.key", CmapValue::Str(_)) => CmapValue::Str(SECRET.to_owned()),
+            ("totem.key", CmapValue::Str(_)) => CmapValue::Str(SECRET.to_owned().into()),
             (_, value) => value,
         };
-        if map.keys.len() < MAX_KEYS || map.keys.contains_key(key.as_str()) {
-            map.keys.insert(key.into(), value);
+        if map.len() < MAX_KEYS || map.contains_key(key.as_str()) {
+            map.insert(key.into(), value);
         } else {
             let (_, dropped) = over.get_or_insert((line, 0_usize));
             *dropped += 1;
@@ -43,7 +45,7 @@ pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
         bad_lines.push(BadLine::new(line, why));
     }
     match complaint {
-        _ if known_lines > 0 => Ok(bad_lines.with(map)),
+        _ if known_lines > 0 => Ok(bad_lines.with(map.into())),
         Some(line) => Err(Unreadable::tool_failed(line.text)),
         None => Err(Unreadable::foreign(text)),
     }
@@ -78,9 +80,9 @@ fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), Bad
         .or_else(|| (entry.rest == " =").then_some(""));
     let value = match (entry.kind, shown) {
         ("bin", None) if entry.rest.is_empty() => CmapValue::Bin(None),
-        ("bin", Some(bytes)) => CmapValue::Bin(Some(bytes.to_owned())),
+        ("bin", Some(bytes)) => CmapValue::Bin(Some(bytes.to_owned().into())),
         (_, None) => return Err(BadLine::new(line, "there is no ` = ` behind the type")),
-        ("str", Some(text)) => CmapValue::Str(text.to_owned()),
+        ("str", Some(text)) => CmapValue::Str(text.to_owned().into()),
         ("i8", Some(number)) => CmapValue::I8(line.number(number, "the value")?),
         ("i16", Some(number)) => CmapValue::I16(line.number(number, "the value")?),
         ("i32", Some(number)) => CmapValue::I32(line.number(number, "the value")?),
@@ -91,7 +93,7 @@ fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), Bad
         ("u64", Some(number)) => CmapValue::U64(line.number(number, "the value")?),
         ("flt", Some(number)) => CmapValue::Flt(finite(line, number)?),
         ("dbl", Some(number)) => CmapValue::Dbl(finite(line, number)?),
-        (_, Some(text)) => CmapValue::Other(text.to_owned()),
+        (_, Some(text)) => CmapValue::Other(text.to_owned().into()),
     };
     Ok((entry.key.to_owned(), value))
 }
@@ -142,13 +144,17 @@ mod tests {
     fn check(text: &str, key: &str, value: &CmapValue) {
         let parsed = parse(text).unwrap();
         assert_eq!(parsed.bad_lines, [], "{text}");
-        assert_eq!(parsed.value.keys.get(key), Some(value), "{text}");
+        assert_eq!(parsed.value.get(key), Some(value), "{text}");
     }
 
     #[track_caller]
     fn check_bad(text: &str, why: &str) {
         let parsed = parse(text).unwrap();
-        assert!(parsed.value.keys.is_empty(), "{:?}", parsed.value);
+        assert!(
+            parsed.value.entries().next().is_none(),
+            "{:?}",
+            parsed.value
+        );
         assert_eq!(parsed.bad_lines.len(), 1);
         assert!(
             parsed.bad_lines[0].why.contains(why),
@@ -174,13 +180,16 @@ mod tests {
         let parsed = parse(ICMAP).unwrap();
         assert_eq!(parsed.bad_lines, []);
         let map = parsed.value;
-        assert_eq!(map.keys.len(), ICMAP.lines().count());
+        assert_eq!(map.entries().len(), ICMAP.lines().count());
         assert_eq!(map.text("totem.cluster_name"), Some("rack"));
-        assert_eq!(map.keys["totem.config_version"], CmapValue::U64(1));
-        assert_eq!(map.keys["runtime.votequorum.two_node"], CmapValue::U8(0));
+        assert_eq!(*map.get("totem.config_version").unwrap(), CmapValue::U64(1));
+        assert_eq!(
+            *map.get("runtime.votequorum.two_node").unwrap(),
+            CmapValue::U8(0)
+        );
         assert_eq!(map.count("runtime.config.totem.token"), Some(4300));
         assert_eq!(
-            map.keys["resources.system.load_15min.current"],
+            *map.get("resources.system.load_15min.current").unwrap(),
             CmapValue::Dbl(0.0)
         );
     }
@@ -190,7 +199,10 @@ mod tests {
         let parsed = parse(STATS).unwrap();
         assert_eq!(parsed.bad_lines, []);
         assert_eq!(
-            parsed.value.keys["stats.knet.node2.link1.connected"],
+            *parsed
+                .value
+                .get("stats.knet.node2.link1.connected")
+                .unwrap(),
             CmapValue::U8(0)
         );
         assert_eq!(parsed.value.count("stats.srp.mtt_rx_token"), Some(808));
@@ -217,35 +229,35 @@ mod tests {
         check(
             "k (bin) = *empty*",
             "k",
-            &CmapValue::Bin(Some("*empty*".into())),
+            &CmapValue::Bin(Some("*empty*".to_owned().into())),
         );
         check(
             "k (bin) = \\x00a",
             "k",
-            &CmapValue::Bin(Some("\\x00a".into())),
+            &CmapValue::Bin(Some("\\x00a".to_owned().into())),
         );
-        let other = CmapValue::Other("7".into());
+        let other = CmapValue::Other("7".to_owned().into());
         check("k (u128) = 7", "k", &other);
     }
 
     #[test]
     fn a_string_may_hold_anything_or_nothing() {
-        check("k (str) = ", "k", &CmapValue::Str(String::new()));
-        check("k (str) =", "k", &CmapValue::Str(String::new()));
+        check("k (str) = ", "k", &CmapValue::Str(String::new().into()));
+        check("k (str) =", "k", &CmapValue::Str(String::new().into()));
         check(
             "k (str) = a = b (u8) = 1",
             "k",
-            &CmapValue::Str("a = b (u8) = 1".into()),
+            &CmapValue::Str("a = b (u8) = 1".to_owned().into()),
         );
         check(
             "k (str) =  r(0) ip(1.2.3.4) ",
             "k",
-            &CmapValue::Str(" r(0) ip(1.2.3.4)".into()),
+            &CmapValue::Str(" r(0) ip(1.2.3.4)".to_owned().into()),
         );
         check(
             "k (str) = \u{fffd}",
             "k",
-            &CmapValue::Str("\u{fffd}".into()),
+            &CmapValue::Str("\u{fffd}".to_owned().into()),
         );
     }
 
@@ -264,7 +276,7 @@ mod tests {
         let parsed =
             parse("a.b (u64)17\na.c (u32) = 4\nCan't get value of a.d. Error CS_ERR_ACCESS\n");
         let parsed = parsed.unwrap();
-        assert_eq!(parsed.value.keys.len(), 1);
+        assert_eq!(parsed.value.entries().len(), 1);
         let numbers: Vec<_> = parsed.bad_lines.iter().map(|bad| bad.line_number).collect();
         assert_eq!(numbers, [1, 3]);
     }
@@ -294,7 +306,7 @@ mod tests {
             .map(|number| format!("k.{number} (u8) = 1\n"))
             .collect();
         let parsed = parse(&text).unwrap();
-        assert_eq!(parsed.value.keys.len(), MAX_KEYS);
+        assert_eq!(parsed.value.entries().len(), MAX_KEYS);
         assert!(
             parsed.bad_lines[0].why.contains("3 from here on"),
             "{}",

@@ -16,7 +16,7 @@ use super::simulated::{PER_CLUSTER, SimulatedFleet, count};
 /// The collector limits the handshakes of one address.
 const PER_MACHINE: usize = 2_200;
 /// New clusters have had their incidents and alerts by then.
-const SETTLE: Duration = Duration::from_secs(75);
+const SETTLE: Duration = Duration::from_secs(150);
 const MEASURE: Duration = Duration::from_secs(30);
 
 pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
@@ -69,7 +69,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
             .try_for_each(|fleet| fleet.0.signal(Signal::SIGUSR1))
     };
     toggle_changes()?;
-    sleep(SETTLE);
+    sleep(SETTLE / 2);
     measure(&collector, running, "1 % change each second")?;
 
     fleets.iter().for_each(|fleet| drop(fleet.0.stdout.rest()));

@@ -431,7 +431,7 @@ impl NodePast {
         if let Some(count) = cmap.count("stats.srp.mcast_retx") {
             self.retransmits.count(count, now);
         }
-        for key in cmap.keys.keys() {
+        for (key, _) in cmap.entries() {
             let Some(link) = key
                 .strip_suffix(".connected")
                 .filter(|link| link.starts_with("stats.knet."))

@@ -409,7 +409,7 @@ fn peer(node_id: u32) -> LinkPeer {
     }
 }
 
-fn corosync_conf(nodes: u32) -> CorosyncConfFiles {
+fn corosync_conf(nodes: u32) -> Box<CorosyncConfFiles> {
     let mut conf = CorosyncConf::default();
     conf.totem.cluster_name = Some("lab".to_owned());
     conf.totem.config_version = Some(8);
@@ -422,10 +422,10 @@ fn corosync_conf(nodes: u32) -> CorosyncConfFiles {
             addresses: [(0, format!("10.0.0.{id}")), (1, format!("10.1.0.{id}"))].into(),
         })
         .collect();
-    CorosyncConfFiles {
+    Box::new(CorosyncConfFiles {
         cluster: Some(conf.clone()),
         local: Some(conf),
-    }
+    })
 }
 
 fn neighbour(port: &str, switch: &str, chassis: &str) -> Neighbour {

@@ -89,10 +89,10 @@ pub(crate) fn report(site: &Site, ring: &Ring, node: &Node, now: &Moment) -> Nod
     report.bridges = known(bridges(site, node), read);
     report.interfaces = known(interfaces(site, node), read);
     report.corosync_conf = known(
-        CorosyncConfFiles {
+        Box::new(CorosyncConfFiles {
             cluster: Some(conf(site, node.config_version)),
             local: Some(conf(site, node.config_version)),
-        },
+        }),
         read,
     );
     if node.corosync_runs {

@@ -1349,7 +1349,7 @@ pub struct AgentMessage {
     /// CLOCK_BOOTTIME of the node when this message was made, in milliseconds.
     #[prost(uint64, tag = "1")]
     pub boottime_ms: u64,
-    #[prost(oneof = "agent_message::Message", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "agent_message::Message", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub message: ::core::option::Option<agent_message::Message>,
 }
 /// Nested message and enum types in `AgentMessage`.
@@ -1370,6 +1370,9 @@ pub mod agent_message {
         ProbeAnswer(super::ProbeAnswer),
         #[prost(message, tag = "8")]
         TrustKept(super::TrustKept),
+        /// Another AgentMessage, compressed with raw deflate. gRPC's own compression would also cost each heartbeat.
+        #[prost(bytes, tag = "9")]
+        Packed(::prost::alloc::vec::Vec<u8>),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -16,9 +16,9 @@ use proto::v1::fleet_client::FleetClient;
 use rustls::ClientConfig;
 use tokio::sync::mpsc;
 use tokio::time::{Interval, MissedTickBehavior, interval_at};
+use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use tonic::codec::CompressionEncoding;
 
 use super::enrol::{Enrolled, software};
 use super::report;
@@ -221,10 +221,14 @@ impl Agent {
         };
         sender.send(message(Said::Hello(hello))?).await?;
         let mut client = FleetClient::new(channel);
-        if self.part.compresses {
-            client = client.send_compressed(CompressionEncoding::Deflate);
-        }
-        let answers = client.stream(ReceiverStream::new(receiver)).await?;
+        let pack = if self.part.compresses {
+            proto::codec::pack
+        } else {
+            std::convert::identity
+        };
+        let answers = client
+            .stream(ReceiverStream::new(receiver).map(pack))
+            .await?;
         Ok((sender, answers.into_inner()))
     }
 

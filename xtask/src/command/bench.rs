@@ -11,7 +11,7 @@ pub struct Bench {
     #[arg(long)]
     pub record: bool,
     /// fleet: the numbers of agents, rising
-    #[arg(long, value_delimiter = ',', default_value = "8,808,5000,9200,10000")]
+    #[arg(long, value_delimiter = ',', default_value = "8,808,9200,10000")]
     pub agents: Vec<usize>,
     /// footprint: how long it is measured
     #[arg(long, default_value_t = 240)]
@@ -32,7 +32,7 @@ pub enum BenchPart {
     Footprint,
     /// Durable events a second, beside two sinks (3 min)
     Ingest,
-    /// Memory and processor of a collector with 8 to 10,000 agents (14 min)
+    /// Memory and processor of a collector with 8 to 10,000 agents (18 min)
     Fleet,
     /// The commands and rules that people wait for
     Commands,

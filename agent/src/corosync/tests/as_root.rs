@@ -92,9 +92,8 @@ fn the_libraries_say_what_the_tools_say() {
     // Every key that is read is there with the same type; the values of the others change under our eyes.
     let (_, said) = of_tools(captured(&rack, 0).path());
     let (_, read) = of_libraries(&mut rack, 0);
-    for (key, value) in &read.keys {
+    for (key, value) in read.entries() {
         let known = said
-            .keys
             .get(key)
             .unwrap_or_else(|| panic!("the tools do not know {key}"));
         assert!(key.starts_with("stats.") || known == value, "{key}");

@@ -75,9 +75,9 @@ fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
     let texts = builder.ask(host, &MAP);
     let parts = texts.iter();
     let parts = parts.filter_map(|text| builder.take(text, cmapctl::parse(&text.text)));
-    parts.reduce(|mut map, part| {
-        map.keys.extend(part.keys);
-        map
+    parts.reduce(|map, part| {
+        let both = map.entries().chain(part.entries());
+        both.map(|(key, value)| (key, value.clone())).collect()
     })
 }
 

@@ -163,7 +163,10 @@ fn the_raw_map_holds_both_dumps() {
     let host = Host::captured(dir.path()).unwrap();
     let map = cmap(&host);
     let map = map.known().unwrap();
-    assert_eq!(map.keys.len(), MAP.lines().count() + STATS.lines().count());
+    assert_eq!(
+        map.entries().len(),
+        MAP.lines().count() + STATS.lines().count()
+    );
     assert_eq!(
         cmap(&Host::captured(&dir.path().join("commands")).unwrap()),
         Reading::Absent

@@ -35,7 +35,10 @@ fn conf(latest_facts: &LatestFacts, names: &[&str], problems: Vec<Problem>) {
         }),
         local: None,
     };
-    post(latest_facts, Fact::CorosyncConf(known(files, problems)));
+    post(
+        latest_facts,
+        Fact::CorosyncConf(known(Box::new(files), problems)),
+    );
 }
 
 fn corosync(latest_facts: &LatestFacts, node_id: u32) {

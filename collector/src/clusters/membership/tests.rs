@@ -91,10 +91,10 @@ fn node(says: &Says) -> Arc<NodeView> {
         ..CorosyncConf::default()
     };
     let conf = Reading::Known {
-        value: CorosyncConfFiles {
+        value: Box::new(CorosyncConfFiles {
             cluster: Some(conf),
             local: None,
-        },
+        }),
         at: Timestamp::UNIX_EPOCH,
         problems: says.problems.clone(),
     };

@@ -1,15 +1,11 @@
 //! What an idle node costs on the wire: one of eight, with three links to each, for an hour in which nothing happens but
 //! that measures waver.
 
-use std::io::Write as _;
-
 use facts::cmap::{Cmap, CmapValue};
 use facts::ha::Ha;
 use facts::link::{Link, Statistics};
 use facts::name::IfaceName;
 use facts::report::Family;
-use flate2::Compression;
-use flate2::write::ZlibEncoder;
 use serde_json::json;
 
 use super::*;
@@ -22,11 +18,8 @@ const SEGMENT_BYTES: usize = 1448;
 const HOUR_S: u64 = 3600;
 const BUDGET_BYTES_A_SECOND: usize = 150;
 
-/// Each message is compressed by itself.
 fn on_the_wire(message: &impl prost::Message) -> usize {
-    let mut packed = ZlibEncoder::new(Vec::new(), Compression::default());
-    packed.write_all(&message.encode_to_vec()).unwrap();
-    let bytes = packed.finish().unwrap().len() + FRAME_BYTES;
+    let bytes = message.encoded_len() + FRAME_BYTES;
     bytes + bytes.div_ceil(SEGMENT_BYTES) * 2 * PACKET_BYTES
 }
 
@@ -156,7 +149,7 @@ fn an_idle_node_costs_less_than_its_budget() {
             session.update_fact(read(fact, now));
         }
         while let Some(sent) = session.next(now) {
-            let size = on_the_wire(&sent);
+            let size = on_the_wire(&proto::codec::pack(sent.clone()));
             match sent.message {
                 // Once for each stream.
                 Some(Message::Report(_)) => continue,

@@ -91,7 +91,10 @@ impl Collector {
                 let numbers = events.events.iter().map(|event| event.number);
                 self.fresh.extend(numbers);
             }
-            Message::Heartbeat(_) | Message::ProbeAnswer(_) | Message::TrustKept(_) => {}
+            Message::Heartbeat(_)
+            | Message::ProbeAnswer(_)
+            | Message::TrustKept(_)
+            | Message::Packed(_) => {}
         }
         None
     }

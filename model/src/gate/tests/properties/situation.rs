@@ -159,7 +159,7 @@ impl Situation {
     fn conf(&self, world: &World) -> CorosyncConf {
         let scene = world.scene();
         let first = scene.nodes().next().unwrap();
-        let mut files: CorosyncConfFiles = facts::report::Facts::corosync_conf(&first)
+        let mut files: Box<CorosyncConfFiles> = facts::report::Facts::corosync_conf(&first)
             .cloned()
             .unwrap();
         let conf = files.local.as_mut().unwrap();
