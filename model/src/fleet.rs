@@ -321,7 +321,7 @@ mod tests {
             pve-03 is heard, but has not heard this collector for 34 s
             the agent on pve-03 stopped reporting
             pve-03 was not heard since the collector started
-            pve-03 was not heard since the collector started; its last report on disk is of 2023-11-14T22:13:20Z, and proves nothing about now
+            pve-03 was not heard since the collector started; before that it was, at about 2023-11-14T22:13:20Z
             the clock of pve-03 is 2.5 s ahead of that of the collector
             the clock of pve-03 is 5.2 s behind that of the collector
             what the agent of pve-03 (version 0.2.0) says of links, bonds is not understood

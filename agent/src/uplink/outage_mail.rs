@@ -228,7 +228,12 @@ mod tests {
             qdevice: Some(qdevice),
             ..Corosync::default()
         };
-        expect![""].assert_eq(&mail_text(Some("qdevice-pi:7460"), "03:02 UTC", &corosync));
+        expect![[r#"
+            Nobody is watching: the collector on qdevice-pi:7460 has been gone since 03:02 UTC.
+
+            The cluster runs: 2 votes, 2 needed. The QDevice is gone, too.
+
+            Reboot no node until it is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&mail_text(Some("qdevice-pi:7460"), "03:02 UTC", &corosync));
         (corosync.total_votes, corosync.qdevice) = (Some(1), None);
         assert!(mail_text(None, "03:02 UTC", &corosync).contains("no quorum"));
     }

@@ -116,7 +116,7 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let prepared = prepared_network(node).filter(|prepared| !prepared.changes.is_empty())?;
     let name = node.name();
     let sentence = format!(
-        "the next boot applies pending network changes on {name}: {}",
+        "this applies the pending network changes on {name}: {}",
         prepared.changes.join("; ")
     );
     let subject = Thing::Node(name.clone());

@@ -43,6 +43,6 @@ mod tests {
             let lrm = value(&mut report.ha).lrm.get_mut(&name("pve-03")).unwrap();
             lrm.state = Some(LrmState::LostAgentLock);
         });
-        expect!["critical pve-03: the local HA manager of pve-03 has lost its lock: the node resets itself about 60 s after that unless it gets it back"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03: pve-03 resets itself at about 08:01:00 UTC, unless its HA manager gets its lock back"].assert_eq(&world.sentences(RULE));
     }
 }

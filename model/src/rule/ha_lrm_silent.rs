@@ -61,7 +61,7 @@ mod tests {
         with_ha(&mut world);
         assert!(world.found(RULE).is_empty());
         stops(&mut world);
-        expect!["critical pve-02: pve-02 resets itself within 30 s: its HA manager has stopped, and the watchdog is armed"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: its HA manager has stopped, and the watchdog is armed"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -89,7 +89,7 @@ mod tests {
             &mut world,
             &[late, r#""meaning": "watchdog_ran_out""#],
         );
-        expect!["critical pve-02: the watchdog of pve-02 has expired: the node resets itself within 10 s"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-02: pve-02 resets itself within 10 s: its watchdog has expired"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -105,6 +105,6 @@ mod tests {
         expect!["critical pve-02: pmxcfs on pve-02 hangs: when another node leaves or joins, /etc/pve blocks on all, and those with HA reset themselves"].assert_eq(&world.sentences(RULE));
         with_ha(&mut world);
         dies(&mut world);
-        expect!["critical pve-02: pve-02 resets itself within a minute: pmxcfs does not answer, and the HA watchdog is armed"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: pmxcfs does not answer, and the HA watchdog is armed"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -121,7 +121,7 @@ fn an_agent_that_guards_reboots_asks_by_itself_and_is_answered() {
     let status = || run(&agent.to_string_lossy(), &["guard-reboot", "status"]);
     assert!(status().starts_with("It is off"), "{}", status());
     run("touch", &["/var/lib/quorate/agent/guard-reboot"]);
-    let asked = "No lock is held now: whether this node may be rebooted is UNKNOWN";
+    let asked = "No lock is held now: a reboot would be UNKNOWN";
     let began = Instant::now();
     while !status().contains(asked) {
         assert!(began.elapsed() < TIMEOUT, "{}", status());

@@ -144,7 +144,7 @@ mod tests {
             check(
                 &unknown,
                 0,
-                Err("whether this node may be rebooted is UNKNOWN"),
+                Err("a reboot would be UNKNOWN"),
             );
         }
         for kind in ["votes-unknown", "votes-unconfirmed"] {

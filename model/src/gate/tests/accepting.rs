@@ -111,7 +111,7 @@ fn only_what_is_there_now_can_be_accepted() {
         &world,
         &asked,
         &expect![[r#"
-            NO-GO - there is no node-down of "pve-07" now; there is one of pve-08
+            NO-GO - nothing to accept: "pve-07" has no node-down now. Did you mean pve-08?
         "#]],
     );
     let asked = wanted(&world, "redundancy", "pve-02/bond0");
@@ -119,7 +119,7 @@ fn only_what_is_there_now_can_be_accepted() {
         &world,
         &asked,
         &expect![[r#"
-            NO-GO - there is no redundancy of "pve-02/bond0" now
+            NO-GO - nothing to accept: "pve-02/bond0" has no redundancy now
         "#]],
     );
     let asked = wanted(&world, "votes-short", "the cluster");

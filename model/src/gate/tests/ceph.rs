@@ -125,7 +125,7 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
     let mut world = with_ceph();
     let not_asked = reboot(&world, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
-    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not said that monitor pve-03 on pve-03 can stop: nobody has asked it (and 1 more)"].assert_eq(&not_asked.sentence);
+    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not said that monitor pve-03 on pve-03 can stop: its ok-to-stop check has not run (and 1 more)"].assert_eq(&not_asked.sentence);
     yes(&mut world, CephDaemons::Osd, &["4", "5"]);
     expect(
         &reboot(&world, "pve-03"),

@@ -239,5 +239,7 @@ fn when_the_node_dies_the_message_says_where_to_make_room() {
         .iter()
         .find(|found| found.rule == "corosync-node-left")
         .unwrap();
-    expect![""].assert_eq(&format!("{}\n{}", left.sentence, left.remedy));
+    expect![[r#"
+        pve-03 runs, and is cut off from the others: no room for 1 of its 1 HA guest (vm:100); 3 of 3 votes left, can lose 1 more
+        Free 32 GiB on pve-02. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.sentence, left.remedy));
 }

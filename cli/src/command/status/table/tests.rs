@@ -154,7 +154,7 @@ fn what_is_known_or_silenced_is_told_and_says_so() {
     let text = plain(vec![cluster], 80);
     for line in [
         "  #4 critical: switch sw-a is gone (acknowledged)\n",
-        "  #5 critical: switch sw-b is gone (silenced) (not found now)\n",
+        "  #5 critical: switch sw-b is gone (silenced) (may be over)\n",
     ] {
         assert!(text.contains(line), "{text}");
     }
@@ -279,7 +279,7 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
         expect![[r#"
             pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes say so)
               not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
-              this collector is an observer, and only looks on; the one that decides: unknown
+              this collector is a read-only observer; deciding collector: unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
               2 open incidents; details: `quorate incidents NUMBER`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
@@ -310,8 +310,7 @@ fn on_eighty_columns_the_same_is_set_apart() {
         expect![[r#"
             pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes say so)
               not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
-              this collector is an observer, and only looks on; the one that decides:
-                unknown
+              this collector is a read-only observer; deciding collector: unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
               2 open incidents; details: `quorate incidents NUMBER`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
@@ -523,7 +522,8 @@ fn a_collector_that_is_not_sure_to_decide_says_so() {
         100,
         expect![[r#"
             pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
-              this collector does not decide until it is settled which one does; the one that decides: unknown
+              this collector gives no verdicts while another one also claims the cluster; deciding collector:
+                unknown
               no open incident
               ! what is newer is not on the collector's disk yet, and not shown
               NODE    HEARD    QUORATE  BONDS
