@@ -23,6 +23,11 @@ const REFUSED: &[&str] = &["aws-lc-rs", "openssl-sys", "native-tls"];
 /// Crates that are there in several versions, and why.
 const DOUBLES: &[(&str, &str)] = &[
     ("base64", "pem, and so rcgen, is ahead of tonic"),
+    (
+        "const-oid",
+        "the TLS of tokio-postgres is behind its hashes",
+    ),
+    ("fallible-iterator", "tokio-postgres is behind rusqlite"),
     ("foldhash", "of hashbrown"),
     ("getrandom", "ring is behind the others"),
     (

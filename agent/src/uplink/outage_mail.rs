@@ -233,7 +233,8 @@ mod tests {
 
             The cluster runs: 2 votes, 2 needed. The QDevice is gone, too.
 
-            Reboot no node until it is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&mail_text(Some("qdevice-pi:7460"), "03:02 UTC", &corosync));
+            Reboot no node until it is back. On its machine: systemctl status quorate-collector"#]]
+        .assert_eq(&mail_text(Some("qdevice-pi:7460"), "03:02 UTC", &corosync));
         (corosync.total_votes, corosync.qdevice) = (Some(1), None);
         assert!(mail_text(None, "03:02 UTC", &corosync).contains("no quorum"));
     }

@@ -50,7 +50,7 @@ pub fn leave_a_gap(path: &Path, numbers: u64) -> Result<(), LedgerError> {
         })
 }
 
-enum WriterJob {
+enum LedgerJob {
     Append {
         cluster: ClusterId,
         expected: Revision,
@@ -65,7 +65,7 @@ enum WriterJob {
 #[derive(Debug)]
 pub struct SqlLedger {
     engine: Arc<DatabaseEngine>,
-    jobs: mpsc::Sender<WriterJob>,
+    jobs: mpsc::Sender<LedgerJob>,
     work: WriterProgress,
     readers: Arc<Semaphore>,
 }
@@ -194,7 +194,7 @@ impl SqlLedger {
         let gone = || LedgerError::NoAnswer {
             why: GONE.to_owned(),
         };
-        let job = WriterJob::Other(Box::new(work));
+        let job = LedgerJob::Other(Box::new(work));
         self.jobs.send(job).await.map_err(|_| gone())?;
         answered.await.map_err(|_| gone())?
     }
@@ -232,7 +232,7 @@ impl Ledger for SqlLedger {
         decision: Arc<Decision>,
     ) -> AppendOutcome {
         let (answer, answered) = oneshot::channel();
-        let job = WriterJob::Append {
+        let job = LedgerJob::Append {
             cluster: cluster.clone(),
             expected,
             epoch,
@@ -295,15 +295,15 @@ impl Ledger for SqlLedger {
 }
 
 /// The writer: takes what waits, commits it together, then answers.
-fn write(engine: &DatabaseEngine, mut waiting: mpsc::Receiver<WriterJob>, work: &WriterProgress) {
+fn write(engine: &DatabaseEngine, mut waiting: mpsc::Receiver<LedgerJob>, work: &WriterProgress) {
     while let Some(first) = waiting.blocking_recv() {
         let _piece = work.begin();
         let mut together = Vec::new();
         let mut next = Some(first);
         while let Some(job) = next {
             match job {
-                WriterJob::Other(work) => work(engine),
-                append @ WriterJob::Append { .. } => together.push(append),
+                LedgerJob::Other(work) => work(engine),
+                append @ LedgerJob::Append { .. } => together.push(append),
             }
             next = (together.len() < MAX_TOGETHER)
                 .then(|| waiting.try_recv().ok())
@@ -315,11 +315,11 @@ fn write(engine: &DatabaseEngine, mut waiting: mpsc::Receiver<WriterJob>, work: 
     }
 }
 
-fn commit(engine: &DatabaseEngine, jobs: Vec<WriterJob>) {
+fn commit(engine: &DatabaseEngine, jobs: Vec<LedgerJob>) {
     let written = engine.transaction(SqlAccess::Write, |sql| {
         let mut all = Vec::new();
         for job in &jobs {
-            if let WriterJob::Append {
+            if let LedgerJob::Append {
                 cluster,
                 expected,
                 epoch,
@@ -333,7 +333,7 @@ fn commit(engine: &DatabaseEngine, jobs: Vec<WriterJob>) {
         Ok(all)
     });
     for (at, job) in jobs.into_iter().enumerate() {
-        let WriterJob::Append { answer, .. } = job else {
+        let LedgerJob::Append { answer, .. } = job else {
             continue;
         };
         let appended = match &written {

@@ -324,11 +324,13 @@ impl House {
     }
 
     /// In TLS 1.3 a refusal arrives after the handshake, before the first call or during it. Here it is always the call that fails.
-pub(crate) async fn connect(&self, badge: &Badge) -> Channel {
+    pub(crate) async fn connect(&self, badge: &Badge) -> Channel {
         match dial(&self.fleet.to_string(), badge.config()).await {
-Err(proto::dial::DialError::Refused { .. }) => Channel::from_static("http://127.0.0.1:0").connect_lazy(),
-dialled => dialled.unwrap(),
-}
+            Err(proto::dial::DialError::Refused { .. }) => {
+                Channel::from_static("http://127.0.0.1:0").connect_lazy()
+            }
+            dialled => dialled.unwrap(),
+        }
     }
 
     pub(crate) async fn gate(&self, badge: &Badge) -> GateClient<Channel> {

@@ -141,11 +141,7 @@ mod tests {
         check(&warn, 0, Err("a reboot would be WARN"));
         for answer in [v1::Answer::Unknown, v1::Answer::Unspecified] {
             let unknown = said(answer, &[]);
-            check(
-                &unknown,
-                0,
-                Err("a reboot would be UNKNOWN"),
-            );
+            check(&unknown, 0, Err("a reboot would be UNKNOWN"));
         }
         for kind in ["votes-unknown", "votes-unconfirmed"] {
             let doubtful = said(v1::Answer::NoGo, &[DOWN, (kind, v1::Weight::Missing)]);
