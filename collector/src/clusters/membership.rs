@@ -112,10 +112,16 @@ impl MembershipTracker {
     }
 
     async fn update(&mut self) {
-        for (cluster, keeper) in self.keepers.all().await {
-            let of = cluster.clone();
-            let known = self.ask(move |identities| identities.nodelist(&of)).await;
-            let Some(known) = known else { continue };
+        let keepers = self.keepers.all().await;
+        let all = self.ask(move |identities| {
+            let with_nodelist =
+                |(cluster, keeper)| (identities.nodelist(&cluster), cluster, keeper);
+            Ok(Vec::from_iter(keepers.into_iter().map(with_nodelist)))
+        });
+        for (known, cluster, keeper) in all.await.unwrap_or_default() {
+            let Ok(known) = known.inspect_err(log_failure) else {
+                continue;
+            };
             let (view, now) = (keeper.view(), keeper.now());
             let looked = self.looked.entry(cluster.clone()).or_default();
             let NodelistVotes { agreed, too_few } = count(&view, &known, now);
@@ -160,15 +166,13 @@ impl MembershipTracker {
         ask: impl FnOnce(&Identities) -> Result<T, IdentityError> + Send + 'static,
     ) -> Option<T> {
         let identities = Arc::clone(&self.identities);
-        match tokio::task::spawn_blocking(move || ask(&identities)).await {
-            Ok(Ok(answer)) => Some(answer),
-            Ok(Err(error)) => {
-                tracing::error!("the nodelists cannot be kept: {}", chain(&error));
-                None
-            }
-            Err(_) => None,
-        }
+        let answer = tokio::task::spawn_blocking(move || ask(&identities)).await;
+        answer.ok()?.inspect_err(log_failure).ok()
     }
+}
+
+fn log_failure(error: &IdentityError) {
+    tracing::error!("the nodelists cannot be kept: {}", chain(error));
 }
 
 #[cfg(test)]

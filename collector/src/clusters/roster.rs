@@ -22,6 +22,8 @@ use crate::keeper::handle::Keeper;
 
 /// Time alone changes what ends soon.
 const EVERY: Duration = Duration::from_hours(1);
+/// Each round lists all nodes. While thousands enrol, it takes many changes together.
+const REST_PER_CLUSTER: Duration = Duration::from_millis(2);
 
 #[derive(Debug, thiserror::Error)]
 pub enum RosterError {
@@ -74,6 +76,10 @@ impl Roster {
             if let Err(error) = self.update_keepers().await {
                 tracing::error!("{}", chain(&error));
             }
+            tokio::time::sleep(
+                REST_PER_CLUSTER * u32::try_from(self.told.len()).unwrap_or_default(),
+            )
+            .await;
         }
     }
 

@@ -164,7 +164,11 @@ impl Identities {
 
     /// Which of these serials may not speak any more.
     pub fn revoked_among(&self, serials: &[String]) -> Result<Vec<String>, IdentityError> {
-        let reader = self.reader();
+        let mut reader = self.reader();
+        // One lock of the file for all of them.
+        let reader = reader
+            .transaction()
+            .doing("looking for revoked certificates")?;
         let mut row = reader
             .prepare_cached(
                 "SELECT count(*) FROM certificate WHERE serial = ?1 AND revoked_unix_s IS NULL",
@@ -235,12 +239,15 @@ pub(super) fn living_until(
     now: Timestamp,
 ) -> Result<Option<Timestamp>, IdentityError> {
     let until: Option<i64> = connection
-        .query_row(
+        .prepare_cached(
             "SELECT max(not_after_unix_s) FROM certificate
              WHERE identity = ?1 AND revoked_unix_s IS NULL AND not_after_unix_s > ?2",
-            params![identity.to_string(), now.as_second()],
-            |row| row.get(0),
         )
+        .and_then(|mut until| {
+            until.query_row(params![identity.to_string(), now.as_second()], |row| {
+                row.get(0)
+            })
+        })
         .doing("looking for living certificates")?;
     until.map(time).transpose()
 }

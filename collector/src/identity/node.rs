@@ -108,9 +108,11 @@ impl Identities {
     }
 
     pub fn nodes(&self, now: Timestamp) -> Result<Vec<KnownNode>, IdentityError> {
-        let reader = self.reader();
         let mut all = Vec::new();
-        for cluster in clusters(&reader)? {
+        for cluster in self.clusters()? {
+            // Handshakes need the reader too, and get it between two clusters.
+            let mut reader = self.reader();
+            let reader = reader.transaction().doing("listing nodes")?;
             for (name, standing, since) in names(&reader, &cluster.id)? {
                 let identity = Identity::node(cluster.id.clone(), name.clone());
                 all.push(KnownNode {
