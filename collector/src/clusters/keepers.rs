@@ -9,7 +9,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use jiff::Timestamp;
 use model::alert::Policy;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, RwLock, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
@@ -75,7 +75,8 @@ pub struct Keepers {
     pub(crate) redirects: Mutex<RedirectCounts>,
     /// Announces that a member was added or removed.
     other_members: watch::Sender<()>,
-    keepers: Mutex<BTreeMap<ClusterId, Keeper>>,
+    /// Not a mutex: thousands of agents that come at once would each wait for a turn of all tasks.
+    keepers: RwLock<BTreeMap<ClusterId, Keeper>>,
     /// Of the collector.
     newest_backup: watch::Sender<Option<Timestamp>>,
 }
@@ -109,7 +110,7 @@ impl Keepers {
             moves: watch::Sender::default(),
             redirects: Mutex::default(),
             other_members: watch::Sender::default(),
-            keepers: Mutex::new(BTreeMap::new()),
+            keepers: RwLock::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
         }
     }
@@ -166,7 +167,7 @@ impl Keepers {
 
     /// The keeper of a cluster that somebody enrolled in; it is started if it does not run yet.
     pub async fn keeper(&self, cluster: &ClusterId) -> Result<Keeper, KeepersError> {
-        if let Some(keeper) = self.keepers.lock().await.get(cluster) {
+        if let Some(keeper) = self.keepers.read().await.get(cluster) {
             return Ok(keeper.clone());
         }
         let member_epoch = self.member_epoch(cluster)?;
@@ -175,7 +176,7 @@ impl Keepers {
             self.ledger.snapshot(cluster).await,
             self.remembered(cluster).await,
         );
-        let mut keepers = self.keepers.lock().await;
+        let mut keepers = self.keepers.write().await;
         if let Some(keeper) = keepers.get(cluster) {
             return Ok(keeper.clone());
         }
@@ -258,7 +259,7 @@ impl Keepers {
         let Some(placement) = &self.placement else {
             return;
         };
-        let mut keepers = self.keepers.lock().await;
+        let mut keepers = self.keepers.write().await;
         let before = Arc::clone(&placement.borrow());
         placement.send_modify(|placement| change(Arc::make_mut(placement)));
         let now = Arc::clone(&placement.borrow());
@@ -296,7 +297,7 @@ impl Keepers {
     /// Who is told what, from now on, in all clusters.
     pub async fn alert_by(&self, policy: Arc<Policy>) {
         // In this order, as a keeper is started: none begins with the old one and is not told of the new.
-        let keepers = self.keepers.lock().await;
+        let keepers = self.keepers.read().await;
         *self.policy.lock().await = Arc::clone(&policy);
         for keeper in keepers.values() {
             keeper.alert_by(Arc::clone(&policy)).await;
@@ -304,7 +305,7 @@ impl Keepers {
     }
 
     pub(crate) async fn views_of(&self, clusters: &BTreeSet<ClusterId>) -> Vec<Arc<ClusterView>> {
-        let keepers = self.keepers.lock().await;
+        let keepers = self.keepers.read().await;
         clusters
             .iter()
             .filter_map(|cluster| keepers.get(cluster))
@@ -333,7 +334,7 @@ impl Keepers {
 
     /// Those that run, in the order of their ids.
     pub async fn all(&self) -> Vec<(ClusterId, Keeper)> {
-        let keepers = self.keepers.lock().await;
+        let keepers = self.keepers.read().await;
         let all = keepers.iter();
         all.map(|(id, keeper)| (id.clone(), keeper.clone()))
             .collect()
@@ -341,7 +342,7 @@ impl Keepers {
 
     /// Those that run; nothing while one is just being started, which can take as long as the disk takes.
     pub fn at_hand(&self) -> Option<Vec<(ClusterId, Keeper)>> {
-        let keepers = self.keepers.try_lock().ok()?;
+        let keepers = self.keepers.try_read().ok()?;
         let all = keepers.iter();
         Some(
             all.map(|(id, keeper)| (id.clone(), keeper.clone()))

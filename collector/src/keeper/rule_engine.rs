@@ -116,12 +116,15 @@ impl RuleEngine {
         let lease_steps = leases.map(|leases| self.lease_watch.update(leases, &found, &scene));
         self.seen = Arc::new(self.cluster.clone());
         self.schedule.settled_ms = incidents.and(self.watch.settled_ms());
-        self.schedule.is_tense = leases.is_some_and(|leases| leases.current().is_some())
-            || self
-                .cluster
+        let unheard = || {
+            self.cluster
                 .nodes
                 .values()
-                .any(|node| !node.is_speaking(now));
+                .filter(|node| !node.is_speaking(now))
+        };
+        self.schedule.is_waiting = unheard().next().is_some();
+        self.schedule.is_tense = leases.is_some_and(|leases| leases.current().is_some())
+            || unheard().any(|node| node.seen.heard_at_ms.is_some());
         RuleDecisions {
             incidents: steps.unwrap_or_default(),
             leases: lease_steps.unwrap_or_default(),

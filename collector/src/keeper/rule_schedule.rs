@@ -3,7 +3,8 @@
 //! | cluster | rules | incidents and alerts |
 //! | --- | --- | --- |
 //! | a fact changed, or a finding has settled | at once | at once |
-//! | a node is not heard, or in maintenance | twice a second | twice a second |
+//! | a node has fallen silent, or is in maintenance | twice a second | twice a second |
+//! | a node was not heard since the start | every 5 s | every 5 s |
 //! | for a minute after anything was found or decided | every 10 s | every second |
 //! | else | every 30 s with a heartbeat, and before each verdict | with the rules |
 
@@ -14,6 +15,8 @@ const NODES_A_MS: usize = 4;
 
 /// A warning is told when it has lasted for a minute.
 const AWAKE_FOR_MS: u64 = 62_000;
+/// After a restart this holds for all clusters at once.
+const WAITING_EVERY_MS: u64 = 5_000;
 const AWAKE_EVERY_MS: u64 = 1_000;
 const AWAKE_RULES_EVERY_MS: u64 = 10_000;
 /// For what comes with the calendar: a certificate ends, a silence is over, the weekly message.
@@ -22,8 +25,10 @@ const QUIET_EVERY_MS: u64 = 30_000;
 #[derive(Debug, Default)]
 pub(super) struct RuleSchedule {
     pub(super) has_news: bool,
-    /// A node is not heard, or in maintenance: seconds count.
+    /// A node has fallen silent, or is in maintenance: seconds count.
     pub(super) is_tense: bool,
+    /// A node was not heard since the start.
+    pub(super) is_waiting: bool,
     /// When the next finding has been there for long enough.
     pub(super) settled_ms: Option<u64>,
     turn_ms: u64,
@@ -38,6 +43,7 @@ impl RuleSchedule {
             self.has_news.then_some(soon_ms),
             self.settled_ms.map(|at_ms| at_ms.max(soon_ms)),
             self.is_tense.then_some(self.turn_ms + LOOK_AGAIN_MS),
+            self.is_waiting.then_some(self.rules_ms + WAITING_EVERY_MS),
             (self.turn_ms < self.awake_until_ms).then_some(self.turn_ms + AWAKE_EVERY_MS),
         ];
         due.into_iter().flatten().min()
@@ -49,7 +55,8 @@ impl RuleSchedule {
         let has_settled = self.settled_ms.is_some_and(|at_ms| at_ms <= now_ms);
         let runs = std::mem::take(&mut self.has_news)
             || self.is_tense
-            || has_settled
+            || (self.is_waiting && now_ms >= self.rules_ms + WAITING_EVERY_MS)
+            || (has_settled && !self.is_current(now_ms))
             || now_ms >= self.rules_ms + AWAKE_RULES_EVERY_MS;
         if runs {
             self.rules_ms = now_ms;
