@@ -20,7 +20,7 @@ struct Badge<'a> {
     word_width: usize,
 }
 
-/// `at`: when it was judged. The browser loads the picture once, and the picture ages by itself, without script or styles.
+/// `at`: when it was judged. The browser loads the picture once, and the picture ages by itself, without script.
 pub fn svg(name: &str, answer: Answer, at: Timestamp) -> String {
     let word = parts::answer_word(answer);
     let badge = Badge {
@@ -34,7 +34,7 @@ pub fn svg(name: &str, answer: Answer, at: Timestamp) -> String {
         },
         at: at.strftime("%H:%M:%S UTC").to_string(),
         name_width: name.chars().count() * 7 + 16,
-        word_width: 146,
+        word_width: word.len() * 10 + 112,
     };
     badge.render().unwrap_or_default()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 use jiff::Timestamp;
 use page::now::TakeDownAnswer;
@@ -35,5 +35,14 @@ pub(super) async fn show(
         Some(TakeDownAnswer::Ask | TakeDownAnswer::Unknown) | None => Answer::Unknown,
     };
     let svg = page::badge::svg(name, answer, Timestamp::now());
-    ([(CONTENT_TYPE, "image/svg+xml")], svg).into_response()
+    // A picture cannot load a file of styles.
+    let policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
+    (
+        [
+            (CONTENT_TYPE, "image/svg+xml"),
+            (CONTENT_SECURITY_POLICY, policy),
+        ],
+        svg,
+    )
+        .into_response()
 }

@@ -79,7 +79,9 @@ fn add_headers(frames: &[String], headers: &mut HeaderMap) {
          base-uri 'none'; frame-ancestors {frames}"
     );
     if let Ok(policy) = HeaderValue::from_str(&policy) {
-        headers.insert(header::CONTENT_SECURITY_POLICY, policy);
+        headers
+            .entry(header::CONTENT_SECURITY_POLICY)
+            .or_insert(policy);
     }
     let fixed = [
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

@@ -106,6 +106,8 @@ async fn accept_plain(
         if let Some(victim) = victim {
             refusals.refuse(RefusalReason::TooManyConnections, victim, "");
         }
+        // Without it an answer only comes later.
+        let _ = tcp.set_nodelay(true);
         let answered = answer(tcp, Stranger { address }, router.clone());
         tokio::spawn(async move {
             let _place = place;
