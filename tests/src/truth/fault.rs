@@ -11,7 +11,7 @@ use crate::plan::Plan;
 use crate::rack::Rack;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum RackFault {
     Node(String),
     Cable(String, usize),
     Switch(usize),
@@ -19,7 +19,7 @@ pub(crate) enum Fault {
     Mute(usize),
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for RackFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node(node) => write!(f, "node {node}"),
@@ -35,7 +35,7 @@ pub fn switch_name(switch: usize) -> String {
     format!("sw-{switch}")
 }
 
-impl Fault {
+impl RackFault {
     pub(crate) fn draw(plan: &Plan, random: &mut Rng) -> Self {
         let node = |random: &mut Rng| format!("pve-{:02}", random.usize(1..=plan.nodes));
         match random.u32(0..10) {

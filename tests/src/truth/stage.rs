@@ -7,7 +7,7 @@ use fastrand::Rng;
 use proto::v1;
 use serde_json::Value;
 
-use super::fault::{Fault, switch_name};
+use super::fault::{RackFault, switch_name};
 use super::judge::{Judgement, judge};
 use super::real::settle;
 use crate::agent::{Agent, give_cluster_id};
@@ -121,7 +121,7 @@ impl Stage {
     pub(crate) fn play(&mut self, random: &mut Rng, at_the_terminal: bool) -> Result<Played> {
         let standing = self.draw_standing(random);
         let faults = self.draw(random);
-        let mut words: Vec<String> = faults.iter().map(Fault::to_string).collect();
+        let mut words: Vec<String> = faults.iter().map(RackFault::to_string).collect();
         if let Some(link) = standing {
             words.push(format!("after the uplink of network {link}"));
             self.rack.cut_uplink(link)?;
@@ -163,27 +163,27 @@ impl Stage {
         (is_drawn && plan.has_halves && plan.links > 1).then_some(link)
     }
 
-    fn draw(&self, random: &mut Rng) -> Vec<Fault> {
+    fn draw(&self, random: &mut Rng) -> Vec<RackFault> {
         let plan = self.rack.plan();
-        let mut faults = vec![Fault::draw(plan, random)];
+        let mut faults = vec![RackFault::draw(plan, random)];
         while random.bool() && faults.len() < 2 {
-            let other = Fault::draw(plan, random);
+            let other = RackFault::draw(plan, random);
             if faults.iter().all(|fault| fault.goes_with(&other)) {
                 faults.push(other);
             }
         }
         // The terminal tells the collector of them in this order, and the sentence follows it.
-        faults.sort_by_key(Fault::place);
+        faults.sort_by_key(RackFault::place);
         faults
     }
 
-    fn ask(&self, faults: &[Fault], at_the_terminal: bool) -> Result<Value> {
-        let failures = faults.iter().map(Fault::asked).collect();
+    fn ask(&self, faults: &[RackFault], at_the_terminal: bool) -> Result<Value> {
+        let failures = faults.iter().map(RackFault::asked).collect();
         let answer = self.collector.what_if(&self.rack, failures)?;
         let outcome: Value = serde_json::from_str(&answer.json)?;
-        if at_the_terminal && Fault::are_of_one_manner(faults) {
+        if at_the_terminal && RackFault::are_of_one_manner(faults) {
             let mut args = vec!["what-if".to_owned(), "--json".to_owned()];
-            args.extend(faults.iter().flat_map(Fault::arguments));
+            args.extend(faults.iter().flat_map(RackFault::arguments));
             let args: Vec<&str> = args.iter().map(String::as_str).collect();
             let said: Value = serde_json::from_str(&self.collector.terminal(&self.rack, &args)?)?;
             ensure!(

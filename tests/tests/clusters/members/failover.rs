@@ -13,7 +13,7 @@ const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
 const PAUSE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Fault {
+enum MemberFault {
     Killed,
     Paused,
     CutOff,
@@ -21,7 +21,7 @@ enum Fault {
     PrimaryKilled,
 }
 
-impl Fault {
+impl MemberFault {
     fn set(self, site: &mut Site, victim: usize, is_broken: bool) {
         let rack = &mut site.stage.rack;
         let member = victim
@@ -84,7 +84,7 @@ fn race(site: &Site, members: [usize; 3]) -> Vec<&'static str> {
 }
 
 /// Plays one fault. Gives the times until each cluster had a decider, and until the real agents were with it.
-fn round(site: &mut Site, fault: Fault, begins_before: bool) -> (Duration, Duration) {
+fn round(site: &mut Site, fault: MemberFault, begins_before: bool) -> (Duration, Duration) {
     let victim = site.deciding();
     let others = [1, 2, 3].map(|more| (victim + more) % MEMBERS);
     let mut holders = if begins_before {
@@ -96,7 +96,7 @@ fn round(site: &mut Site, fault: Fault, begins_before: bool) -> (Duration, Durat
     let struck = Instant::now();
     // A decider counts when its pulse has gone on since.
     let pulses = site.sql("SELECT string_agg(format('(%L, %s)', member, counter), ',') FROM pulse");
-    let dead = if fault == Fault::PrimaryKilled {
+    let dead = if fault == MemberFault::PrimaryKilled {
         ""
     } else {
         site.member(victim).station()
@@ -119,7 +119,7 @@ fn round(site: &mut Site, fault: Fault, begins_before: bool) -> (Duration, Durat
         holders.extend(race(site, others));
         !holders.is_empty()
     });
-    if fault == Fault::Paused {
+    if fault == MemberFault::Paused {
         thread::sleep(PAUSE.saturating_sub(struck.elapsed()));
     }
     fault.set(site, victim, false);
@@ -168,11 +168,11 @@ fn never_two_leases_each_event_once_each_alert_at_least_once() {
     for _ in 0..rounds {
         if faults.is_empty() {
             faults = vec![
-                Fault::Killed,
-                Fault::Paused,
-                Fault::CutOff,
-                Fault::CutFromDatabase,
-                Fault::PrimaryKilled,
+                MemberFault::Killed,
+                MemberFault::Paused,
+                MemberFault::CutOff,
+                MemberFault::CutFromDatabase,
+                MemberFault::PrimaryKilled,
             ];
         }
         let fault = faults.swap_remove(random.usize(..faults.len()));
