@@ -20,7 +20,7 @@ use model::whatif::{Hypothesis, WhatIf};
 
 use crate::node_report::{self, Moment};
 use crate::ring::Ring;
-use crate::site::{Node, Place, Power, Site};
+use crate::site::{Node, Place, Power, SimulatedSite};
 
 /// The rules look again after so long, also without news.
 const LOOK_AGAIN_MS: u64 = 5_000;
@@ -56,7 +56,7 @@ pub(crate) struct Collector {
     leases: Leases,
     streams: BTreeMap<u32, Stream>,
     /// What reports are made of, and when it changed last.
-    room: Option<(Site, Ring)>,
+    room: Option<(SimulatedSite, Ring)>,
     changed_ms: u64,
     started_ms: u64,
     looked_ms: u64,
@@ -72,7 +72,7 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
-    pub(crate) fn new(site: &Site) -> Self {
+    pub(crate) fn new(site: &SimulatedSite) -> Self {
         let stream = |node: &Node| {
             (
                 node.id,
@@ -151,7 +151,7 @@ impl Collector {
     }
 
     /// What agents tell now; the rules look if it is news, or if they have not for a while.
-    pub(crate) fn hears(&mut self, site: &Site, ring: &Ring, now_ms: u64) {
+    pub(crate) fn hears(&mut self, site: &SimulatedSite, ring: &Ring, now_ms: u64) {
         let now = self.now(now_ms);
         let is_same = (self.room.as_ref()).is_some_and(|(one, other)| one == site && other == ring);
         if !is_same || node_report::changes_by_itself(site, now_ms) {
@@ -439,7 +439,14 @@ impl Collector {
 }
 
 impl Stream {
-    fn hears(&mut self, site: &Site, ring: &Ring, node: &Node, moment: &Moment, now: Now) -> bool {
+    fn hears(
+        &mut self,
+        site: &SimulatedSite,
+        ring: &Ring,
+        node: &Node,
+        moment: &Moment,
+        now: Now,
+    ) -> bool {
         let runs = node.agent_runs && matches!(node.power, Power::Running | Power::Stopping { .. });
         let gets_through = runs
             && !site.collector_is_cut

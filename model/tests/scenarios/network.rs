@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use facts::bond::BondMode;
 
-use crate::site::{BondShape, Card, Node, Place, Shape, Site, Switch, SwitchPort, Ticking};
+use crate::site::{
+    BondShape, Card, Node, Place, Shape, SimulatedSite, Switch, SwitchPort, Ticking,
+};
 
 /// LACP misses its partner after three times of its rate.
 const FAST_MS: u64 = 3_000;
@@ -57,7 +59,7 @@ impl Shape {
     }
 }
 
-impl Site {
+impl SimulatedSite {
     pub(crate) fn plugged(&self, card: &Card) -> Option<(&SwitchPort, &Switch)> {
         let port = self.ports.get(&card.plug)?;
         Some((port, self.switches.get(&port.switch)?))

@@ -23,7 +23,7 @@ use jiff::Timestamp;
 
 use crate::play::TICK_MS;
 use crate::ring::Ring;
-use crate::site::{BondShape, Card, Node, Site};
+use crate::site::{BondShape, Card, Node, SimulatedSite};
 
 /// A neighbour is forgotten two minutes after its last LLDP frame.
 const LLDP_MS: u64 = 120_000;
@@ -61,7 +61,7 @@ pub(crate) struct Moment {
 }
 
 /// Does a report say something else than a tick ago, though nothing in the room has changed?
-pub(crate) fn changes_by_itself(site: &Site, now_ms: u64) -> bool {
+pub(crate) fn changes_by_itself(site: &SimulatedSite, now_ms: u64) -> bool {
     let is_due = |at_ms: u64| (at_ms..=at_ms + TICK_MS).contains(&now_ms);
     let of_card = |card: &Card| {
         is_due(card.carrier_since_ms + CHURNED_MS)
@@ -72,7 +72,7 @@ pub(crate) fn changes_by_itself(site: &Site, now_ms: u64) -> bool {
     now_ms.is_multiple_of(HA_MS) || cards.any(of_card)
 }
 
-pub(crate) fn report(site: &Site, ring: &Ring, node: &Node, now: &Moment) -> NodeReport {
+pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Moment) -> NodeReport {
     // A fact is news when it says something else, and not when it was read again.
     let read = 0;
     let mut report = NodeReport::never_heard();
@@ -155,7 +155,7 @@ pub(crate) fn boot_id(node: &Node) -> String {
     format!("boot {} of {}", node.boot, node.name())
 }
 
-fn bond_of(site: &Site, node: &Node, shape: &BondShape, now: &Moment) -> Bond {
+fn bond_of(site: &SimulatedSite, node: &Node, shape: &BondShape, now: &Moment) -> Bond {
     let is_lacp = shape.mode == BondMode::Ieee8023ad;
     let cards: Vec<&Card> = shape
         .ports
@@ -247,7 +247,7 @@ fn bond_of(site: &Site, node: &Node, shape: &BondShape, now: &Moment) -> Bond {
     }
 }
 
-fn links(site: &Site, node: &Node) -> Vec<Link> {
+fn links(site: &SimulatedSite, node: &Node) -> Vec<Link> {
     let shape = &site.shape;
     let base = |name: &str, carrier: bool| Link {
         admin_up: Some(true),
@@ -352,7 +352,7 @@ fn links(site: &Site, node: &Node) -> Vec<Link> {
     all
 }
 
-fn carries(site: &Site, node: &Node, name: &str) -> bool {
+fn carries(site: &SimulatedSite, node: &Node, name: &str) -> bool {
     let shape = &site.shape;
     if let Some(bond) = shape.bonds.iter().find(|bond| bond.name == name) {
         let has = |port: &String| {
@@ -374,7 +374,7 @@ fn carries(site: &Site, node: &Node, name: &str) -> bool {
         .any(|card| card.name == name && card.carrier)
 }
 
-fn address_of(site: &Site, id: u32, link: u8) -> String {
+fn address_of(site: &SimulatedSite, id: u32, link: u8) -> String {
     let is_v6 = site
         .shape
         .links
@@ -387,7 +387,7 @@ fn address_of(site: &Site, id: u32, link: u8) -> String {
     }
 }
 
-fn addresses(site: &Site, node: &Node, name: &str) -> Vec<Address> {
+fn addresses(site: &SimulatedSite, node: &Node, name: &str) -> Vec<Address> {
     let here = site.shape.links.iter().filter(|shape| shape.iface == name);
     here.map(|shape| in_network(address_of(site, node.id, shape.number).parse().unwrap()))
         .collect()
@@ -402,7 +402,7 @@ fn in_network(address: std::net::IpAddr) -> Address {
     }
 }
 
-fn bridges(site: &Site, node: &Node) -> Vec<Bridge> {
+fn bridges(site: &SimulatedSite, node: &Node) -> Vec<Bridge> {
     let range = |first: u64, last: u64| VlanRange {
         first: VlanId::new(first).unwrap(),
         last: VlanId::new(last).unwrap(),
@@ -441,7 +441,7 @@ fn bridges(site: &Site, node: &Node) -> Vec<Bridge> {
     site.shape.bridges.iter().map(of).collect()
 }
 
-fn interfaces(site: &Site, _: &Node) -> Interfaces {
+fn interfaces(site: &SimulatedSite, _: &Node) -> Interfaces {
     let plain = |name: &str| Interface {
         name: name.to_owned(),
         auto: true,
@@ -469,7 +469,7 @@ fn interfaces(site: &Site, _: &Node) -> Interfaces {
     }
 }
 
-pub(crate) fn conf(site: &Site, version: u64) -> CorosyncConf {
+pub(crate) fn conf(site: &SimulatedSite, version: u64) -> CorosyncConf {
     let mut conf = CorosyncConf::default();
     conf.totem.cluster_name = Some("lab".to_owned());
     conf.totem.config_version = Some(version);
@@ -497,7 +497,7 @@ pub(crate) fn conf(site: &Site, version: u64) -> CorosyncConf {
     conf
 }
 
-fn corosync(site: &Site, ring: &Ring, node: &Node) -> Corosync {
+fn corosync(site: &SimulatedSite, ring: &Ring, node: &Node) -> Corosync {
     let id = NodeId::new(node.id).unwrap();
     let voter = ring.votes.voter(id);
     let members = ring.members.get(&node.id);
@@ -563,7 +563,7 @@ fn corosync(site: &Site, ring: &Ring, node: &Node) -> Corosync {
     }
 }
 
-fn card_mtu(site: &Site, node: &Node, name: &str) -> u32 {
+fn card_mtu(site: &SimulatedSite, node: &Node, name: &str) -> u32 {
     links(site, node)
         .iter()
         .find(|link| link.name.as_str() == name)
@@ -571,7 +571,7 @@ fn card_mtu(site: &Site, node: &Node, name: &str) -> u32 {
         .unwrap_or(1_500)
 }
 
-fn cmap(site: &Site, ring: &Ring, node: &Node) -> Cmap {
+fn cmap(site: &SimulatedSite, ring: &Ring, node: &Node) -> Cmap {
     let mut keys = std::collections::BTreeMap::new();
     let mut set = |key: String, value: u64| keys.insert(key, CmapValue::U64(value));
     set("runtime.config.totem.token".to_owned(), site.token_ms);
@@ -589,7 +589,7 @@ fn cmap(site: &Site, ring: &Ring, node: &Node) -> Cmap {
     Cmap::from_iter(keys)
 }
 
-fn neighbour(site: &Site, card: &Card, now: &Moment) -> Option<Neighbour> {
+fn neighbour(site: &SimulatedSite, card: &Card, now: &Moment) -> Option<Neighbour> {
     let (_, switch) = site.plugged(card)?;
     // With the link goes the neighbour; a switch that says nothing more is forgotten in its time.
     let is_forgotten = switch.is_mute && now.ms > card.answered_since_ms + LLDP_MS;
@@ -605,7 +605,7 @@ fn neighbour(site: &Site, card: &Card, now: &Moment) -> Option<Neighbour> {
     })
 }
 
-fn ha(site: &Site, written_unix_ms: i64) -> Ha {
+fn ha(site: &SimulatedSite, written_unix_ms: i64) -> Ha {
     let written = Timestamp::from_millisecond(
         written_unix_ms - written_unix_ms.rem_euclid(HA_MS.cast_signed()),
     )

@@ -11,7 +11,8 @@ use crate::collector::{BEGIN_UNIX_MS, Collector};
 use crate::node_report;
 use crate::ring::Ring;
 use crate::site::{
-    BondShape, Card, Flaps, LinkShape, Node, Place, Power, Shape, Site, Switch, SwitchPort, Ticking,
+    BondShape, Card, Flaps, LinkShape, Node, Place, Power, Shape, SimulatedSite, Switch,
+    SwitchPort, Ticking,
 };
 use crate::story::{BadLine, Line};
 
@@ -20,7 +21,7 @@ pub(crate) const TICK_MS: u64 = 200;
 const BEFORE_MS: u64 = 150_000;
 
 struct Room {
-    site: Site,
+    site: SimulatedSite,
     ring: Ring,
     collector: Collector,
     now_ms: u64,
@@ -138,7 +139,7 @@ impl Plan {
         self
     }
 
-    fn site(self) -> Site {
+    fn site(self) -> SimulatedSite {
         let token_ms = 3_000 + 650 * u64::from(self.nodes.saturating_sub(2));
         let (token_ms, consensus_ms) = self.totem.unwrap_or((token_ms, token_ms * 12 / 10));
         let mut ports = BTreeMap::new();
@@ -198,7 +199,7 @@ impl Plan {
                 self.armed.contains(&id),
             )
         });
-        Site {
+        SimulatedSite {
             nodes: nodes.collect(),
             switches: self.switches.iter().enumerate().map(switch).collect(),
             ports,
@@ -244,7 +245,7 @@ fn split(word: &str) -> Vec<String> {
     word.split(',').map(str::to_owned).collect()
 }
 
-fn build(lines: &[Line]) -> Result<Site, BadLine> {
+fn build(lines: &[Line]) -> Result<SimulatedSite, BadLine> {
     let mut plan = Plan::default();
     for line in lines {
         let of = if plan.nodes == 0 { 8 } else { plan.nodes };
@@ -412,7 +413,7 @@ impl Room {
         let now_ms = self.now_ms;
         if line.row.ends_with("swapped") {
             let (one, other) = (line.ports(0, of)?.remove(0), line.ports(1, of)?.remove(0));
-            let plug = |site: &mut Site, port: &(u32, String)| {
+            let plug = |site: &mut SimulatedSite, port: &(u32, String)| {
                 site.card(port).map(|card| card.plug.clone())
             };
             let (Some(a), Some(b)) = (plug(&mut self.site, &one), plug(&mut self.site, &other))

@@ -8,7 +8,7 @@ use quorum::cluster::Voters;
 use quorum::config::QuorumConfig;
 use quorum::event::{Event, QdeviceState};
 
-use crate::site::{Site, Ticking};
+use crate::site::{SimulatedSite, Ticking};
 
 /// knet's pings are missed for so long, more or less, until a link is down, and answered for so long until it is up.
 const DOWN_MS: u64 = 3_500;
@@ -46,7 +46,7 @@ pub(crate) struct Ring {
 }
 
 impl Ring {
-    pub(crate) fn new(site: &Site, conf: &CorosyncConf) -> Self {
+    pub(crate) fn new(site: &SimulatedSite, conf: &CorosyncConf) -> Self {
         let all: BTreeSet<u32> = site.nodes.iter().map(|node| node.id).collect();
         let config = QuorumConfig::new(conf).unwrap();
         let mut links = BTreeMap::new();
@@ -82,7 +82,7 @@ impl Ring {
     }
 
     /// Which packets pass now; to be asked again when something changed.
-    pub(crate) fn look(&mut self, site: &Site) {
+    pub(crate) fn look(&mut self, site: &SimulatedSite) {
         let runs = |id: u32| {
             site.nodes
                 .iter()
@@ -98,7 +98,7 @@ impl Ring {
         self.passing = self.links.keys().filter(passes).copied().collect();
     }
 
-    pub(crate) fn settle(&mut self, site: &mut Site, now_ms: u64) {
+    pub(crate) fn settle(&mut self, site: &mut SimulatedSite, now_ms: u64) {
         let mut passing: BTreeSet<(u32, u32)> = BTreeSet::new();
         for ((from, to, number), link) in &mut self.links {
             let passes = self.passing.contains(&(*from, *to, *number));
@@ -155,7 +155,7 @@ impl Ring {
     }
 
     /// Who stops corosync says goodbye, and the others go on at once.
-    fn leave(&mut self, site: &Site, running: &BTreeSet<u32>) {
+    fn leave(&mut self, site: &SimulatedSite, running: &BTreeSet<u32>) {
         let left: Vec<u32> = self
             .members
             .keys()
@@ -183,7 +183,7 @@ impl Ring {
 
     fn form(
         &mut self,
-        site: &Site,
+        site: &SimulatedSite,
         running: &BTreeSet<u32>,
         passing: &BTreeSet<(u32, u32)>,
         now_ms: u64,

@@ -155,7 +155,7 @@ pub(crate) enum Place {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Site {
+pub(crate) struct SimulatedSite {
     pub(crate) shape: Shape,
     pub(crate) switches: BTreeMap<String, Switch>,
     pub(crate) ports: BTreeMap<PortId, SwitchPort>,
@@ -171,7 +171,7 @@ pub(crate) struct Site {
     pub(crate) cut_paths: BTreeSet<(u32, u32, u8)>,
 }
 
-impl Site {
+impl SimulatedSite {
     pub(crate) fn node(&mut self, id: u32) -> &mut Node {
         self.nodes.iter_mut().find(|node| node.id == id).unwrap()
     }

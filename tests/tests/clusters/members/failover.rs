@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use super::site::{DATABASE, Site, wait};
+use super::site::{DATABASE, MemberSite, wait};
 use crate::{text, wanted};
 
 const MEMBERS: usize = 5;
@@ -22,7 +22,7 @@ enum MemberFault {
 }
 
 impl MemberFault {
-    fn set(self, site: &mut Site, victim: usize, is_broken: bool) {
+    fn set(self, site: &mut MemberSite, victim: usize, is_broken: bool) {
         let rack = &mut site.stage.rack;
         let member = victim
             .checked_sub(1)
@@ -69,7 +69,7 @@ impl MemberFault {
 }
 
 /// Three people ask three members at once, each for another node. Gives who got a lease.
-fn race(site: &Site, members: [usize; 3]) -> Vec<&'static str> {
+fn race(site: &MemberSite, members: [usize; 3]) -> Vec<&'static str> {
     let asking = members
         .into_iter()
         .zip(NODES)
@@ -84,7 +84,7 @@ fn race(site: &Site, members: [usize; 3]) -> Vec<&'static str> {
 }
 
 /// Plays one fault. Gives the times until each cluster had a decider, and until the real agents were with it.
-fn round(site: &mut Site, fault: MemberFault, begins_before: bool) -> (Duration, Duration) {
+fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Duration, Duration) {
     let victim = site.deciding();
     let others = [1, 2, 3].map(|more| (victim + more) % MEMBERS);
     let mut holders = if begins_before {
@@ -161,7 +161,7 @@ fn never_two_leases_each_event_once_each_alert_at_least_once() {
         wanted("QUORATE_SEED").unwrap_or(1),
     );
     let mut random = fastrand::Rng::with_seed(seed);
-    let mut site = Site::build(MEMBERS);
+    let mut site = MemberSite::build(MEMBERS);
     let fleet = site.start_fleet();
     let mut faults = Vec::new();
     let (mut decided, mut heard) = (Duration::ZERO, Duration::ZERO);

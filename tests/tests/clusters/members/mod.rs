@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use quorate_tests::{TIMEOUT, wait_until};
 
 use super::text;
-use site::{Site, wait};
+use site::{MemberSite, wait};
 
 #[test]
 fn without_the_database_alerts_go_out_and_nothing_is_promised() {
-    let mut site = Site::build(2);
+    let mut site = MemberSite::build(2);
     let fleet = site.start_fleet();
     wait("a GO", || site.check() <= 1);
     site.postgres.run("crash 1").unwrap();
@@ -42,7 +42,7 @@ fn without_the_database_alerts_go_out_and_nothing_is_promised() {
 
 #[test]
 fn members_share_identities_and_the_database_cannot_invent_one() {
-    let site = Site::build(2);
+    let site = MemberSite::build(2);
     let (rack, first, second) = (&site.stage.rack, site.member(0), site.member(1));
     eprintln!("{}", text(&second.asked(rack, &["status"]).unwrap()));
     assert_eq!(
@@ -107,7 +107,7 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
 
 #[test]
 fn a_member_that_the_nodes_do_not_reach_loses_their_cluster() {
-    let site = Site::build(2);
+    let site = MemberSite::build(2);
     let (rack, deaf) = (&site.stage.rack, site.member(site.deciding()).station());
     for node in rack.nodes() {
         for link in 0..2 {

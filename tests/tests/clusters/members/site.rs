@@ -14,7 +14,7 @@ const OTHERS: [&str; 4] = ["member-b", "member-c", "member-d", "member-e"];
 pub(super) const DATABASE: &str = "database";
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 
-pub(super) struct Site {
+pub(super) struct MemberSite {
     pub(super) postgres: PostgresTrio,
     pub(super) others: Vec<Collector>,
     pub(super) stage: Stage,
@@ -42,7 +42,7 @@ pub(super) fn next_state(fleet: &Program) -> Value {
         .unwrap()
 }
 
-impl Site {
+impl MemberSite {
     pub(super) fn build(members: usize) -> Self {
         let plan = Plan::new(3, 2).token_ms(5_000).playing_boot();
         let toml = format!(
