@@ -115,7 +115,7 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
         path: from.path,
         what: error.to_string(),
     })?;
-    begin_anew(work.path(), from.member.as_deref(), now)?;
+    prepare_restored_state(work.path(), from.member.as_deref(), now)?;
     // With identity.db it is a collector's directory: that comes last.
     for what in [CA_DIR, LEDGER, IDENTITY] {
         let place = work.path().join(what);
@@ -128,8 +128,12 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
         .map_err(failed)
 }
 
-/// What the backup holds, checked, brought to the newest form, and set off from what was given since.
-fn begin_anew(dir: &Path, member: Option<&str>, now: Timestamp) -> Result<(), RestoreError> {
+/// Checks and upgrades the unpacked backup, and skips the numbers that were given out since it was made.
+fn prepare_restored_state(
+    dir: &Path,
+    member: Option<&str>,
+    now: Timestamp,
+) -> Result<(), RestoreError> {
     let identities = Identities::open(dir).map_err(RestoreError::Identity)?;
     // A member catches up from the store: nothing is given twice.
     if let Some(name) = member {
