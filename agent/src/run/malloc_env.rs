@@ -16,7 +16,7 @@ const VALUE: &str =
 
 /// Comes back only if it need not be done, or cannot be: then it is just a bit larger. Whoever sets the variable himself
 /// knows why.
-pub(super) fn start_anew() {
+pub(super) fn reexec() {
     if env::var_os(VARIABLE).is_none() {
         let args = env::args_os().skip(1);
         // By its own path, after which the kernel names the process.

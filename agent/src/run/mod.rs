@@ -69,7 +69,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    malloc_env::start_anew();
+    malloc_env::reexec();
     match live(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
