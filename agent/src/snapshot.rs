@@ -16,7 +16,7 @@ use crate::source;
 /// Shows everything that this node, or a captured tree, can tell
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Examine the captured tree below DIR instead of this node (made by `quorate-agent capture`, see docs/capture.md)
+    /// Examine the captured tree below DIR instead of this node (made by `quorate-agent capture`, see docs/agent.md)
     #[arg(long, value_name = "DIR")]
     root: Option<PathBuf>,
     /// Print one JSON object, in one line, instead of lines for a person
@@ -82,12 +82,12 @@ fn tree(root: &Path) -> Result<Host, String> {
     match std::fs::metadata(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
             "there is no directory {dir}; name the directory of a captured tree, as `quorate-agent capture --out DIR` \
-             makes it (docs/capture.md)"
+             makes it (docs/agent.md)"
         )),
         Ok(about) if !about.is_dir() => Err(format!(
             "{dir} is not a directory; --root takes the directory that holds a captured tree: to examine one file, lay \
              it at its place below a directory, for instance DIR/proc/net/bonding/bond0 or \
-             DIR/commands/corosync-quorumtool_-s (docs/capture.md)"
+             DIR/commands/corosync-quorumtool_-s (docs/agent.md)"
         )),
         _ => Host::captured(root).map_err(|error| {
             format!(
@@ -103,11 +103,11 @@ fn nothing(root: Option<&Path>) -> String {
         Some(root) => format!(
             "{} holds nothing that is known here; files lie at their own paths below it, for instance \
              {0}/proc/net/bonding/bond0, and outputs of commands in {0}/commands, for instance \
-             {0}/commands/corosync-quorumtool_-s (docs/capture.md lists them all)",
+             {0}/commands/corosync-quorumtool_-s (docs/agent.md lists them all)",
             root.display()
         ),
         None => "this machine has nothing that is known here: neither bonds nor corosync, and none of the tools that \
-                 are asked; to examine another one's captured tree, name it with --root DIR (docs/capture.md)"
+                 are asked; to examine another one's captured tree, name it with --root DIR (docs/agent.md)"
             .to_owned(),
     }
 }

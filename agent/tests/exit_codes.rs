@@ -1,4 +1,4 @@
-//! The program as a user or a script meets it: a test for each row of the exit codes' table in docs/capture.md.
+//! The program as a user or a script meets it: a test for each row of the exit codes' table in docs/agent.md.
 #![expect(
     clippy::unwrap_used,
     reason = "helpers of tests may stop at once, as tests do"
@@ -92,15 +92,15 @@ fn a_root_that_is_no_tree_is_refused_with_what_to_do() {
     let example = "proc/net/bonding/bond0";
     check_refusal(
         &["snapshot", "--root", path(&missing)],
-        &["there is no directory", "docs/capture.md"],
+        &["there is no directory", "docs/agent.md"],
     );
     check_refusal(
         &["snapshot", "--root", path(&file)],
-        &["is not a directory", example, "docs/capture.md"],
+        &["is not a directory", example, "docs/agent.md"],
     );
     check_refusal(
         &["snapshot", "--root", path(empty.path())],
-        &["holds nothing", example, "docs/capture.md"],
+        &["holds nothing", example, "docs/agent.md"],
     );
     let output = check(&["snapshot", "--json", "--root", path(&missing)], 3);
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();

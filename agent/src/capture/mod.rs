@@ -1,5 +1,5 @@
 //! `quorate-agent capture`: copies what the sources read from this node into a tree, for `snapshot --root` elsewhere
-//! (docs/capture.md). It only reads the node, and leaves secrets out.
+//! (docs/agent.md). It only reads the node, and leaves secrets out.
 
 mod tree;
 

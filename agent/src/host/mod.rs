@@ -1,6 +1,6 @@
 //! The only part of the agent that touches the machine: it reads files, lists directories and runs commands, all
 //! below a root, and writes one file for an administrator (the join file). The root is `/` on a live node, or a captured tree whose command outputs lie in `commands/`
-//! (docs/capture.md), so that a support bundle is examined by the same code as the node itself.
+//! (docs/agent.md), so that a support bundle is examined by the same code as the node itself.
 
 mod command;
 pub(crate) mod dir_watcher;

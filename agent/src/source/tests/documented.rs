@@ -1,8 +1,8 @@
-//! Holds docs/capture.md against the lists of commands and files.
+//! Holds docs/agent.md against the lists of commands and files.
 
 use crate::source::{COMMANDS, FILES};
 
-const PAGE: &str = include_str!("../../../../docs/capture.md");
+const PAGE: &str = include_str!("../../../../docs/agent.md");
 
 /// The first cells of the tables' rows, which are in backquotes.
 fn rows() -> Vec<&'static str> {

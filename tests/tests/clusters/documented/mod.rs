@@ -29,11 +29,10 @@ const ELSEWHERE: [(&str, &str); 7] = [
     ),
 ];
 /// The documents of the first story, in its order: a cluster is set up, and asked.
-const ASKED: [&str; 7] = [
+const ASKED: [&str; 6] = [
     "README.md",
     "docs/agent.md",
     "docs/alerts.md",
-    "docs/capture.md",
     "docs/collector.md",
     "docs/terminal.md",
     "docs/page.md",
