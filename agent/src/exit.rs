@@ -10,12 +10,10 @@ pub(crate) const NO_ANSWER: u8 = 3;
 /// The exit code of wrong flags (sysexits.h: EX_USAGE).
 pub(crate) const USAGE: u8 = 64;
 
-pub(crate) const EXIT_CODES: &str = "\
-Exit codes:
-   0  there is an answer: a report in which something is known, a capture
-      that holds something; join, leave, guard-reboot: it is now so
-   3  there is none: nothing could be read, DIR is missing or not fit, the
-      output could not be written; join, leave, guard-reboot: it is not so
+pub(crate) const EXIT_CODES: &str = "Exit codes:
+   0  success; for snapshot and capture: something could be read
+   3  failure: nothing could be read, DIR is missing or unusable, the output
+      could not be written, or join, leave or guard-reboot failed
   64  wrong usage";
 
 /// Says an error on standard error.
@@ -28,7 +26,7 @@ pub(crate) fn print_error(why: &str) {
 /// Says why the output could not be written; a reader that has gone (`| head -1`) knows.
 pub(crate) fn complain_of_output(error: &io::Error) {
     if error.kind() != io::ErrorKind::BrokenPipe {
-        print_error(&format!("the output cannot be written: {error}"));
+        print_error(&format!("cannot write the output: {error}"));
     }
 }
 

@@ -30,8 +30,8 @@ const MAX_TOKEN_BYTES: u64 = 4_096;
 
 /// Enrols this node with a collector
 ///
-/// It makes a key, which stays on this node, and trades the token for a certificate of it. On Proxmox VE, --cluster
-/// leaves the invitation to the other nodes where they find it by themselves.
+/// Creates a key, which stays on this node, and uses the token to get a certificate. On Proxmox VE, --cluster puts an
+/// invitation into /etc/pve, so that the other nodes join automatically.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The collector, as `quorate-collector token create` shows it; the port is 7461 if none is given
@@ -41,25 +41,25 @@ pub(crate) struct Args {
         requires = "invitation"
     )]
     address: Option<String>,
-    /// The token that the collector has made; with `-` it is read from standard input
+    /// The token from the collector; `-` reads it from standard input
     #[arg(long, value_name = "TOKEN", group = "invitation")]
     token: Option<String>,
-    /// A file with the token, so that neither the shell's history nor the list of processes shows it
+    /// Read the token from FILE, to keep it out of the shell history and the process list
     #[arg(long, value_name = "FILE", group = "invitation")]
     token_file: Option<PathBuf>,
     /// Invite the other nodes of this Proxmox VE cluster, too
     #[arg(long)]
     cluster: bool,
-    /// This node's name in corosync.conf, where it is not the machine's
+    /// This node's name in corosync.conf, if it differs from the host name
     #[arg(long, value_name = "NAME", value_parser = node_name)]
     node: Option<NodeName>,
-    /// Without Proxmox VE: the cluster's id, as the first node that joined has shown it
+    /// Without Proxmox VE: the cluster id that the first node printed when it joined
     #[arg(long, value_name = "ID", value_parser = cluster_id)]
     cluster_id: Option<ClusterId>,
-    /// Get a new certificate even if this node has one of that collector
+    /// Get a new certificate even if this node is already enrolled
     #[arg(long)]
     replace: bool,
-    /// Join by the invitation in /etc/pve, if there is one; for the timer
+    /// Join with the invitation in /etc/pve, if there is one; the systemd timer uses this
     #[arg(
         long,
         conflicts_with_all = ["address", "token", "token_file", "cluster", "cluster_id", "replace"]
@@ -132,8 +132,7 @@ fn invited(args: &Args, address: &str, token: &str) -> anyhow::Result<Vec<String
     let member = ClusterMembership::read(&host, &place.state_dir, &said)?;
     if args.cluster && !member.is_pve {
         bail!(
-            "--cluster needs Proxmox VE, which carries the invitation to the other nodes; here, run `quorate-agent join \
-             --cluster-id {}` on each of them",
+            "--cluster needs Proxmox VE; without it, run `quorate-agent join --cluster-id {}` on each other node",
             member.cluster
         );
     }
@@ -162,8 +161,8 @@ fn invited(args: &Args, address: &str, token: &str) -> anyhow::Result<Vec<String
             )
         })?;
         lines.push(format!(
-            "The other nodes of {} are invited until {} and join within a minute once quorate-agent is installed \
-             there; running agents renew the invitation, and `quorate-agent leave --cluster` ends it.",
+            "The other nodes of {} are invited until {}. Install quorate-agent there, and they join within a \
+             minute. Running agents renew the invitation; `quorate-agent leave --cluster` ends it.",
             enrolled.cluster_name,
             day(until)
         ));
@@ -213,7 +212,7 @@ pub(crate) fn by_invitation(
     for (standing, token) in open {
         if !standing.invites(&member.node) {
             lines.push(format!(
-                "{} is not invited yet: an agent that is enrolled sees to it within a minute, and then this node joins by itself.",
+                "{} is not invited yet. An enrolled agent invites it within a minute; then it joins automatically.",
                 member.node
             ));
             continue;
@@ -243,8 +242,8 @@ async fn by_standing(
 ) -> anyhow::Result<JoinOutcome> {
     if standing.is_over(now) {
         bail!(
-            "the invitation in /etc/pve has ended, because no enrolled node has renewed it; run `quorate-agent join ... \
-             --cluster` on one of the nodes, or join this one with a token of its own"
+            "the invitation in /etc/pve has expired, because no enrolled node renewed it. Run `quorate-agent \
+             join ... --cluster` on any node, or join this node with its own token"
         );
     }
     let mut failed: anyhow::Error = BadToken::Broken.into();
@@ -276,13 +275,14 @@ fn started(place: &NodePaths, enrolled: &NodeEnrolment, member: &ClusterMembersh
         "Start the agent with `systemctl enable --now quorate-agent`, or restart it if it runs."
     };
     let mut lines = vec![format!(
-        "{node} of {cluster_name} is enrolled with the collector at {} until {}, which the agent renews by itself. {next}",
+        "{node} of {cluster_name} is enrolled with the collector at {}. Its certificate is valid until {}, and \
+         renews automatically. {next}",
         first_address(enrolled),
         day(enrolled.not_after())
     )];
     if enrolled.authority.is_none() {
         lines.push(
-            "That collector is an observer: it is told everything, and another one decides for the cluster."
+            "That collector is an observer: it gets all reports, but another collector decides for the cluster."
                 .to_owned(),
         );
     }

@@ -10,13 +10,13 @@ use crate::identity::join_file::{self, JoinFile};
 use crate::identity::node_paths::{NodePaths, PathArgs};
 use crate::join::{day, first_address};
 
-/// Forgets a collector, or with --cluster ends the invitation to the cluster's other nodes
+/// Leaves a collector; with --cluster, ends the invitation to the other nodes
 ///
-/// Key and certificate are removed from this node. The collector is not told: it shows the node as silent until
+/// Deletes the key and the certificate on this node. The collector shows the node as silent until you run
 /// `quorate-collector node revoke`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The collector's id, or how it begins; needed where this node is enrolled with several
+    /// The collector's id, or a prefix of it; needed only if this node has several collectors
     #[arg(value_name = "COLLECTOR")]
     collector: Option<String>,
     /// Remove the invitation from /etc/pve; this node and those that joined stay enrolled
@@ -46,11 +46,11 @@ fn end_invitation(args: &Args) -> anyhow::Result<Vec<String>> {
     };
     let removed = join_file::remove(&place.host(), collector.as_deref())?;
     Ok(vec![if removed {
-        "The invitation is removed: no node joins by it any more. Those that joined stay enrolled; whoever has copied \
-         its token can use it until it ends, unless it is revoked with `quorate-collector token revoke`."
+        "The invitation is removed. Nodes that joined stay enrolled. A copy of its token works until it expires; \
+         to stop that, run `quorate-collector token revoke`."
             .to_owned()
     } else {
-        "There is no such invitation: nothing had to be removed.".to_owned()
+        "Nothing to do: there is no such invitation.".to_owned()
     }])
 }
 
@@ -60,17 +60,15 @@ fn forget(args: &Args) -> anyhow::Result<Vec<String>> {
     let enrolled = match (&args.collector, all.as_slice()) {
         (Some(begin), _) => one_of(&all, begin)?,
         (None, []) => {
-            return Ok(vec![
-                "This node is enrolled with no collector: nothing had to be forgotten.".to_owned(),
-            ]);
+            return Ok(vec!["Nothing to do: this node is not enrolled.".to_owned()]);
         }
         (None, [one]) => one.clone(),
         (None, _) => bail!("say which collector to leave: {}", list(&all)),
     };
     enrolled.forget()?;
     let mut lines = vec![format!(
-        "{} has forgotten the collector at {}. Its certificate would have been good until {}: `quorate-collector node \
-         revoke {}` ends that; restart a running agent (`systemctl restart quorate-agent`).",
+        "{} left the collector at {}. If the agent runs, restart it: `systemctl restart quorate-agent`. The \
+         certificate stays valid until {}; to revoke it: `quorate-collector node revoke {}`.",
         enrolled.node,
         first_address(&enrolled),
         day(enrolled.not_after()),
@@ -85,8 +83,8 @@ fn still_invited(place: &NodePaths, enrolled: &NodeEnrolment) -> Option<String> 
     let file = JoinFile::read(&place.host()).ok().flatten()?;
     let invites = |one: &join_file::StandingInvitation| one.collector == enrolled.collector_id;
     file.collectors.iter().any(invites).then(|| {
-        "The invitation in /etc/pve still stands: end it with `quorate-agent leave --cluster`, or keep this node from \
-         joining again with `systemctl disable --now quorate-agent-join.timer`."
+        "This node will join again, because /etc/pve still has the invitation. To prevent that, run \
+         `quorate-agent leave --cluster` or `systemctl disable --now quorate-agent-join.timer`."
             .to_owned()
     })
 }
@@ -96,10 +94,10 @@ fn one_of(all: &[NodeEnrolment], begin: &str) -> anyhow::Result<NodeEnrolment> {
     let mut found = all.iter().filter(begins);
     match (found.next(), found.next()) {
         (Some(one), None) => Ok(one.clone()),
-        (Some(_), Some(_)) => bail!("several collectors begin with {begin}: {}", list(all)),
-        (None, _) if all.is_empty() => bail!("this node is enrolled with no collector"),
+        (Some(_), Some(_)) => bail!("several collector ids begin with {begin}: {}", list(all)),
+        (None, _) if all.is_empty() => bail!("this node is not enrolled with any collector"),
         (None, _) => bail!(
-            "this node is not enrolled with {begin}; it is with {}",
+            "this node is not enrolled with {begin}, only with {}",
             list(all)
         ),
     }

@@ -37,8 +37,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 
 use exit::{NO_ANSWER, USAGE, print_error};
 
-/// Reads a Proxmox VE node: bonds, links, VLANs, corosync, journal. It changes nothing there; `join` and `leave` write
-/// only what is its own.
+/// Reads a Proxmox VE node: bonds, links, VLANs, corosync, journal. It writes only its own files.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-agent", version, after_help = exit::EXIT_CODES)]
 #[command(disable_help_subcommand = true, propagate_version = true)]
@@ -81,7 +80,7 @@ pub fn main() -> ExitCode {
         AgentCommand::GuardReboot(args) => guard_reboot::run(&args),
     });
     done.unwrap_or_else(|_| {
-        print_error("quorate-agent broke off; this is a bug in it, please report it");
+        print_error("quorate-agent crashed; this is a bug, please report it");
         ExitCode::from(NO_ANSWER)
     })
 }

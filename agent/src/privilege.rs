@@ -20,9 +20,9 @@ const GROUPS: &[&str] = &["_lldpd", "adm", "www-data"];
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PrivilegeError {
-    #[error("the {set:?} capabilities cannot be given up")]
+    #[error("cannot drop the {set:?} capabilities")]
     GiveUp { set: CapSet, source: CapsError },
-    #[error("PR_SET_NO_NEW_PRIVS cannot be set")]
+    #[error("cannot set PR_SET_NO_NEW_PRIVS")]
     NoNewPrivs { source: Errno },
 }
 
@@ -35,7 +35,8 @@ pub(crate) fn give_up(host: &Host) -> Result<Vec<String>, PrivilegeError> {
     // Taking from the bounding set needs CAP_SETPCAP, so it comes before the sets that hold that.
     if let Err(error) = drop_all_but_kept(CapSet::Bounding) {
         remarks.push(format!(
-            "{}: it was started without CAP_SETPCAP; this does no harm, because no process can gain them after PR_SET_NO_NEW_PRIVS.",
+            "{}: the agent started without CAP_SETPCAP. This is harmless: PR_SET_NO_NEW_PRIVS keeps any process \
+             from gaining them.",
             error_chain(&error)
         ));
     }
@@ -92,7 +93,7 @@ fn join_groups(host: &Host) -> Result<(), String> {
     joined().map_err(|error| {
         let groups = GROUPS.join(" and ");
         format!(
-            "The groups {groups} cannot be joined ({error}): lldpd and the task lists of Proxmox VE may stay unread."
+            "Cannot join the groups {groups} ({error}): lldpd and the task lists of Proxmox VE might be unreadable."
         )
     })
 }
@@ -123,13 +124,12 @@ fn blind_spots_of(is_root: bool, may_see_lacp: bool) -> Vec<String> {
     let mut spots = Vec::new();
     if !may_see_lacp {
         spots.push(
-            "Without CAP_NET_ADMIN the kernel does not show who answers LACP on the ports of an 802.3ad bond: \
-             their partners stay unknown.",
+            "The LACP partners of 802.3ad bonds stay unknown: reading them needs CAP_NET_ADMIN.",
         );
     }
     if !is_root {
         spots.extend([
-            "corosync answers nobody but root: membership, votes, quorum and ring links stay unknown.",
+            "corosync answers only root: membership, votes, quorum and ring links stay unknown.",
             "Only root, or a member of systemd-journal, sees the node's journal: its messages may stay unknown.",
             "Most of /etc/pve is shown only to root and the group www-data: HA, members and the cluster's \
              configuration may stay unknown.",

@@ -38,7 +38,7 @@ const CONNECT_TIMEOUT_S: &str = "3";
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
-        "this agent does not know the question; it answers whether /etc/pve does, who joins, and ceph ok-to-stop"
+        "unknown probe; this agent supports only the /etc/pve check, joining nodes, and ceph ok-to-stop"
     )]
     Unknown,
     #[error("asked {most} times in {} s; ask again later", IN.as_secs())]
@@ -51,9 +51,9 @@ enum ProbeRefusal {
     EtcPveHangs,
     #[error("ceph is not set up on this node")]
     NoCeph,
-    #[error("the monitors do not name {id:?}, and ceph says yes for any name")]
+    #[error("Ceph's monitors know no daemon {id:?}")]
     NoSuchDaemon { id: String },
-    #[error("ceph says yes, and ends with an error")]
+    #[error("ceph says yes, but exits with an error")]
     Contradicts,
     #[error("{why}")]
     Failed { why: String },

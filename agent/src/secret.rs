@@ -11,7 +11,7 @@ pub(crate) const LEFT_OUT: &str = "(left-out)";
 /// What is never read, in words for capture.json.
 pub(crate) const NEVER_READ: &[&str] = &[
     "files below /etc/pve/priv, /etc/corosync/authkey, *.key, *.pem, *keyring*, *shadow*, *secret*",
-    "what stands behind a word for a key, password or secret in /etc/network, corosync.conf, ceph.conf and corosync's map",
+    "the value of any key, password or secret in /etc/network, corosync.conf, ceph.conf and corosync's map",
     "storage mounted from the network",
     "lines of guests' files, storage.cfg, datacenter.cfg and pmxcfs' statistics that no source reads, descriptions and comments",
     "entries of all programs but those that decide about quorum",

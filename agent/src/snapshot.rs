@@ -13,13 +13,13 @@ use crate::host::{Host, Timeouts, error_chain};
 use crate::json_text::json_text;
 use crate::source;
 
-/// Shows everything that this node, or a captured tree, can tell
+/// Shows everything that the agent can read on this node, or in a capture
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Examine the captured tree below DIR instead of this node (made by `quorate-agent capture`, see docs/agent.md)
     #[arg(long, value_name = "DIR")]
     root: Option<PathBuf>,
-    /// Print one JSON object, in one line, instead of lines for a person
+    /// Print one line of JSON
     #[arg(long)]
     json: bool,
 }
@@ -45,7 +45,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     match printed {
         Ok(()) if whole.anything_known => ExitCode::SUCCESS,
         Ok(()) => {
-            print_error("nothing of what is there could be read; the report says why");
+            print_error("no source could be read; the report says why");
             ExitCode::from(NO_ANSWER)
         }
         Err(error) => {
@@ -68,7 +68,7 @@ fn patiently<T>(read: impl FnOnce() -> T) -> T {
             // Whoever does not read it gets the report all the same.
             let _ = writeln!(
                 io::stderr(),
-                "something here does not answer; it is waited for {most_s} s at most"
+                "a source does not answer; waiting up to {most_s} s"
             );
         }
     });
@@ -81,13 +81,11 @@ fn tree(root: &Path) -> Result<Host, String> {
     let dir = root.display();
     match std::fs::metadata(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
-            "there is no directory {dir}; name the directory of a captured tree, as `quorate-agent capture --out DIR` \
-             makes it (docs/agent.md)"
+            "there is no directory {dir}; --root needs one made by `quorate-agent capture --out DIR` (docs/agent.md)"
         )),
         Ok(about) if !about.is_dir() => Err(format!(
-            "{dir} is not a directory; --root takes the directory that holds a captured tree: to examine one file, lay \
-             it at its place below a directory, for instance DIR/proc/net/bonding/bond0 or \
-             DIR/commands/corosync-quorumtool_-s (docs/agent.md)"
+            "{dir} is not a directory. To examine one file, put it at its usual path below a directory, such as \
+             DIR/proc/net/bonding/bond0 or DIR/commands/corosync-quorumtool_-s (docs/agent.md)"
         )),
         _ => Host::captured(root).map_err(|error| {
             format!(
@@ -101,13 +99,13 @@ fn tree(root: &Path) -> Result<Host, String> {
 fn nothing(root: Option<&Path>) -> String {
     match root {
         Some(root) => format!(
-            "{} holds nothing that is known here; files lie at their own paths below it, for instance \
-             {0}/proc/net/bonding/bond0, and outputs of commands in {0}/commands, for instance \
+            "{} has no file that the agent reads. Put files at their usual paths, such as \
+             {0}/proc/net/bonding/bond0, and command output into files such as \
              {0}/commands/corosync-quorumtool_-s (docs/agent.md lists them all)",
             root.display()
         ),
-        None => "this machine has nothing that is known here: neither bonds nor corosync, and none of the tools that \
-                 are asked; to examine another one's captured tree, name it with --root DIR (docs/agent.md)"
+        None => "nothing to read on this machine: no bonds, no corosync, and no known tool. To examine a capture of \
+         another machine, use --root DIR (docs/agent.md)"
             .to_owned(),
     }
 }

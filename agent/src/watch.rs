@@ -20,13 +20,13 @@ use crate::run::{Hub, Limits, SourceSet, SourceSetOptions, TimedChange};
 use crate::runtime::runtime;
 use crate::source::pve_version::CounterChecks;
 
-/// Prints each change of this node as it happens, until it is ended (Ctrl-C)
+/// Prints each change on this node as it happens, until Ctrl-C
 ///
-/// Every change of links, bonds, VLANs, corosync and the rest is one line, with how long after the kernel's or
-/// corosync's word it was printed. It needs no running agent, and changes nothing.
+/// Prints one line for each change of links, bonds, VLANs, corosync and the rest, with the delay since the kernel or
+/// corosync reported it. It needs no running agent, and changes nothing.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Print one JSON object a line
+    /// Print one JSON object per line
     #[arg(long)]
     json: bool,
     /// Read the configuration FILE instead of /etc/quorate/agent.toml

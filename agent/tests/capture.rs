@@ -10,6 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use expect_test::expect;
 use serde_json::Value;
 
 fn agent(args: &[&str]) -> Output {
@@ -123,7 +124,8 @@ fn a_directory_into_which_others_may_write_is_refused_and_left_as_it_is() {
     let refused = agent(&["capture", "--out", path(dir.path())]);
     assert_eq!(refused.status.code(), Some(3));
     let said = String::from_utf8(refused.stderr).unwrap();
-    assert!(said.contains("others may write into it"), "{said}");
+    expect!["error: DIR belongs to another user or is writable by others; choose a new directory"]
+        .assert_eq(&said.trim_end().replace(path(dir.path()), "DIR"));
     let mode = fs::metadata(dir.path()).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o777);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
@@ -134,7 +136,7 @@ fn a_capture_overwrites_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("mine");
     fs::write(&file, "precious").unwrap();
-    let word = "is no empty directory";
+    let word = "is not an empty directory";
     for out in [dir.path(), &file] {
         let refused = agent(&["capture", "--out", path(out)]);
         let said = String::from_utf8(refused.stderr).unwrap();

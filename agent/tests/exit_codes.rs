@@ -9,6 +9,8 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use expect_test::expect;
+
 const ACTIVE_BACKUP: &str =
     include_str!("../../facts/fixtures/bonding/lab-6.12-active-backup-healthy.txt");
 
@@ -100,16 +102,12 @@ fn a_root_that_is_no_tree_is_refused_with_what_to_do() {
     );
     check_refusal(
         &["snapshot", "--root", path(empty.path())],
-        &["holds nothing", example, "docs/agent.md"],
+        &["has no file", example, "docs/agent.md"],
     );
     let output = check(&["snapshot", "--json", "--root", path(&missing)], 3);
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert!(
-        answer["error"]
-            .as_str()
-            .unwrap()
-            .contains("there is no directory")
-    );
+    let error = answer["error"].as_str().unwrap();
+    expect!["there is no directory MISSING; --root needs one made by `quorate-agent capture --out DIR` (docs/agent.md)"].assert_eq(&error.replace(path(&missing), "MISSING"));
 }
 
 #[test]
@@ -133,7 +131,7 @@ fn joining_fails_before_anything_is_done_where_it_was_asked_for_wrongly() {
     check_refusal(&join("c", "hello"), &["this is not a join token"]);
     check_refusal(
         &join("c", "quorate1_AAAA"),
-        &["cut short", "copy all of it"],
+        &["incomplete", "copy all of it"],
     );
 }
 
@@ -144,13 +142,13 @@ fn where_there_is_nothing_to_join_or_leave_it_is_so_already() {
     assert_eq!((found.stdout.len(), found.stderr.len()), (0, 0));
     let left = check(&["leave", "--root", path(root.path())], 0);
     let said = String::from_utf8(left.stdout).unwrap();
-    assert!(said.contains("enrolled with no collector"), "{said}");
+    expect!["Nothing to do: this node is not enrolled."].assert_eq(said.trim_end());
     let left = check(&["leave", "--cluster", "--root", path(root.path())], 0);
     let said = String::from_utf8(left.stdout).unwrap();
-    assert!(said.contains("no such invitation"), "{said}");
+    expect!["Nothing to do: there is no such invitation."].assert_eq(said.trim_end());
     check_refusal(
         &["leave", "3f0e", "--root", path(root.path())],
-        &["enrolled with no collector"],
+        &["not enrolled with any collector"],
     );
     assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
 }
@@ -166,16 +164,21 @@ fn guarding_reboots_is_off_until_it_is_enabled_and_refused_where_it_would_bind_n
         let output = check(&["guard-reboot", what, "--root", root], 0);
         String::from_utf8(output.stdout).unwrap()
     };
-    assert!(said("status").starts_with("It is off"));
-    assert!(said("disable").starts_with("It was not enabled"));
+    let off = said("status");
+    expect!["The reboot guard is off."].assert_eq(off.trim_end());
+    expect!["The reboot guard is already off."].assert_eq(said("disable").trim_end());
     // Nothing below this root says that it is systemd's.
     check_refusal(&["guard-reboot", "enable", "--root", root], &["systemd"]);
-    assert!(said("status").starts_with("It is off"));
+    assert_eq!(said("status"), off);
     let state = Path::new(root).join("var/lib/quorate/agent");
     fs::create_dir_all(&state).unwrap();
     fs::write(state.join("guard-reboot"), "").unwrap();
-    assert!(said("status").contains("It is on"));
-    assert!(said("disable").starts_with("Disabled"));
+    expect![
+        "The reboot guard is on: the agent blocks reboots of this node while the verdict is NO-GO."
+    ]
+    .assert_eq(said("status").lines().next().unwrap());
+    expect!["Disabled: the agent does not block reboots of this node."]
+        .assert_eq(said("disable").trim_end());
     assert!(!state.join("guard-reboot").exists());
 }
 
@@ -227,7 +230,8 @@ fn an_answer_that_could_not_be_written_is_none() {
         let output = agent(&args).stdout(full).output().unwrap();
         assert_eq!(output.status.code(), Some(3));
         let said = String::from_utf8(output.stderr).unwrap();
-        assert!(said.contains("the output cannot be written"), "{said}");
+        expect!["error: cannot write the output: No space left on device (os error 28)"]
+            .assert_eq(said.trim_end());
     }
 }
 

@@ -112,7 +112,7 @@ mod tests {
             "https://a",
         ] {
             let error = HostAddress::parse(text).unwrap_err();
-            assert!(error.to_string().starts_with(&format!("{text:?} is not")));
+            assert_eq!(error.text, text);
         }
     }
 }

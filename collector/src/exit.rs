@@ -12,10 +12,9 @@ pub(crate) const NO_ANSWER: u8 = 3;
 /// The exit code of wrong flags (sysexits.h: EX_USAGE).
 pub(crate) const USAGE: u8 = 64;
 
-pub(crate) const EXIT_CODES: &str = "\
-Exit codes:
-   0  it was done; `run` was told to end
-   3  it was not done, or there is no answer
+pub(crate) const EXIT_CODES: &str = "Exit codes:
+   0  success; for `run`: it was stopped by a signal
+   3  failure, or no answer
   64  wrong usage";
 
 /// An error with all that it comes from.
@@ -49,7 +48,7 @@ pub(crate) fn print(text: impl Display) -> anyhow::Result<()> {
     match writeln!(out, "{text}").and_then(|()| out.flush()) {
         // A reader that has gone (`| head -1`) knows.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(anyhow::Error::new(error).context("the output cannot be written"))
+            Err(anyhow::Error::new(error).context("cannot write the output"))
         }
         _ => Ok(()),
     }

@@ -64,7 +64,7 @@ impl IdentityWatch {
         };
         if self.identities.is_read_only() {
             tracing::error!(
-                "the disk of the state directory is read-only: who is enrolled goes on, and nobody can enrol or be revoked"
+                "the state directory is read-only: enrolled nodes keep working, but enrolling and revoking fail"
             );
         }
         let mut pace = interval(PACE);
@@ -77,7 +77,7 @@ impl IdentityWatch {
             if let Err(error) = &looked
                 && !seen.is_failing
             {
-                tracing::error!("identity.db cannot be watched: {}", chain(error));
+                tracing::error!("cannot watch identity.db: {}", chain(error));
             }
             seen.is_failing = looked.is_err();
         }
@@ -125,7 +125,7 @@ impl IdentityWatch {
     fn close_revoked(&self) -> Result<(), IdentityError> {
         for serial in self.identities.revoked_among(&self.connections.owners())? {
             for address in self.connections.close(&serial) {
-                let more = format!("its connection was closed, of the certificate {serial}");
+                let more = format!("its connection was closed (certificate {serial})");
                 self.refusals.refuse(RefusalReason::Revoked, address, more);
             }
         }
@@ -163,7 +163,7 @@ impl IdentityWatch {
         }
         self.own.renew()?;
         seen.own_made = now;
-        tracing::info!("the collector has a new certificate of its own");
+        tracing::info!("the collector renewed its own certificate");
         Ok(())
     }
 }
@@ -173,7 +173,7 @@ fn version(database: &Connection) -> Result<i64, IdentityError> {
     database
         .query_row("PRAGMA data_version", [], |row| row.get(0))
         .map_err(|source| IdentityError::Database {
-            doing: "looking whether it changed",
+            doing: "checking for changes",
             source,
         })
 }

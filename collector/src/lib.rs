@@ -34,7 +34,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use command::{alert_test, check_config, init, key, node, operator, run, token};
 use exit::{NO_ANSWER, USAGE, chain, print_error};
 
-/// Collects what the agents of Proxmox VE nodes report, and answers for their clusters.
+/// Collects the reports of Proxmox VE nodes, sends alerts, and answers `quorate`.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-collector", version, after_help = exit::EXIT_CODES)]
 #[command(disable_help_subcommand = true, propagate_version = true)]
@@ -47,10 +47,10 @@ struct CollectorCli {
 enum CollectorCommand {
     Run(run::Args),
     Init(init::Args),
-    /// Invitations for nodes
+    /// Tokens with which nodes join
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// Certificates of people, and of programs that look
+    /// Certificates for operators and viewers
     #[command(subcommand)]
     Operator(operator::OperatorCommand),
     /// Keys for screens and programs, which open the page without a login
@@ -107,7 +107,7 @@ pub fn main() -> ExitCode {
             ExitCode::from(NO_ANSWER)
         }
         Err(_) => {
-            print_error("quorate-collector broke off; this is a bug in it, please report it");
+            print_error("quorate-collector crashed; this is a bug, please report it");
             ExitCode::from(NO_ANSWER)
         }
     }

@@ -38,21 +38,21 @@ const ATTEMPTS: u32 = 10;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    #[error("cannot listen on {address}, which `{key}` in the configuration names")]
+    #[error("cannot listen on {address} (`{key}` in the configuration)")]
     Bind {
         key: &'static str,
         address: SocketAddr,
         source: io::Error,
     },
-    #[error("the collector's TLS cannot be set up")]
+    #[error("cannot set up the collector's TLS")]
     Tls(#[from] TlsError),
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    #[error("an address that agents are to be told is none")]
+    #[error("one of the collector's addresses is invalid")]
     Address(#[from] BadAddress),
     #[error("the listener for agents failed")]
     Failed(#[source] tonic::transport::Error),
-    #[error("nobody listens any more, and nobody said so; this is a bug, please report it")]
+    #[error("the listener stopped without an error; this is a bug, please report it")]
     Ended,
 }
 
@@ -238,7 +238,7 @@ impl Enrolment {
                         () = self.answer(listener) => {}
                         _ = is_open.wait_for(|is_open| !*is_open) => {}
                     }
-                    tracing::info!("enrolment is closed: no token is good any more");
+                    tracing::info!("enrolment is closed: there is no valid token");
                 }
                 Err(error) => {
                     failed += 1;

@@ -17,9 +17,7 @@ const UUID_CHARS: usize = 36;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadIdentity {
-    #[error(
-        "{text:?} is not the id of a cluster: a UUID in small letters, or sha256- and 64 hex digits"
-    )]
+    #[error("{text:?} is not the id of a cluster: a lower-case UUID, or sha256- and 64 hex digits")]
     Cluster { text: String },
     #[error("{text:?} is not quorate://CLUSTER/ROLE/NAME")]
     Shape { text: String },

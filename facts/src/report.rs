@@ -203,7 +203,7 @@ impl<'de> Deserialize<'de> for Family {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let key = <Cow<'_, str>>::deserialize(deserializer)?;
         let family = Self::ALL.iter().find(|family| family.key() == key);
-        let expected = || D::Error::custom(format!("{key:?} is no family of facts"));
+        let expected = || D::Error::custom(format!("{key:?} is not a family of facts"));
         family.copied().ok_or_else(expected)
     }
 }

@@ -64,12 +64,12 @@ fn cut(mut why: String) -> String {
 /// A text as a whole that is no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    #[error("there is nothing in it")]
+    #[error("it is empty")]
     Empty,
     /// The tool printed an error instead of an answer: `Cannot initialize QUORUM service`.
     #[error("the tool answered: {message}")]
     ToolFailed { message: String },
-    #[error("none of its lines is one that is expected here; it begins with {first_line:?}")]
+    #[error("unknown format; it begins with {first_line:?}")]
     Foreign { first_line: String },
     #[error(transparent)]
     BadLine(#[from] BadLine),

@@ -219,13 +219,13 @@ check 'it runs as its own user' sh -c '[ "$(ps -o user= -p "$(systemctl show -P 
 check 'it owns what root made' sh -c '[ -z "$(find /var/lib/quorate/collector ! -user quorate)" ]'
 check 'its configuration is closed to others' sh -c '[ "$(stat -c %U:%G:%a /etc/quorate/collector.toml)" = root:quorate:640 ]'
 check 'it reads its configuration again' systemctl reload quorate-collector.service
-poll 60 'it says so' status_says quorate-collector.service 'read its configuration again\|Waits for the first'
+poll 60 'it says so' status_says quorate-collector.service 'Reloaded the configuration\|Waiting for the first'
 token=$(quorate-collector token create --json | jq -r .token)
 listens() { (exec 3<>/dev/tcp/127.0.0.1/7461) 2>/dev/null; }
 poll 60 'the enrolment' listens
 quorate-agent join 127.0.0.1 --token "$token" --cluster-id "$cluster_id" >/dev/null
 poll 120 'the agent says that its collector is connected' status_says quorate-agent.service 'its collector is connected'
-poll 120 'the collector says that it hears the node' status_says quorate-collector.service 'Hears 1 of'
+poll 120 'the collector says that it hears the node' status_says quorate-collector.service '^1 of .* nodes report'
 kill -KILL "$(systemctl show -P MainPID quorate-agent.service)"
 of_the_node() { journalctl -u quorate-collector.service QUORATE_NODE=pve-01 -o json | jq -e 'select(.MESSAGE | contains("stream ended"))'; }
 poll 120 'the journal finds what was said of a node by its field' of_the_node

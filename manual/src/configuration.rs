@@ -27,8 +27,8 @@ const FILES: [ManualFile; 2] = [
         program: "quorate-collector",
         path: "/etc/quorate/collector.toml",
         what: "configuration of Quorate's collector",
-        applies: "It is read when the collector starts; systemctl reload quorate-collector has receivers, routes and the heartbeat \
-                  read again. quorate-collector check-config finds what is wrong with it.",
+        applies: "It is read when the collector starts. systemctl reload quorate-collector reloads receivers, routes and \
+         the heartbeat. quorate-collector check-config checks the file.",
         example: include_str!("../../packaging/collector.toml"),
     },
 ];
@@ -52,8 +52,8 @@ fn page(name: &str, file: &ManualFile) -> Roff {
     roff.control("SH", ["SYNOPSIS"]).text([roman(file.path)]);
     roff.control("SH", ["DESCRIPTION"]);
     roff.text([roman(format!(
-        "TOML. The file need not be there. Below stands every key with its default; a key that is not known, or a value that is not \
-         allowed, is an error that names the line and what is allowed. {}",
+        "The file is TOML, and optional. Every key is shown below with its default. An unknown key or an invalid \
+         value is an error that names the line. {}",
         file.applies
     ))]);
     roff.control("SH", ["KEYS"]).control("nf", []);

@@ -44,11 +44,11 @@ fn programs() -> [ManualProgram; 3] {
                 ),
                 (
                     "/var/lib/quorate/agent",
-                    "certificates, and what no collector has taken yet",
+                    "certificates, and events that are not delivered yet",
                 ),
                 (
                     "/run/quorate/agent.sock",
-                    "where root's commands on this node reach the collector",
+                    "the socket through which root on this node reaches the collector",
                 ),
             ],
             see_also: "quorate(1), quorate-agent.toml(5), quorate-collector(8)",

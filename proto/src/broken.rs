@@ -8,7 +8,7 @@ use tonic::Status;
 
 /// The connection is gone. Nobody has refused anything.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the connection broke off{}{}", if why.is_some() { ": " } else { "" }, why.as_deref().unwrap_or_default())]
+#[error("the connection was lost{}{}", if why.is_some() { ": " } else { "" }, why.as_deref().unwrap_or_default())]
 pub struct BrokenOff {
     /// What the machine says of it: `Connection reset by peer (os error 104)`.
     why: Option<String>,
@@ -49,17 +49,17 @@ mod tests {
         let reset = io::Error::from_raw_os_error(104);
         check(
             &Status::from_error(Box::new(Http(Some(reset)))),
-            Some("the connection broke off: Connection reset by peer (os error 104)"),
+            Some("the connection was lost: Connection reset by peer (os error 104)"),
         );
         check(
             &Status::from_error(Box::new(Http(None))),
-            Some("the connection broke off"),
+            Some("the connection was lost"),
         );
     }
 
     #[test]
     fn what_the_other_end_said_is_no_broken_connection() {
-        check(&Status::unavailable("the collector ends"), None);
+        check(&Status::unavailable("the collector is stopping"), None);
         check(&Status::internal("failed to decode Protobuf message"), None);
     }
 }

@@ -171,7 +171,7 @@ async fn first(address: &str) -> io::Result<TcpStream> {
             TcpStream::connect(to).await
         });
     }
-    let mut failed = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut failed = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve");
     while let Some(attempt) = attempts.join_next().await {
         match attempt.map_err(io::Error::other)? {
             Ok(tcp) => return Ok(tcp),

@@ -16,7 +16,7 @@ pub enum BadFact {
     UnknownFamily { number: i32 },
     #[error("{}: neither known nor failed nor absent", family.key())]
     NoState { family: Family },
-    #[error("{}: {at_unix_ms} ms since 1970 is no time", family.key())]
+    #[error("{}: {at_unix_ms} ms since 1970 is not a valid time", family.key())]
     Time { family: Family, at_unix_ms: i64 },
     #[error("{} is not understood", family.key())]
     Value { family: Family, source: BadValue },

@@ -18,9 +18,9 @@ pub const ALPN: &[u8] = b"h2";
 
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    #[error("the certificate or its key cannot be used")]
+    #[error("cannot use the certificate or its key")]
     Credentials(#[source] rustls::Error),
-    #[error("the trusted CA cannot be used")]
+    #[error("cannot use the trusted CA")]
     Trust(#[source] rustls::Error),
     #[error("no trusted CA is known")]
     NoTrust,

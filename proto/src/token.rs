@@ -25,11 +25,11 @@ pub fn fingerprint(certificate_der: &[u8]) -> Fingerprint {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadToken {
-    #[error("this is not a join token: one begins with {PREFIX}")]
+    #[error("this is not a join token: a token begins with {PREFIX}")]
     Prefix,
-    #[error("this join token is cut short or has a wrong letter: copy all of it")]
+    #[error("this join token is incomplete or mistyped: copy all of it")]
     Broken,
-    #[error("this machine gives no random numbers")]
+    #[error("cannot get random numbers from the system")]
     NoRandom,
 }
 

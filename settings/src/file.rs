@@ -12,7 +12,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
-    #[error("the configuration {} cannot be read", path.display())]
+    #[error("cannot read the configuration {}", path.display())]
     Read { path: PathBuf, source: io::Error },
     /// One line each, with file and line number.
     #[error("{}", lines.join("\n"))]
@@ -129,9 +129,7 @@ mod tests {
     #[test]
     fn a_key_in_the_wrong_table_and_a_table_that_is_none_are_named() {
         let nearest = |key: &str, known: &str| {
-            format!(
-                "unknown key `{key}`; the nearest known key is `{known}`, and all are: a, deep.b"
-            )
+            format!("unknown key `{key}`; did you mean `{known}`? Known keys: a, deep.b")
         };
         check("b = 1", &[&format!("x.toml:1: {}", nearest("b", "a"))]);
         check(
@@ -205,9 +203,9 @@ mod tests {
             &[
                 "x.toml:4: `row.path` is missing",
                 "x.toml:8: `row.path` stands twice",
-                "x.toml:9: unknown key `row.paht`; the nearest known key is `row.path`, and all are: path",
+                "x.toml:9: unknown key `row.paht`; did you mean `row.path`? Known keys: path",
                 "x.toml:11: `row.path` must be an absolute path in quotes, and is a number",
-                "x.toml:12: unknown key `rows`; the nearest known key is `row`, and all are: a, [inner], [[row]], \
+                "x.toml:12: unknown key `rows`; did you mean `row`? Known keys: a, [inner], [[row]], \
                  [[deep.row]]",
             ],
         );

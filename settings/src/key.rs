@@ -316,7 +316,7 @@ pub(crate) fn unknown<S: Settings>(above: &str, key: &str) -> String {
     let nearest = keys.chain(names).min_by_key(|(distance, _)| *distance);
     let nearest = nearest.map_or("", |(_, known)| known);
     format!(
-        "unknown key `{above}{key}`; the nearest known key is `{above}{nearest}`, and all are: {}",
+        "unknown key `{above}{key}`; did you mean `{above}{nearest}`? Known keys: {}",
         all.join(", ")
     )
 }

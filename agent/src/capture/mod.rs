@@ -24,7 +24,7 @@ const LOGS: &str = "var/log/";
 /// Copies what `snapshot` reads into a directory, to be examined elsewhere; secrets are left out
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The directory to make; it may exist if it is empty
+    /// The directory to create; an existing one must be empty
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }
@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     match capture(&args.out) {
         Ok(0) => {
             print_error(&format!(
-                "nothing was there to be captured; {} holds only capture.json, which says what was tried",
+                "found nothing to capture; capture.json in {} lists what was tried",
                 args.out.display()
             ));
             ExitCode::from(NO_ANSWER)
@@ -57,7 +57,7 @@ fn print_summary(dir: &Path, taken: usize) -> io::Result<()> {
     let mut out = io::stdout().lock();
     writeln!(
         out,
-        "captured {taken} texts into {dir}; capture.json in it says what is missing, and why"
+        "captured {taken} files into {dir}; capture.json there lists what is missing, and why"
     )?;
     writeln!(out, "examine it with: quorate-agent snapshot --root {dir}")?;
     out.flush()

@@ -15,14 +15,14 @@ const OTHERS_WRITE: u32 = 0o022;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TreeError {
-    #[error("{path} is there and is no empty directory; name another one, or remove it first")]
+    #[error("{path} exists and is not an empty directory; choose another one, or remove it first")]
     Taken { path: PathBuf },
     /// Its owner could read everything in it, and put other things in its place.
-    #[error("{path} belongs to another user, or others may write into it; name a new directory")]
+    #[error("{path} belongs to another user or is writable by others; choose a new directory")]
     NotOurs { path: PathBuf },
-    #[error("{path} cannot be made")]
+    #[error("cannot create {path}")]
     Make { path: PathBuf, source: io::Error },
-    #[error("{path} cannot be written")]
+    #[error("cannot write {path}")]
     Write { path: PathBuf, source: io::Error },
 }
 

@@ -31,8 +31,7 @@ settings::keys! {
 fn excluded(config: &Config) -> Vec<KeyConflict> {
     let both = config.journal_directory.is_some() && config.journal_namespace.is_some();
     let contradiction = || {
-        let why = "does not go with `journal.directory`: name the directory of the namespace's files, or leave the \
-                   directory out";
+        let why = "conflicts with `journal.directory`: set only one of them";
         KeyConflict::new("journal.namespace", why)
     };
     both.then(contradiction).into_iter().collect()

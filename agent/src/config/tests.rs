@@ -72,14 +72,14 @@ fn every_wrong_key_and_value_is_named_at_once_with_its_line() {
          [collector]\n\
          address = 'x'\n",
         &expect![[r#"
-            agent.toml:1: unknown key `sokcet`; the nearest known key is `socket`, and all are: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
-            agent.toml:2: unknown key `max_mib`; the nearest known key is `spool.max_mib`, and all are: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
+            agent.toml:1: unknown key `sokcet`; did you mean `socket`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
+            agent.toml:2: unknown key `max_mib`; did you mean `spool.max_mib`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
             agent.toml:3: `state_dir` must be an absolute path in quotes, and is "relative"
-            agent.toml:5: unknown key `journal.namespaces`; the nearest known key is `journal.namespace`, and all are: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
+            agent.toml:5: unknown key `journal.namespaces`; did you mean `journal.namespace`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
             agent.toml:6: `journal.directory` must be an absolute path in quotes, and is a number
             agent.toml:8: `spool.max_mib` must be a whole number of MiB from 1 to 1024, and is 0
-            agent.toml:10: `sources.disabled` names "cehp", which is no source; the nearest one is "ceph", and all are: bonds, links, bridges, interfaces, corosync, corosync_conf, cmap, quorumtool, members, ha, guests, tasks, storage, certificates, packages, lldp, ovs, ceph, journal, power, boot, time, host, agent
-            agent.toml:11: unknown key `collector`; the nearest known key is `socket`, and all are: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
+            agent.toml:10: `sources.disabled` has the unknown source "cehp"; did you mean "ceph"? Known sources: bonds, links, bridges, interfaces, corosync, corosync_conf, cmap, quorumtool, members, ha, guests, tasks, storage, certificates, packages, lldp, ovs, ceph, journal, power, boot, time, host, agent
+            agent.toml:11: unknown key `collector`; did you mean `socket`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled
         "#]],
     );
 }
@@ -121,7 +121,10 @@ fn the_default_file_need_not_be_there_but_a_named_one_must() {
     let dir = tempfile::tempdir().unwrap();
     let named = dir.path().join("agent.toml");
     let error = Config::read(Some(&named)).unwrap_err();
-    assert!(error.to_string().contains("agent.toml cannot be read"));
+    assert!(
+        matches!(&error, SettingsError::Read { path, .. } if *path == named),
+        "{error}"
+    );
     assert!(Config::read(Some(dir.path())).is_err());
     std::fs::write(&named, b"socket = '/a'\nstate_dir = '\xff'\n").unwrap();
     let error = Config::read(Some(&named)).unwrap_err();

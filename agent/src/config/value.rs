@@ -57,7 +57,7 @@ pub(super) fn families(value: &Value<'_>) -> Taken<Vec<Family>> {
 fn no_such_source(name: &str) -> String {
     let keys: Vec<&str> = Family::ALL.iter().map(|family| family.key()).collect();
     format!(
-        "names {name:?}, which is no source; the nearest one is \"{}\", and all are: {}",
+        "has the unknown source {name:?}; did you mean \"{}\"? Known sources: {}",
         settings::nearest(&keys, name),
         keys.join(", ")
     )

@@ -236,7 +236,8 @@ impl CorosyncConnection {
                 .map_err(|error| CorosyncError::here(&error))?;
             thread.join().unwrap_or_else(|_| {
                 Err(CorosyncError::Here {
-                    why: "taking its news panicked; this is a bug in quorate-agent".to_owned(),
+                    why: "the handler of its events panicked; this is a bug in quorate-agent"
+                        .to_owned(),
                 })
             })
         })?;
@@ -344,7 +345,7 @@ impl CorosyncConnection {
                     known.insert(node_id, info);
                 }
                 Err(error @ (CsError::CsErrNotExist | CsError::CsErrTryAgain)) => {
-                    let why = format!("it did not tell the votes of node {node_id}: {error}");
+                    let why = format!("it did not report the votes of node {node_id}: {error}");
                     problems.push(Problem::whole("libvotequorum", why));
                 }
                 Err(error) => return Err(CorosyncError::lost("votequorum_getinfo")(error)),

@@ -10,33 +10,31 @@ const CONF: &str = "etc/corosync/corosync.conf";
 /// Corosync did not answer, or does no longer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CorosyncError {
-    #[error("corosync is not running: nobody answers at its {service} socket ({error})")]
+    #[error("corosync is not running: its {service} socket does not answer ({error})")]
     NotRunning {
         service: &'static str,
         error: CsError,
     },
     /// It is starting, or has no room for one more connection now.
-    #[error("corosync takes no questions now: its {service} service says {error}")]
+    #[error("corosync accepts no requests now: its {service} service says {error}")]
     NotReady {
         service: &'static str,
         error: CsError,
     },
     #[error(
-        "corosync does not let this user ask it ({service}): it must be root or be named in /etc/corosync/uidgid.d"
+        "corosync denies access ({service}): run as root, or add this user to /etc/corosync/uidgid.d"
     )]
     NotAllowed { service: &'static str },
-    #[error(
-        "there is no shared memory for a connection to corosync's {service} service: /dev/shm is full ({error})"
-    )]
+    #[error("/dev/shm is full: cannot connect to corosync's {service} service ({error})")]
     NoRoom {
         service: &'static str,
         error: CsError,
     },
-    #[error("corosync stopped answering: {what} came back with {error}")]
+    #[error("corosync stopped answering: {what} returned {error}")]
     Lost { what: &'static str, error: CsError },
-    #[error("corosync answers, but does not tell who is a member")]
+    #[error("corosync answers, but does not report its members")]
     NoMembership,
-    #[error("corosync cannot be asked: {why}")]
+    #[error("cannot query corosync: {why}")]
     Here { why: String },
 }
 

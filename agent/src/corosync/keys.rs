@@ -272,7 +272,7 @@ impl KeyReader<'_> {
         match none_if_missing(value) {
             Ok(value) => Ok(value.and_then(of_data)),
             Err(error @ (CsError::CsErrTryAgain | CsError::CsErrInvalidParam)) => {
-                let why = format!("corosync did not tell it: {error}");
+                let why = format!("corosync did not report it: {error}");
                 self.problems.push(Problem::whole(key, why));
                 Ok(None)
             }

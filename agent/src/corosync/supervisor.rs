@@ -73,7 +73,7 @@ impl Supervisor {
             return None;
         }
         let why = if has_ended {
-            "nobody attends corosync any more; this is a bug in quorate-agent".to_owned()
+            "the agent's corosync thread stopped; this is a bug in quorate-agent".to_owned()
         } else {
             format!("corosync has not answered for {} s", TIMEOUT.as_secs())
         };

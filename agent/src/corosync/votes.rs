@@ -88,8 +88,7 @@ fn members(
     let ids: BTreeSet<u32> = membership.members.iter().copied().collect();
     let rows = ids.iter().map(|&node_id| {
         let mut member = known.remove(&node_id).unwrap_or_else(|| {
-            let why =
-                format!("corosync's map says nothing of member {node_id}, or not that it is one");
+            let why = format!("corosync's map does not list node {node_id} as a member");
             problems.push(Problem::whole("libcmap", why));
             Member::default()
         });

@@ -80,7 +80,8 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
                 Ok(Ok(())) => return,
                 Ok(Err(away)) => away,
                 Err(_) => CorosyncError::Here {
-                    why: "attending it panicked; this is a bug in quorate-agent".to_owned(),
+                    why: "the agent's corosync thread panicked; this is a bug in quorate-agent"
+                        .to_owned(),
                 },
             };
             self.say_away(&away);

@@ -25,12 +25,11 @@ const FIRST_VERSION: u32 = 257;
 pub(crate) const QUESTION: &str = "guard-reboot";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Blocks a reboot of this node while the collector says NO-GO to it; off by default
+/// Blocks reboots of this node while the verdict is NO-GO; off by default
 ///
-/// The running agent then holds a block inhibitor of systemd-logind whenever the last verdict on rebooting this node is
-/// NO-GO and young: `reboot`, `shutdown` and the GUI's buttons are refused, and say why. It lets go at once when the
-/// collector does not answer, is not sure, or somebody holds the lease for this node. The way round it is always
-/// `systemctl reboot -i`.
+/// On a fresh NO-GO the agent holds a block inhibitor of systemd-logind. Then `reboot`, `shutdown` and the GUI's
+/// buttons fail, and show the reason. The agent does not block during this node's maintenance, on UNKNOWN, or if the
+/// collector does not answer. To reboot anyway: `systemctl reboot -i`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -39,20 +38,20 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum GuardAction {
-    /// From now on; the running agent sees it by itself
+    /// Turns the guard on; the agent needs no restart
     Enable {
-        /// Also where a UPS service is there, whose shutdown the inhibitor would stop, too
+        /// Enable it on a node with a UPS service, although it can block the UPS shutdown
         #[arg(long)]
         i_know: bool,
         #[command(flatten)]
         place: PathArgs,
     },
-    /// No more; a lock that is held is let go within seconds
+    /// Turns the guard off; a block ends within seconds
     Disable {
         #[command(flatten)]
         place: PathArgs,
     },
-    /// What is set, and whether a lock is held now and why
+    /// Shows if the guard is on, if it blocks reboots now, and why
     Status {
         #[command(flatten)]
         place: PathArgs,
@@ -77,15 +76,15 @@ fn enable(place: &PathArgs, i_know: bool) -> anyhow::Result<Vec<String>> {
     let ups = ups::services(&host)?;
     ensure!(
         ups.is_empty() || i_know,
-        "a block inhibitor also stops the `shutdown -h` of a UPS whose battery runs out, and here is {}: with --i-know it is \
-         enabled all the same",
+        "not enabled: this node has {}, and the guard would also block the UPS shutdown on low battery. To \
+         enable it anyway, add --i-know",
         ups.join(" and ")
     );
     setting::enable(&place.state_dir)?;
     Ok(vec![
-        "Enabled: while a reboot of this node would be NO-GO, the running agent blocks it.".to_owned(),
-        "It lets go when the collector does not answer or is not sure, and while the lease for this node is held.".to_owned(),
-        "The way round it: systemctl reboot -i (or poweroff -i). `quorate-agent guard-reboot disable` ends it.".to_owned(),
+        "Enabled: the agent blocks reboots of this node while the verdict is NO-GO.".to_owned(),
+        "It does not block during this node's maintenance, on UNKNOWN, or if the collector does not answer.".to_owned(),
+        "To reboot anyway: systemctl reboot -i (or poweroff -i). To turn it off: quorate-agent guard-reboot disable".to_owned(),
     ])
 }
 
@@ -101,7 +100,7 @@ fn too_old(version: Option<&str>) -> Option<String> {
     match number {
         Some(number) if number >= FIRST_VERSION => None,
         _ => Some(format!(
-            "block inhibitors bind root only since systemd {FIRST_VERSION}; here {version}: a reboot would go straight through"
+            "the guard needs systemd {FIRST_VERSION} or later, and this node has {version}: it cannot block a reboot by root"
         )),
     }
 }
@@ -110,26 +109,28 @@ fn disable(place: &PathArgs) -> anyhow::Result<Vec<String>> {
     let place = place.open("guard-reboot disable")?;
     let was = setting::disable(&place.state_dir)?;
     Ok(vec![if was {
-        "Disabled: the agent blocks no reboot of this node.".to_owned()
+        "Disabled: the agent does not block reboots of this node.".to_owned()
     } else {
-        "It was not enabled: nothing had to be done.".to_owned()
+        "The reboot guard is already off.".to_owned()
     }])
 }
 
 fn status(place: &PathArgs) -> anyhow::Result<Vec<String>> {
     let place = place.open("guard-reboot status")?;
     if !is_enabled(&place.state_dir) {
-        return Ok(vec![
-            "It is off: the agent blocks no reboot of this node.".to_owned(),
-        ]);
+        return Ok(vec!["The reboot guard is off.".to_owned()]);
     }
     Ok(vec![
-        "It is on: while a reboot of this node would be NO-GO, the running agent blocks it."
+        "The reboot guard is on: the agent blocks reboots of this node while the verdict is NO-GO."
             .to_owned(),
         match ask(&place) {
-            Ok(standing) if standing.is_held => format!("A lock is held now: {}", standing.why),
-            Ok(standing) => format!("No lock is held now: {}", standing.why),
-            Err(error) => format!("No lock is held where the agent does not run: {error:#}"),
+            Ok(standing) if standing.is_held => {
+                format!("Reboots are blocked now: {}", standing.why)
+            }
+            Ok(standing) => format!("Reboots are not blocked now: {}", standing.why),
+            Err(error) => format!(
+                "Cannot reach the agent, and only a running agent blocks reboots: {error:#}"
+            ),
         },
     ])
 }
@@ -144,7 +145,7 @@ struct GuardAnswer {
 fn ask(place: &NodePaths) -> anyhow::Result<GuardAnswer> {
     let line = answer(&place.socket)
         .with_context(|| format!("{} does not answer", place.socket.display()))?;
-    serde_json::from_str(&line).with_context(|| format!("this is no answer: {}", line.trim()))
+    serde_json::from_str(&line).with_context(|| format!("invalid answer: {}", line.trim()))
 }
 
 fn answer(socket: &Path) -> std::io::Result<String> {
@@ -158,6 +159,8 @@ fn answer(socket: &Path) -> std::io::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -165,9 +168,7 @@ mod tests {
         assert_eq!(too_old(Some("257.13-1~deb13u1")), None);
         assert_eq!(too_old(Some("260")), None);
         let why = too_old(Some("252.36-1~deb12u1")).unwrap();
-        let expect = "block inhibitors bind root only since systemd 257; here 252.36-1~deb12u1: a reboot would go straight \
-                      through";
-        assert_eq!(why, expect);
+        expect!["the guard needs systemd 257 or later, and this node has 252.36-1~deb12u1: it cannot block a reboot by root"].assert_eq(&why);
         assert!(too_old(Some("rolling")).is_some());
         assert!(too_old(None).unwrap().contains("version"));
     }

@@ -8,9 +8,9 @@ const FILE: &str = "guard-reboot";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SettingError {
-    #[error("{path} cannot be written")]
+    #[error("cannot write {path}")]
     Write { path: PathBuf, source: io::Error },
-    #[error("{path} cannot be removed")]
+    #[error("cannot remove {path}")]
     Remove { path: PathBuf, source: io::Error },
 }
 

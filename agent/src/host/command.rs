@@ -120,7 +120,7 @@ pub(super) fn run<S: AsRef<OsStr>>(
     if let Some(signal) = status.signal() {
         // What it had said by then may be half of an answer.
         return Err(failed(io::Error::other(format!(
-            "it was ended by signal {signal}"
+            "it was killed by signal {signal}"
         ))));
     }
     if said.answer.len() as u64 > MAX_TEXT_BYTES {

@@ -48,7 +48,7 @@ pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
             Ok(target) => {
                 links += 1;
                 if links > MAX_LINKS {
-                    return Err(failed("it leads in a circle of symbolic links".to_owned()));
+                    return Err(failed("its symbolic links form a loop".to_owned()));
                 }
                 found.pop();
                 ahead.extend(parts(&target));

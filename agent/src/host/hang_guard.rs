@@ -112,14 +112,14 @@ impl HangGuard {
                     HangError::Late
                 }
                 RecvTimeoutError::Disconnected => {
-                    HangError::Broken(io::Error::other("the read broke off"))
+                    HangError::Broken(io::Error::other("the read was aborted"))
                 }
             })
     }
 
     fn hand_over(&self, work: Work) -> io::Result<()> {
         let mut state = self.state();
-        let ended = |_| io::Error::other("the thread for it has ended");
+        let ended = |_| io::Error::other("its worker thread stopped");
         if let Some(thread) = &state.thread {
             return thread.send(work).map_err(ended);
         }

@@ -33,17 +33,17 @@ use hang_guard::HangError;
 pub(crate) enum HostError {
     #[error("{path} cannot be read")]
     Read { path: PathBuf, source: io::Error },
-    #[error("{path} cannot be written")]
+    #[error("cannot write {path}")]
     Write { path: PathBuf, source: io::Error },
     #[error("{path} is larger than {} MiB", file::MAX_TEXT_BYTES >> 20)]
     TooLarge { path: PathBuf },
     #[error("{what} {NO_ANSWER} within {} s", after.as_secs_f32())]
     Deadline { what: String, after: Duration },
-    #[error("{what} was not asked, because {on} {NO_ANSWER} before")]
+    #[error("{what} was skipped, because {on} {NO_ANSWER} before")]
     Hangs { what: String, on: &'static str },
     #[error("/etc/pve is empty: pmxcfs has not mounted it (`systemctl status pve-cluster`)")]
     NotMounted,
-    #[error("{what} was not run, because too many commands are running that do not end")]
+    #[error("{what} was skipped, because too many other commands hang")]
     Busy { what: String },
     #[error("{command} cannot be run")]
     Run { command: String, source: io::Error },
@@ -538,11 +538,7 @@ mod tests {
         let conf = "etc/pve/datacenter.cfg";
         assert_eq!(said(conf), "missing", "this is no Proxmox VE");
         put("usr/bin/pmxcfs");
-        assert!(
-            said(conf).starts_with("/etc/pve is empty: "),
-            "{}",
-            said(conf)
-        );
+        assert_eq!(said(conf), HostError::NotMounted.to_string());
         assert!(host.list("etc/pve/nodes").is_err());
         assert_eq!(
             said("etc/ceph/ceph.conf"),
@@ -552,7 +548,7 @@ mod tests {
         fs::create_dir(root.path().join("etc/ceph")).unwrap();
         let link = root.path().join("etc/ceph/ceph.conf");
         std::os::unix::fs::symlink(root.path().join("etc/pve/ceph.conf"), link).unwrap();
-        assert!(said("etc/ceph/ceph.conf").starts_with("/etc/pve is empty: "));
+        assert_eq!(said("etc/ceph/ceph.conf"), said(conf));
         put("etc/pve/.members");
         assert_eq!(said(conf), "missing");
         assert_eq!(said("etc/pve/.members"), "there");
@@ -584,7 +580,7 @@ mod tests {
         let error = host.read("etc/pve/corosync.conf").unwrap_err();
         assert_eq!(
             error.to_string(),
-            "/etc/pve/corosync.conf was not asked, because /etc/pve did not answer before"
+            "/etc/pve/corosync.conf was skipped, because /etc/pve did not answer before"
         );
         assert!(host.list("etc/pve/nodes").is_err());
         assert!(host.read("proc/version").is_ok());

@@ -34,7 +34,11 @@ pub(super) fn ask(path: &Path, request: &str, within: Duration) -> io::Result<Op
         }
         stream.set_read_timeout(Some(left))?;
         let read = match stream.read(&mut piece) {
-            Ok(0) => return Err(io::Error::other("it hung up without a whole answer")),
+            Ok(0) => {
+                return Err(io::Error::other(
+                    "it closed the connection before the answer was complete",
+                ));
+            }
             Ok(read) => piece.get(..read).unwrap_or_default(),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(too_late(error)),

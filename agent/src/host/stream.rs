@@ -69,7 +69,7 @@ impl CommandStream {
         left_behind: &StuckCommand,
     ) -> io::Result<Option<Self>> {
         if left_behind.is_there() {
-            let why = "the one started before was killed and has not ended: it waits for a disk";
+            let why = "its previous run was killed, but still hangs on disk I/O";
             return Err(io::Error::other(why));
         }
         let mut child = match spawn(path, args) {
@@ -182,6 +182,8 @@ mod tests {
     use std::io::BufRead as _;
     use std::time::Instant;
 
+    use expect_test::expect;
+
     use super::*;
 
     fn start(path: &'static str, args: &[&str], silence: Duration) -> Option<CommandStream> {
@@ -217,7 +219,8 @@ mod tests {
         let start = || CommandStream::start("/bin/true", &[], long, &left_behind);
         left_behind.keep(spawn("/bin/sleep", &["600".to_owned()]).unwrap());
         let error = start().unwrap_err();
-        assert!(error.to_string().contains("has not ended"), "{error}");
+        expect!["its previous run was killed, but still hangs on disk I/O"]
+            .assert_eq(&error.to_string());
         assert!(start().is_err());
         if let Some(child) = left_behind.place().as_mut() {
             child.kill().unwrap();

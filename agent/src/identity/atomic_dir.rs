@@ -19,9 +19,9 @@ const MAX_NUMBERS: u32 = 1000;
 /// The reason why a state could not be kept.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreError {
-    #[error("{path} cannot be written")]
+    #[error("cannot write {path}")]
     Write { path: PathBuf, source: io::Error },
-    #[error("{path} cannot be removed")]
+    #[error("cannot remove {path}")]
     Remove { path: PathBuf, source: io::Error },
     #[error("{path} cannot be read")]
     Look { path: PathBuf, source: io::Error },

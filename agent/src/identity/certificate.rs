@@ -5,7 +5,7 @@ use proto::token::fingerprint;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 #[derive(Debug, thiserror::Error)]
-#[error("it is no certificate")]
+#[error("it is not a certificate")]
 pub(crate) struct NoCertificate;
 
 /// The certificate of a node, as far as its node looks at it.

@@ -66,15 +66,12 @@ pub(crate) enum EnrolledError {
     Tls(#[from] TlsError),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the collector sent no CA to trust; what was trusted before stays")]
+    #[error("the collector sent no CA; keeping the old CAs")]
     NoTrust,
-    #[error(
-        "the collector sent {count} CAs to trust, more than {MAX_CAS}; what was trusted before stays"
-    )]
+    #[error("the collector sent {count} CAs, and the limit is {MAX_CAS}; keeping the old CAs")]
     TooManyCas { count: usize },
     #[error(
-        "the collector sent CAs to trust of which none signed the certificate that it shows on this connection; what was \
-         trusted before stays"
+        "the collector sent only CAs that did not sign its own certificate; keeping the old CAs"
     )]
     OtherTrust,
 }
@@ -357,7 +354,7 @@ impl EnrolmentFiles {
 
     pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         let unusable =
-            |_| TlsError::Credentials(rustls::Error::General("the key cannot be read".to_owned()));
+            |_| TlsError::Credentials(rustls::Error::General("cannot read the key".to_owned()));
         PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(unusable)
     }
 

@@ -39,21 +39,21 @@ pub(crate) enum ExchangeError {
     #[error("{address} is not HOST or HOST:PORT")]
     Address { address: String },
     #[error(
-        "the collector at {address} is not the one this token is for: nothing was sent to it; check the address, and \
-         that the token was made by that collector, and since its CA was replaced, if it was"
+        "the token does not match the collector at {address}, and was not sent. Check the address; if the \
+         collector has a new CA, create a new token"
     )]
     OtherCollector { address: String },
     #[error(
-        "by the clock of this node ({now:.0}) the certificate of the collector at {address} is not valid: set the clock \
-         of whichever of the two is wrong"
+        "the certificate of the collector at {address} is not valid at this node's time ({now:.0}): check the \
+         clocks of both machines"
     )]
     Clock { address: String, now: Timestamp },
     #[error(
-        "nobody answers at {address}: a collector listens there only while a token is valid (`quorate-collector token \
-         create`); is it running, and does a firewall let this node reach it?"
+        "cannot reach the collector at {address}. Check that it runs, and that no firewall blocks the port. The \
+         port is open only while a token is valid (`quorate-collector token create`)"
     )]
     NoAnswer { address: String, source: DialError },
-    #[error("the collector cannot be reached")]
+    #[error("cannot reach the collector")]
     NotReached { source: DialError },
     #[error("the collector at {address} did not answer within {} s", DEADLINE.as_secs())]
     Late { address: String },
@@ -62,26 +62,24 @@ pub(crate) enum ExchangeError {
     #[error("the collector refuses: {why}")]
     NotNow { why: String },
     #[error(
-        "this node cannot write to /etc/pve, where the other nodes look for it: join again once the cluster has quorum. \
-         The collector says: {why}"
+        "cannot write this node's join request to /etc/pve: join again once the cluster has quorum. The collector says: {why}"
     )]
     NotAnnounced { why: String, source: HostError },
     #[error(
-        "the collector {second} would be a second one that decides for this cluster, and {known} decides already: make the \
-         new one an observer (`quorate-collector init --observer`), or let every node leave the old one first \
-         (`quorate-agent leave {known}`)"
+        "collector {known} already decides for this cluster, so {second} cannot. Make the new one an observer \
+         (`quorate-collector init --observer`), or first run `quorate-agent leave {known}` on every node"
     )]
     SecondAuthority { second: String, known: String },
     #[error("the collector could not answer")]
     Failed { source: Status },
-    #[error("the key cannot be made")]
+    #[error("cannot create the key")]
     Key { source: rcgen::Error },
-    #[error("the answer of the collector is not used")]
+    #[error("the collector's answer is invalid")]
     Answer {
         #[source]
         what: BadAnswer,
     },
-    #[error("keeping the certificate broke off")]
+    #[error("saving the certificate was aborted")]
     BrokeOff,
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -94,19 +92,19 @@ pub(crate) enum ExchangeError {
 pub(crate) enum BadAnswer {
     #[error("{0} is missing")]
     Missing(&'static str),
-    #[error("{what} {word:?} makes no sense")]
+    #[error("{what} {word:?} is invalid")]
     Word { what: &'static str, word: String },
-    #[error("its certificate cannot be read")]
+    #[error("cannot read its certificate")]
     Certificate(#[from] NoCertificate),
     #[error("its certificate is for {}, not for {wanted}", found.join(" and "))]
     OtherName {
         wanted: Identity,
         found: Vec<String>,
     },
-    #[error("its certificate cannot be used with the key that was made for it")]
+    #[error("its certificate does not match this node's key")]
     OtherKey(#[source] TlsError),
     #[error(
-        "its certificate is good from {from:.0} to {to:.0}, and this node's clock says {now:.0}"
+        "its certificate is valid from {from:.0} to {to:.0}, and this node's clock says {now:.0}"
     )]
     NotNow {
         from: Timestamp,
@@ -239,7 +237,7 @@ pub(super) async fn cluster_token(
     token.parse::<JoinToken>()?;
     let not_after = Timestamp::from_second(not_after_unix_s);
     let not_after = not_after.map_err(|_| BadAnswer::Word {
-        what: "the end of the token",
+        what: "the token's expiry time",
         word: not_after_unix_s.to_string(),
     })?;
     Ok(ClusterToken {

@@ -27,17 +27,17 @@ const MAX_COLLECTORS: usize = 8;
 pub(crate) enum JoinFileError {
     #[error("cannot read the join file")]
     Read(#[source] HostError),
-    #[error("the join file cannot be changed; writing to /etc/pve needs a quorate cluster")]
+    #[error("cannot change the join file: writing to /etc/pve needs quorum")]
     Write(#[source] HostError),
     #[error(
-        "the join file /{PATH} makes no sense; write it anew with `quorate-agent join ... --cluster`"
+        "the join file /{PATH} is damaged; recreate it with `quorate-agent join ... --cluster`"
     )]
     Damaged(#[source] serde_json::Error),
-    #[error("the join file holds invitations of {MAX_COLLECTORS} collectors, and takes no more")]
+    #[error("the join file is full: it has invitations of {MAX_COLLECTORS} collectors")]
     Full,
     #[error(transparent)]
     Exchange(#[from] ExchangeError),
-    #[error("the thread for it broke off")]
+    #[error("its worker thread crashed")]
     Thread(#[from] JoinError),
 }
 

@@ -38,14 +38,9 @@ const VARIANT_BIT: u32 = 60;
 pub(crate) enum MembershipError {
     #[error(transparent)]
     Read(#[from] HostError),
-    #[error(
-        "/{PVE_CA} cannot be read as a certificate; without it the cluster's identity is unknown"
-    )]
+    #[error("cannot identify the cluster: /{PVE_CA} is not a valid certificate")]
     Authority,
-    #[error(
-        "this node runs Proxmox VE, but /{PVE_CA} is not there: start pve-cluster (systemctl start pve-cluster) and try \
-         again"
-    )]
+    #[error("/{PVE_CA} is missing: run `systemctl start pve-cluster` and try again")]
     NotMounted,
     #[error("--cluster-id is for clusters without Proxmox VE; the id of this one is {id}")]
     IdOfPve { id: ClusterId },
@@ -59,17 +54,17 @@ pub(crate) enum MembershipError {
     },
     #[error("{path} does not hold the id of a cluster; remove it to join as a new cluster")]
     BadMinted { path: PathBuf },
-    #[error("{path} cannot be read or written")]
+    #[error("cannot read or write {path}")]
     Minted { path: PathBuf, source: io::Error },
-    #[error("/{path} cannot be read as a corosync.conf")]
+    #[error("/{path} is not a valid corosync.conf")]
     Conf { path: String, source: Unreadable },
-    #[error("corosync.conf is not to be relied on: {line}; corosync itself refuses it (/{path})")]
+    #[error("corosync.conf is invalid: {line}; corosync refuses it, too (/{path})")]
     BadConf { path: String, line: BadLine },
     #[error("a node in corosync.conf has no name: give each a `name`")]
     Nameless,
-    #[error("this machine gives no random numbers")]
+    #[error("cannot get random numbers from the system")]
     NoRandom,
-    #[error("this machine has no name that a node can have; say which one it is with --node NAME")]
+    #[error("this machine's host name is not a valid node name; use --node NAME")]
     NoName,
     #[error("corosync.conf has no node {name}: it lists {}", list(nodelist))]
     NotListed {
@@ -77,7 +72,7 @@ pub(crate) enum MembershipError {
         nodelist: Vec<NodeName>,
     },
     #[error(
-        "corosync.conf lists {}, and this machine is called {name}: say which of them it is with --node NAME",
+        "corosync.conf does not list this machine's host name {name}: use --node with one of {}",
         list(nodelist)
     )]
     WhichNode {

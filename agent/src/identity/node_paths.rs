@@ -36,7 +36,7 @@ impl PathArgs {
         let root = self.root.as_deref().unwrap_or(Path::new("/"));
         ensure!(
             self.root.is_some() || geteuid().is_root(),
-            "only root can change or see what this node keeps: run `sudo quorate-agent {command} ...`"
+            "this command needs root: run `sudo quorate-agent {command} ...`"
         );
         let below = root.join(CONFIG);
         let named = match (&self.config, &self.root) {

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use jiff::civil::{Date, Time};
 use jiff::{SignedDuration, Timestamp};
 use proto::tls::{ALPN, SERVER_NAME, provider, roots};
 use proto::token::{JoinToken, fingerprint};
@@ -380,4 +381,23 @@ impl AsyncWrite for Tls {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(cx)
     }
+}
+
+/// The text with placeholders for what differs between runs: times, local addresses and random ids.
+pub(crate) fn masked(text: &str) -> String {
+    let mask = |word: &str| {
+        let value = word.trim_matches(|letter: char| !letter.is_ascii_alphanumeric());
+        if value.parse::<Date>().is_ok() {
+            word.replace(value, "DATE")
+        } else if value.parse::<Timestamp>().is_ok() || Time::strptime("%H:%M", value).is_ok() {
+            word.replace(value, "TIME")
+        } else if value.parse::<SocketAddr>().is_ok() {
+            word.replace(value, "ADDRESS")
+        } else if facts::identity::ClusterId::new(value).is_ok() {
+            word.replace(value, "ID")
+        } else {
+            word.to_owned()
+        }
+    };
+    text.split_inclusive([' ', '\n']).map(mask).collect()
 }

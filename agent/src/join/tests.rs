@@ -2,11 +2,12 @@ use std::fs;
 use std::path::Path;
 
 use clap::Parser as _;
+use expect_test::expect;
 use jiff::SignedDuration;
 use tonic::Status;
 
 use super::*;
-use crate::identity::testing::{CLUSTER, COLLECTOR, FakeCollector, node};
+use crate::identity::testing::{CLUSTER, COLLECTOR, FakeCollector, masked, node};
 use crate::leave;
 
 #[derive(Debug, clap::Parser)]
@@ -87,14 +88,14 @@ fn one_node_joins_by_hand_and_the_others_by_what_it_left_for_them() {
     let token = collector.token().to_text();
     let by_hand = [&collector.address(), "--token", &token, "--cluster"];
     let said = cluster.join("pve-01", &by_hand).unwrap();
-    assert!(said.starts_with("pve-01 of lab is enrolled"), "{said}");
-    assert!(said.contains("are invited until"), "{said}");
+    let said = masked(&said);
+    expect![[r#"
+        pve-01 of lab is enrolled with the collector at ADDRESS. Its certificate is valid until DATE TIME, and renews automatically. Start the agent with `systemctl enable --now quorate-agent`, or restart it if it runs.
+        The other nodes of lab are invited until DATE TIME. Install quorate-agent there, and they join within a minute. Running agents renew the invitation; `quorate-agent leave --cluster` ends it."#]].assert_eq(&said);
+    let enrolled = said.lines().next().unwrap();
     for name in ["pve-02", "pve-03"] {
         let said = cluster.found(name).unwrap();
-        assert!(
-            said.starts_with(&format!("{name} of lab is enrolled")),
-            "{said}"
-        );
+        assert_eq!(masked(&said), enrolled.replace("pve-01", name));
         assert_eq!(said.lines().count(), 1);
         assert_eq!(cluster.found(name).unwrap(), "");
         let all = cluster.enrolled(name);
@@ -110,10 +111,9 @@ fn one_node_joins_by_hand_and_the_others_by_what_it_left_for_them() {
     assert_eq!(collector.asked(names), ["pve-01", "pve-02", "pve-03"]);
     // To say it again does no harm.
     let said = cluster.join("pve-01", &by_hand).unwrap();
-    assert!(
-        said.starts_with("pve-01 of lab is already enrolled"),
-        "{said}"
-    );
+    expect![[r#"
+        pve-01 of lab is already enrolled with that collector, at ADDRESS, until DATE TIME; --replace gets a new certificate.
+        The other nodes of lab are invited until DATE TIME. Install quorate-agent there, and they join within a minute. Running agents renew the invitation; `quorate-agent leave --cluster` ends it."#]].assert_eq(&masked(&said));
 }
 
 #[test]
@@ -124,10 +124,12 @@ fn the_token_can_come_from_a_file() {
     let (address, place) = (collector.address(), file.to_str().unwrap());
     let by_file = [address.as_str(), "--token-file", place];
     let why = cluster.join("pve-01", &by_file).unwrap_err();
-    assert!(why.starts_with("cannot read the token in /"), "{why}");
+    expect!["cannot read the token in FILE: No such file or directory (os error 2)"]
+        .assert_eq(&why.replace(place, "FILE"));
     fs::write(&file, format!("{}\n", collector.token().to_text())).unwrap();
-    let said = cluster.join("pve-01", &by_file).unwrap();
-    assert!(said.starts_with("pve-01 of lab is enrolled"), "{said}");
+    assert_eq!(cluster.enrolled("pve-01"), []);
+    cluster.join("pve-01", &by_file).unwrap();
+    assert_eq!(cluster.enrolled("pve-01").len(), 1);
     assert_eq!(first_line(&b" T \nmore"[..]).unwrap(), "T");
 }
 
@@ -140,16 +142,18 @@ fn leaving_is_said_and_an_invitation_that_stands_takes_the_node_back() {
     cluster.join("pve-01", &by_hand).unwrap();
     assert!(cluster.leave("pve-01", &["ffff"]).is_err());
     let said = cluster.leave("pve-01", &[&COLLECTOR[..6]]).unwrap();
-    assert!(said.contains("node revoke pve-01"), "{said}");
-    assert!(said.contains("still stands"), "{said}");
+    let left = masked(&said);
+    expect![[r#"
+        pve-01 left the collector at ADDRESS. If the agent runs, restart it: `systemctl restart quorate-agent`. The certificate stays valid until DATE TIME; to revoke it: `quorate-collector node revoke pve-01`.
+        This node will join again, because /etc/pve still has the invitation. To prevent that, run `quorate-agent leave --cluster` or `systemctl disable --now quorate-agent-join.timer`."#]].assert_eq(&left);
     assert_eq!(cluster.enrolled("pve-01"), []);
     assert!(!cluster.found("pve-01").unwrap().is_empty());
     let said = cluster.leave("pve-01", &["--cluster"]).unwrap();
-    assert!(said.starts_with("The invitation is removed"), "{said}");
+    expect!["The invitation is removed. Nodes that joined stay enrolled. A copy of its token works until it expires; to stop that, run `quorate-collector token revoke`."].assert_eq(&said);
     assert!(!cluster.join_file().exists());
     assert_eq!(cluster.enrolled("pve-01").len(), 1, "it stays enrolled");
     let said = cluster.leave("pve-01", &[]).unwrap();
-    assert!(!said.contains("still stands"), "{said}");
+    assert_eq!(masked(&said), left.lines().next().unwrap());
     assert_eq!(cluster.found("pve-01").unwrap(), "");
 }
 
@@ -162,23 +166,20 @@ fn an_invitation_that_is_no_good_is_an_error_and_enrols_nobody() {
     let by_hand = [&collector.address(), "--token", &token, "--cluster"];
     cluster.join("pve-01", &by_hand).unwrap();
     let why = cluster.found("pve-02").unwrap_err();
-    assert!(
-        why.contains("the invitation in /etc/pve has ended"),
-        "{why}"
-    );
+    expect!["the invitation in /etc/pve has expired, because no enrolled node renewed it. Run `quorate-agent join ... --cluster` on any node, or join this node with its own token"].assert_eq(&why);
 
     collector.answers(|answers| answers.token_life = SignedDuration::from_hours(1));
     cluster.join("pve-01", &by_hand).unwrap();
     let ask = Status::failed_precondition("run `quorate-collector node approve pve-02`");
     collector.answers(|answers| answers.refusal = Some(ask.clone()));
     let why = cluster.found("pve-02").unwrap_err();
-    assert!(why.contains("node approve pve-02"), "{why}");
+    assert!(why.contains(ask.message()), "{why}");
     let why = cluster.found("web").unwrap_err();
-    assert!(why.contains("this machine is called web"), "{why}");
+    expect!["corosync.conf does not list this machine's host name web: use --node with one of pve-01, pve-02, pve-03, pve-04, pve-05, pve-06, pve-07, pve-08"].assert_eq(&why);
 
     fs::write(cluster.join_file(), "{").unwrap();
     let why = cluster.found("pve-02").unwrap_err();
-    assert!(why.contains("makes no sense"), "{why}");
+    expect!["the join file /etc/pve/priv/quorate/join.json is damaged; recreate it with `quorate-agent join ... --cluster`: EOF while parsing an object at line 1 column 1"].assert_eq(&why);
     assert_eq!(cluster.enrolled("pve-02"), []);
 }
 
@@ -216,5 +217,5 @@ fn without_proxmox_the_other_nodes_are_told_the_clusters_id() {
     assert!(said.contains("add --cluster-id"), "{said}");
     let args = Join::parse_from(words.into_iter().chain(["--cluster"])).args;
     let why = said_of(invited(&args, &address, &token)).unwrap_err();
-    assert!(why.contains("--cluster needs Proxmox VE"), "{why}");
+    expect!["--cluster needs Proxmox VE; without it, run `quorate-agent join --cluster-id ID` on each other node"].assert_eq(&masked(&why));
 }

@@ -137,7 +137,7 @@ impl JournalMemory {
         let hangs_for = self.came_on.map(|at| now.saturating_duration_since(at));
         if let Some(hangs_for) = hangs_for.filter(|hangs_for| *hangs_for >= TIMEOUT) {
             let why = format!(
-                "reading the journal has not come on for {} s: a disk may be hanging",
+                "reading the journal is stuck for {} s: check for a hanging disk",
                 hangs_for.as_secs()
             );
             return Reading::Failed { why };

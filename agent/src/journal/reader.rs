@@ -206,7 +206,7 @@ impl JournalReader {
             }
         }
         let Some(again) = done else {
-            let why = "the journal's files did not hold still while they were being opened";
+            let why = "the journal's files kept changing while the agent opened them";
             locked(&self.shown).remark(why.to_owned());
             return Ok(true);
         };
@@ -223,7 +223,7 @@ impl JournalReader {
     /// journalctl may have missed a file once; a place is gone when it was not found twice.
     fn place_gone(&mut self, pass: &mut JournalRun<'_>, any: bool) {
         if let (true, false, ReadFrom::Place(place)) = (pass.is_gone, any, &pass.from) {
-            let why = "the last entry read is gone from the journal, and none is behind it";
+            let why = "the last entry read is gone from the journal, and there is no newer one";
             locked(&self.shown).remark(why.to_owned());
             pass.from = ReadFrom::OtherBoot(place.clone());
         }
@@ -332,7 +332,7 @@ impl JournalReader {
             }
         };
         let Some(cursor) = entry.cursor.as_deref().and_then(Cursor::read) else {
-            let why = "an entry has no place in the journal that can be read";
+            let why = "a journal entry has no valid cursor";
             self.unreadable += 1;
             locked(&self.shown).remark(why.to_owned());
             return LineOutcome::Line;
@@ -446,7 +446,7 @@ impl JournalReader {
             time.map_or_else(|| "an unknown time".to_owned(), |time| time.to_string())
         };
         let why = format!(
-            "the journal from {} to {} was gone before it was read",
+            "the journal from {} to {} was deleted before the agent read it",
             time(gap.from),
             time(gap.to)
         );
@@ -482,7 +482,7 @@ impl JournalReader {
         }
         let written = locked(spool).append(&batch);
         if let Err(error) = written {
-            let why = format!("the journal is not kept: {}", error_chain(&error));
+            let why = format!("cannot save journal entries: {}", error_chain(&error));
             locked(&self.shown).not_stored(Some(why));
             pass.is_storing = false;
             self.failures += 1;

@@ -27,18 +27,18 @@ const MAX_SIGNALS: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BusError {
-    #[error("the system bus cannot be reached at {address}")]
+    #[error("cannot reach the system bus at {address}")]
     Connect {
         address: String,
         source: zbus::Error,
     },
     #[error("the system bus did not answer within {} s", TIMEOUT.as_secs())]
     Slow,
-    #[error("logind cannot be listened to")]
+    #[error("cannot subscribe to logind's signals")]
     Listen { source: zbus::Error },
-    #[error("logind gives no {mode} inhibitor")]
+    #[error("logind refuses a {mode} inhibitor")]
     Inhibit { mode: String, source: zbus::Error },
-    #[error("the system bus broke off")]
+    #[error("lost the connection to the system bus")]
     BrokeOff,
 }
 

@@ -81,7 +81,7 @@ pub(crate) async fn attend(address: &str, heard: mpsc::Sender<LogindEvent>) {
             return;
         };
         let blind = format!(
-            "cannot follow systemd-logind ({}): a shutdown is told once it has begun, and not before.",
+            "cannot follow systemd-logind ({}): the agent reports a shutdown only after it has begun.",
             error_chain(&ended)
         );
         if heard.send(LogindEvent::Blind(blind)).await.is_err() {

@@ -1,5 +1,6 @@
 use std::time::Instant;
 
+use expect_test::expect;
 use facts::power::ShutdownMode;
 
 use super::testing::{FakeBus, FakeLogind};
@@ -116,7 +117,7 @@ async fn the_lock_is_taken_again_from_a_logind_and_from_a_bus_that_came_back() {
     let LogindEvent::Blind(why) = blind else {
         panic!("{blind:?}");
     };
-    let began = "cannot follow systemd-logind (the system bus broke off";
+    let began = "cannot follow systemd-logind (lost the connection to the system bus";
     assert!(why.starts_with(began), "{why}");
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
@@ -133,8 +134,5 @@ async fn without_a_bus_it_is_said_why() {
     let LogindEvent::Blind(why) = blind else {
         panic!("{blind:?}");
     };
-    assert!(
-        why.contains("the system bus cannot be reached at unix:path=/nonexistent/bus"),
-        "{why}"
-    );
+    expect!["cannot follow systemd-logind (cannot reach the system bus at unix:path=/nonexistent/bus: Failed to connect to address `unix:path=/nonexistent/bus`: No such file or directory (os error 2): No such file or directory (os error 2)): the agent reports a shutdown only after it has begun."].assert_eq(&why);
 }

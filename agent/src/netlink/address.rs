@@ -35,7 +35,7 @@ impl AddressDump {
             (message.first_chunk(), message.get(4..8).map(parse_u32))
         else {
             self.unread
-                .add("a message on an address is too short".to_owned());
+                .add("an address message is too short".to_owned());
             return;
         };
         // Phonet, MCTP, and whatever else has addresses.
@@ -86,7 +86,10 @@ impl RawAddress {
 
     fn finish(self) -> Result<Address, BadAttribute> {
         // Only a point-to-point address has two; IPv6 has no IFA_LOCAL otherwise.
-        let own = self.local.or(self.address).ok_or("there is none in it")?;
+        let own = self
+            .local
+            .or(self.address)
+            .ok_or("the message has no address")?;
         Ok(Address {
             address: own,
             prefix_len: Some(self.prefix_len),

@@ -31,9 +31,9 @@ const SEQUENCE: u32 = 1;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NetlinkError {
-    #[error("a netlink socket cannot be opened")]
+    #[error("cannot open a netlink socket")]
     Open { source: io::Error },
-    #[error("the kernel cannot be asked for {what}")]
+    #[error("cannot ask the kernel for {what}")]
     Ask {
         what: &'static str,
         source: io::Error,
@@ -176,9 +176,8 @@ pub(super) fn ask<T>(
         }
     }
     let value = kept.ok_or(NetlinkError::Overrun { what })?;
-    let why = format!(
-        "{what} changed each of {TRIES} times while the kernel listed them; the list may not fit together"
-    );
+    let why =
+        format!("{what} changed during each of {TRIES} reads; the list might be inconsistent");
     let problems = vec![why];
     Ok(DumpAnswer { value, problems })
 }

@@ -49,7 +49,7 @@ impl ForwardingDump {
         } else {
             let port = place.port;
             self.unread.add(format!(
-                "learnt addresses of interface {port}: only {MAX_COUNTS} ports and VLANs are told apart"
+                "learnt addresses of interface {port}: only {MAX_COUNTS} ports and VLANs are counted separately"
             ));
         }
     }

@@ -274,6 +274,6 @@ fn hardware_address(link_type: u16, bytes: &[u8]) -> Result<Option<HardwareAddre
     if names::has_ip_for_mac(link_type) || bytes.is_empty() {
         return Ok(None);
     }
-    let mac = HardwareAddress::from_bytes(bytes).ok_or("it is no hardware address")?;
+    let mac = HardwareAddress::from_bytes(bytes).ok_or("it is not a hardware address")?;
     Ok(Some(mac))
 }

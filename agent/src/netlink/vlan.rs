@@ -69,7 +69,7 @@ impl VlanDump {
         if let Some(place) = self.places.get(&name) {
             // A VLAN-aware bridge that is itself a port of a bridge is told of twice; the first holds.
             let known = self.ports.get(*place).map(|port| &port.vlans);
-            return (known != Some(&ranges)).then(|| "they are told of twice".to_owned());
+            return (known != Some(&ranges)).then(|| "they are listed twice".to_owned());
         }
         if self.ports.len() >= MAX_PORTS {
             return Some(format!("only the first {MAX_PORTS} ports are kept"));
@@ -99,7 +99,7 @@ impl Ranges {
         let first = if info.flags.contains(BridgeVlanInfoFlags::RangeEnd) {
             self.begun
                 .take()
-                .ok_or("a range ends that has not begun")?
+                .ok_or("a range has an end but no start")?
                 .vid
         } else {
             info.vid
@@ -177,7 +177,7 @@ mod tests {
         check(
             &[(0, 5), (0, 4095), (END, 9), (BEGIN, 20)],
             "5-5; bond0: VLANs: attribute 2: 4095 is not a VLAN id: 1 to 4094; \
-             bond0: VLANs: attribute 2: a range ends that has not begun; \
+             bond0: VLANs: attribute 2: a range has an end but no start; \
              bond0: VLANs: the range from 20 does not end",
         );
     }

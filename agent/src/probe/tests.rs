@@ -2,6 +2,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use std::pin::pin;
 
+use expect_test::expect;
 use proto::fact::ReadFact;
 use serde_json::{Value, json};
 
@@ -70,9 +71,8 @@ async fn a_question_of_a_newer_collector_gets_a_sentence() {
     };
     let answer = prober.answer(probe).await;
     assert_eq!(answer.id, 7);
-    assert!(
-        matches!(answer.answer, Some(v1::probe_answer::Answer::Failed(why)) if why.contains("does not know"))
-    );
+    let unknown = v1::probe_answer::Answer::Failed(ProbeRefusal::Unknown.to_string());
+    assert_eq!(answer.answer, Some(unknown));
 }
 
 async fn ask_etc_pve(
@@ -234,7 +234,7 @@ fn what_ceph_does_not_name_is_not_named() {
 
 #[test]
 fn a_yes_that_ends_with_an_error_is_no_answer() {
-    check_no_answer(&says(YES, "", 1), "ends with an error");
+    check_no_answer(&says(YES, "", 1), "exits with an error");
 }
 
 #[test]
@@ -283,7 +283,10 @@ fn a_ceph_that_does_not_answer_is_ended_and_not_asked_twice_in_one_look() {
     let node = Node::with("sleep 600");
     let why = node.answer(DaemonKind::Mon, &["pve-01"], Duration::from_millis(300));
     let why = why.unwrap_err();
-    assert!(why.contains("ceph did not answer within 0.3 s"), "{why}");
+    assert!(
+        why.contains(&format!("ceph {NO_ANSWER} within 0.3 s")),
+        "{why}"
+    );
     assert_eq!(node.asked().lines().count(), 1);
 }
 
@@ -304,7 +307,7 @@ fn a_monitor_is_looked_up_before_ceph_says_yes_to_any_name() {
     assert_eq!(node.asked(), asked);
     let node = Node::with(&script);
     let why = node.answer(DaemonKind::Mon, &["pve-99"], LONG).unwrap_err();
-    assert!(why.contains("do not name \"pve-99\""), "{why}");
+    expect![[r#"Ceph's monitors know no daemon "pve-99""#]].assert_eq(&why);
     assert_eq!(
         node.asked().lines().count(),
         1,
@@ -321,7 +324,8 @@ fn osds_and_mds_are_looked_up_too_because_ceph_says_yes_to_any_number() {
     for (what, id) in [(DaemonKind::Osd, "99"), (DaemonKind::Mds, "nobody")] {
         let node = Node::with(&says(yes, "", 0));
         let why = node.answer(what, &[id], LONG).unwrap_err();
-        assert!(why.contains(&format!("do not name {id:?}")), "{why}");
+        let id = id.to_owned();
+        assert_eq!(why, ProbeRefusal::NoSuchDaemon { id }.to_string());
         assert_eq!(node.asked(), "--connect-timeout 3 node ls -f json\n");
     }
 }

@@ -57,10 +57,10 @@ const MAX_QUESTIONS: usize = 8;
 const MAX_WORDS_OF_LOGIND: usize = 4;
 const BYTES_PER_MIB: u64 = 1 << 20;
 
-/// Runs the agent, until it is told to end (SIGTERM)
+/// Runs the agent until SIGTERM
 ///
-/// It reads this node as things happen, keeps what the journal says in its state directory, and answers root on its
-/// socket. It gives up every capability but CAP_NET_ADMIN, and changes nothing on the node.
+/// Watches this node, reports to the collector, and answers root on its socket. It keeps journal entries in its state
+/// directory. It drops every capability except CAP_NET_ADMIN, and changes nothing on the node.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Read the configuration FILE instead of /etc/quorate/agent.toml
@@ -85,7 +85,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
     log::begin();
     let config = Config::read(args.config.as_deref())?;
     // The directory it was started in may lie on a file system that hangs, or is to be unmounted.
-    std::env::set_current_dir("/").context("/ cannot be entered")?;
+    std::env::set_current_dir("/").context("cannot change directory to /")?;
     let timeouts = Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT);
     for remark in privilege::give_up(&Host::live(&timeouts))? {
         tracing::warn!("{remark}");
@@ -288,10 +288,7 @@ fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
         Ok(spool) => Ok(Ok(Arc::new(Mutex::new(spool)))),
         Err(error @ SpoolError::InUse { .. }) => Err(error.into()),
         Err(error) => {
-            let why = format!(
-                "what happens is kept in memory only: {}",
-                error_chain(&error)
-            );
+            let why = format!("events are kept in memory only: {}", error_chain(&error));
             tracing::warn!("{why}");
             Ok(Err(why))
         }

@@ -36,7 +36,7 @@ pub(super) async fn pass_on(mut root: UnixStream, state_dir: PathBuf) -> io::Res
         }
     }
     if failed.is_empty() {
-        failed.push("this node has joined no collector: `quorate-agent join`".to_owned());
+        failed.push("this node is not enrolled: run `quorate-agent join`".to_owned());
     }
     let told = super::socket::error(&failed.join("; "));
     root.write_all(format!("{told}\n").as_bytes()).await

@@ -115,8 +115,7 @@ impl SourceLoop {
 
     fn late(&self) -> Fact {
         let deadline = self.source.deadline.as_secs_f32();
-        let why =
-            format!("it {NO_ANSWER} within {deadline} s, and is not asked again before it does");
+        let why = format!("it {NO_ANSWER} within {deadline} s; still waiting");
         self.source.family.failed(why)
     }
 
@@ -178,6 +177,7 @@ impl SourceLoop {
 mod tests {
     use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+    use expect_test::expect;
     use facts::reading::Reading;
     use facts::report::Family;
 
@@ -246,7 +246,7 @@ mod tests {
         sampler.begin(&HANGING);
         let first = next(&mut news, Family::Ceph).await;
         let why = first.standing().failed.unwrap().to_owned();
-        assert!(why.starts_with("it did not answer within 0.02 s"), "{why}");
+        expect!["it did not answer within 0.02 s; still waiting"].assert_eq(&why);
         assert_eq!(ASKED.load(Ordering::SeqCst), 1);
         drop(release);
         // The late answer itself is not taken for a new one.
@@ -271,7 +271,8 @@ mod tests {
         }
         let panicked = next(&mut news, Family::Lldp).await;
         let why = panicked.standing().failed.unwrap().to_owned();
-        assert!(why.starts_with("the source panicked"), "{why}");
+        expect!["the source panicked: a panic in a source; this is a bug in quorate-agent"]
+            .assert_eq(&why);
         let well = Fact::Ovs(Reading::Absent);
         wakes.wake(Wake::Network, Instant::now());
         assert_eq!(next(&mut news, Family::Ovs).await, well);

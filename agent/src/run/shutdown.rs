@@ -51,7 +51,7 @@ impl ShutdownWatch {
                 Some(UrgentEvent { news, told })
             }
             LogindEvent::TakenBack => {
-                tracing::info!("systemd-logind took back that this node goes down");
+                tracing::info!("systemd-logind cancelled the shutdown of this node");
                 self.announced = None;
                 let news = self.news(report);
                 Some(UrgentEvent { news, told: None })

@@ -28,8 +28,7 @@ use crate::guard_reboot::QUESTION;
 
 /// How many may ask at the same time; more wait.
 const AT_ONCE: usize = 32;
-const WHAT_MAY_BE_ASKED: &str =
-    "there are five questions: `report`, `pvecm status`, `uplinks`, `guard-reboot` and `collector`";
+const WHAT_MAY_BE_ASKED: &str = "unknown request; known are `report`, `pvecm status`, `uplinks`, `guard-reboot` and `collector`";
 const COLLECTOR: &str = "collector";
 const MAX_QUESTION_BYTES: u64 = 256;
 /// Until the question has come, and until the answer is taken.
@@ -40,11 +39,11 @@ const AFTER_AN_ERROR: Duration = Duration::from_millis(200);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SocketError {
     #[error(
-        "another agent already listens on {path}; end that one first (systemctl stop quorate-agent)"
+        "another agent already listens on {path}; stop it first (systemctl stop quorate-agent)"
     )]
     Taken { path: PathBuf },
     #[error(
-        "{path} is there and is no socket; move it away, or set another `socket` in agent.toml"
+        "{path} exists and is not a socket; move it away, or set another `socket` in agent.toml"
     )]
     NoSocket { path: PathBuf },
     #[error("cannot listen on {path}")]
@@ -162,7 +161,7 @@ async fn attend(
     let user = stream.peer_cred()?.uid();
     let own = nix::unistd::geteuid().as_raw();
     if user != 0 && user != own {
-        return write_line(&mut stream, error("only root may ask the agent")).await;
+        return write_line(&mut stream, error("only root can query the agent")).await;
     }
     let mut line = String::new();
     let reading = BufReader::new((&mut stream).take(MAX_QUESTION_BYTES));
@@ -181,7 +180,7 @@ async fn attend(
 async fn answer(question: SocketQuestion, asked: &mpsc::Sender<SocketRequest>) -> String {
     let (answer, waiting) = oneshot::channel();
     let sent = asked.send(SocketRequest { question, answer }).await;
-    let gone = || error("the agent is ending");
+    let gone = || error("the agent is stopping");
     match sent {
         Ok(()) => waiting.await.unwrap_or_else(|_| gone()),
         Err(_) => gone(),
@@ -200,6 +199,8 @@ pub(crate) fn error(why: &str) -> String {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
+
+    use expect_test::expect;
 
     use super::*;
 
@@ -230,7 +231,8 @@ mod tests {
         assert_eq!(ask(&path, "uplinks\n").await, "Uplinks\n");
         assert!(ask(&path, "reboot\n").await.starts_with("{\"error\""));
         let nobody = ask(&path, "collector\n").await;
-        assert!(nobody.contains("has joined no collector"), "{nobody}");
+        expect![[r#"{"error":"this node is not enrolled: run `quorate-agent join`"}"#]]
+            .assert_eq(nobody.trim_end());
         let long = "x".repeat(256);
         assert!(ask(&path, &long).await.starts_with("{\"error\""));
     }

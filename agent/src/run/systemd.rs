@@ -35,7 +35,7 @@ impl SystemdNotifier {
             pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
             pace
         });
-        let said = "Reads this node for the first time".to_owned();
+        let said = "Reading this node for the first time".to_owned();
         systemd.ready(&said);
         Self {
             systemd,
@@ -62,21 +62,21 @@ impl SystemdNotifier {
     }
 
     pub(super) fn ends(&self) {
-        self.systemd.stopping("Told to end");
+        self.systemd.stopping("Stopping");
     }
 }
 
 /// `collectors`: how many are connected, of how many.
 fn sentence(missing: &[Family], collectors: (usize, usize)) -> String {
     let reads = match missing {
-        [] => "Watches this node".to_owned(),
+        [] => "Watching this node".to_owned(),
         missing => {
             let names: Vec<_> = missing.iter().map(|family| family.key()).collect();
-            format!("Waits for the first reading of {}", names.join(", "))
+            format!("Waiting for the first reading of {}", names.join(", "))
         }
     };
     match collectors {
-        (_, 0) => format!("{reads}; it has joined no collector"),
+        (_, 0) => format!("{reads}; not enrolled with any collector"),
         (connected, 1) => {
             let is = if connected == 1 { "is" } else { "is not" };
             format!("{reads}; its collector {is} connected")
@@ -100,10 +100,10 @@ mod tests {
         assert_eq!(
             said,
             [
-                "Watches this node; it has joined no collector",
-                "Watches this node; its collector is connected",
-                "Watches this node; its collector is not connected",
-                "Waits for the first reading of bonds, ceph; 1 of 2 collectors are connected",
+                "Watching this node; not enrolled with any collector",
+                "Watching this node; its collector is connected",
+                "Watching this node; its collector is not connected",
+                "Waiting for the first reading of bonds, ceph; 1 of 2 collectors are connected",
             ]
         );
     }

@@ -14,8 +14,7 @@ use crate::source::reading_builder::ReadingBuilder;
 const DIR: &str = "proc/net/bonding";
 pub(crate) const FILES: &[&str] = &["proc/net/bonding/"];
 
-const HIDDEN: &str = "the LACP partners of this bond and of each of its ports are not shown to a reader without \
-                      CAP_NET_ADMIN, which quorate-agent does not have here";
+const HIDDEN: &str = "cannot read this bond's LACP partners: quorate-agent lacks CAP_NET_ADMIN";
 
 /// Absent: no bonding driver here, or no bond. One bond that cannot be read does not lose the others.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Bond>> {

@@ -57,7 +57,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     match (builder.finish(None), configuration) {
         // An error that was said on the way says more than this.
         (Reading::Absent, Some(text)) => Reading::Failed {
-            why: format!("{} is here, but there is no answer of {CEPH}", text.source),
+            why: format!("{} exists, but {CEPH} gave no output", text.source),
         },
         (reading, _) => reading,
     }

@@ -162,7 +162,10 @@ fn read(
                     failures += 1;
                     builder.remark(&file.path, error_chain(&error));
                     if failures == MAX_FAILURES {
-                        builder.remark(&file.path, "no other guest's file is asked for");
+                        builder.remark(
+                            &file.path,
+                            "too many failures; skipping the other guests' files",
+                        );
                     }
                     None
                 }

@@ -131,7 +131,7 @@ impl Source {
                 .downcast_ref::<String>()
                 .map(String::as_str)
                 .or_else(|| panic.downcast_ref::<&str>().copied())
-                .unwrap_or("without a word");
+                .unwrap_or("no message");
             let why = format!("the source panicked: {said}; this is a bug in quorate-agent");
             self.family.failed(why)
         })
@@ -219,6 +219,8 @@ pub(crate) fn not_asked(host: &Host, command: &HostCommand) -> Option<&'static s
 mod tests {
     mod documented;
 
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -235,6 +237,6 @@ mod tests {
         let fact = broken.ask(&Host::here());
         let _ = std::panic::take_hook();
         let why = fact.standing().failed.unwrap().to_owned();
-        assert!(why.starts_with("the source panicked: no bridge"), "{why}");
+        expect!["the source panicked: no bridge; this is a bug in quorate-agent"].assert_eq(&why);
     }
 }

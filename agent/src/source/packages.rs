@@ -31,7 +31,7 @@ fn installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages> {
 fn list(lines: &mut impl BufRead, at: Timestamp, builder: &mut ReadingBuilder) -> Option<Packages> {
     let mut reader = DpkgParser::default();
     if let Err(error) = stream(lines, &mut reader) {
-        builder.remark(STATUS, format!("reading it broke off: {error}"));
+        builder.remark(STATUS, format!("the read was aborted: {error}"));
         return None;
     }
     builder.take_from(STATUS, at, reader.finish())

@@ -118,7 +118,7 @@ fn boot_id(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
             .bytes()
             .all(|sign| sign.is_ascii_hexdigit() || sign == b'-');
     if !is_id {
-        builder.remark(BOOT_ID, "it is not the id of a boot");
+        builder.remark(BOOT_ID, "it is not a boot id");
         return None;
     }
     builder.take(&text, Ok(Parsed::whole(id)))

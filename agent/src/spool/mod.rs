@@ -42,13 +42,13 @@ const BETWEEN_LOCK_ATTEMPTS: Duration = Duration::from_millis(25);
 
 #[derive(Debug, thiserror::Error)]
 pub enum SpoolError {
-    #[error("the spool {dir} cannot be opened")]
+    #[error("cannot open the spool {dir}")]
     Open { dir: PathBuf, source: io::Error },
     #[error("the spool {dir} is in use: another agent runs here")]
     InUse { dir: PathBuf },
-    #[error("the spool {dir} cannot be written")]
+    #[error("cannot write the spool {dir}")]
     Write { dir: PathBuf, source: io::Error },
-    #[error("the spool {dir} cannot be read")]
+    #[error("cannot read the spool {dir}")]
     Read { dir: PathBuf, source: io::Error },
 }
 
@@ -136,7 +136,9 @@ impl Spool {
             Some(header) => header.clone(),
             None => segment::read(dir, next, HEADER_BYTES as u64)
                 .map(|bytes| SegmentHeader::decode(&bytes))?
-                .ok_or_else(|| io::Error::other("what was written is not there"))?,
+                .ok_or_else(|| {
+                    io::Error::other("a segment that was just written has no valid header")
+                })?,
         };
         let mut spool = Self {
             dir: dir.to_owned(),

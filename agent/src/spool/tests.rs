@@ -89,10 +89,7 @@ fn a_second_agent_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let first = open(dir.path());
     let error = Spool::open(dir.path(), MIN_MAX_BYTES).unwrap_err();
-    assert!(
-        error.to_string().contains("another agent runs here"),
-        "{error}"
-    );
+    assert!(matches!(error, SpoolError::InUse { .. }), "{error}");
     drop(first);
     open(dir.path());
 }

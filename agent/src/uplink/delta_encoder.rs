@@ -132,7 +132,7 @@ impl LastSent {
         let bytes = fact.encoded_len();
         if bytes > MAX_FACT_BYTES {
             fact.state = Some(v1::fact::State::Failed(format!(
-                "it is too large to be sent: {bytes} bytes, of {MAX_FACT_BYTES} at most"
+                "too large to send: {bytes} bytes, and the limit is {MAX_FACT_BYTES}"
             )));
         }
         Some(fact)

@@ -42,21 +42,21 @@ const MAX_ANSWERS: usize = 16;
 /// The reason why a stream ended.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum StreamEnd {
-    #[error("the enrolment cannot be used")]
+    #[error("cannot use the enrolment")]
     Enrolled(#[from] EnrolledError),
     #[error(transparent)]
     Dial(#[from] DialError),
-    #[error("the collector did not take the stream within {} s", TIMEOUT.as_secs())]
+    #[error("the collector did not accept the stream within {} s", TIMEOUT.as_secs())]
     NotTaken,
     #[error("the collector refused the stream: {}", .0.message())]
     Refused(Status),
-    #[error("the collector broke the stream off: {}", .0.message())]
+    #[error("the collector aborted the stream: {}", .0.message())]
     BrokenOff(Status),
     #[error(transparent)]
     Connection(BrokenOff),
     #[error("the collector ended the stream")]
     ByCollector,
-    #[error("the collector has said nothing for {} s", .0.as_secs())]
+    #[error("the collector sent nothing for {} s", .0.as_secs())]
     Silent(Duration),
     #[error(transparent)]
     Nonsense(#[from] ProtocolError),

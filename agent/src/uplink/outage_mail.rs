@@ -44,7 +44,7 @@ pub(super) async fn watch(shared: UplinkContext) {
                 spawn_blocking(move || withdraw(&host, &corosync));
             }
             if is_told {
-                let text = "The collector answers again, and the cluster is watched.";
+                let text = "The collector answers again. Monitoring has resumed.";
                 mail("the collector is back", text).await;
             }
             (reached, reached_at, is_told) = (Instant::now(), Timestamp::now(), false);
@@ -64,7 +64,7 @@ pub(super) async fn watch(shared: UplinkContext) {
             let name = collector.as_deref();
             let since = reached_at.strftime("%H:%M UTC");
             mail(
-                &format!("nobody is watching: no collector since {since}"),
+                &format!("cluster not monitored: no collector since {since}"),
                 &mail_text(name, &since.to_string(), &corosync),
             )
             .await;
@@ -95,7 +95,7 @@ fn mail_text(collector: Option<&str>, since: &str, corosync: &Corosync) -> Strin
             format!("The cluster runs: {total} votes, {needed} needed.")
         }
         Some((total, needed)) => {
-            format!("The cluster has no quorum: {total} votes, {needed} needed.")
+            format!("The cluster has no quorum: {total} of the {needed} votes that it needs.")
         }
         None => "Corosync does not answer on this node.".to_owned(),
     };
@@ -105,8 +105,9 @@ fn mail_text(collector: Option<&str>, since: &str, corosync: &Corosync) -> Strin
         None => "",
     };
     format!(
-        "Nobody is watching: the collector{place} has been gone since {since}.\n\n{votes}{qdevice}\n\n\
-         Reboot no node until it is back. On its machine: systemctl status quorate-collector"
+        "The cluster is not monitored: the collector{place} has not answered since \
+         {since}.\n\n{votes}{qdevice}\n\nDo not reboot any node until it is back. On its machine: systemctl \
+         status quorate-collector"
     )
 }
 
@@ -115,8 +116,8 @@ async fn mail(subject: &str, text: &str) {
     let sent = timeout(MAIL_WITHIN, send(MAIL, subject, text)).await;
     let sent = sent.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     match sent {
-        Ok(()) => tracing::warn!("{subject}; root was told by mail"),
-        Err(error) => tracing::warn!("{subject}; root could not be told by mail: {error}"),
+        Ok(()) => tracing::warn!("{subject}; sent a mail to root"),
+        Err(error) => tracing::warn!("{subject}; cannot send a mail to root: {error}"),
     }
 }
 
@@ -203,11 +204,13 @@ mod tests {
                 }
             }
         };
-        let (sent, heard) =
-            tokio::join!(send(&address, "nobody is watching", "a\nb"), serve(false));
+        let (sent, heard) = tokio::join!(
+            send(&address, "cluster not monitored", "a\nb"),
+            serve(false)
+        );
         sent.unwrap();
         assert!(
-            heard.contains(&"Subject: Quorate: nobody is watching".to_owned()),
+            heard.contains(&"Subject: Quorate: cluster not monitored".to_owned()),
             "{heard:?}"
         );
         assert_eq!(heard[heard.len() - 4..], ["a", "b", ".", "QUIT"]);
@@ -229,13 +232,18 @@ mod tests {
             ..Corosync::default()
         };
         expect![[r#"
-            Nobody is watching: the collector on qdevice-pi:7460 has been gone since 03:02 UTC.
+            The cluster is not monitored: the collector on qdevice-pi:7460 has not answered since 03:02 UTC.
 
             The cluster runs: 2 votes, 2 needed. The QDevice is gone, too.
 
-            Reboot no node until it is back. On its machine: systemctl status quorate-collector"#]]
+            Do not reboot any node until it is back. On its machine: systemctl status quorate-collector"#]]
         .assert_eq(&mail_text(Some("qdevice-pi:7460"), "03:02 UTC", &corosync));
         (corosync.total_votes, corosync.qdevice) = (Some(1), None);
-        assert!(mail_text(None, "03:02 UTC", &corosync).contains("no quorum"));
+        expect!["The cluster has no quorum: 1 of the 2 votes that it needs."].assert_eq(
+            mail_text(None, "03:02 UTC", &corosync)
+                .lines()
+                .nth(2)
+                .unwrap(),
+        );
     }
 }

@@ -42,11 +42,11 @@ pub enum ProtocolError {
     #[error("the collector said Welcome twice")]
     WelcomeTwice,
     #[error(
-        "the collector has events up to {up_to} of a spool that ends before {next}: the spool is older than it was; move \
-         its directory away, and a new one is begun"
+        "the spool went back in time: it ends before event {next}, but the collector has events up to {up_to}. \
+         Move the spool directory away to start a new one"
     )]
     KeptBeyondSpool { up_to: u64, next: u64 },
-    #[error("the collector says that it has event {up_to}, which there never was")]
+    #[error("the collector acknowledges event {up_to}, which does not exist")]
     KeptUnmade { up_to: u64 },
     #[error("the collector acknowledges events of another spool")]
     OtherSpool,

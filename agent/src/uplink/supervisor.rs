@@ -103,14 +103,14 @@ impl UplinkSupervisor {
                 Ok(lines) if !lines.is_empty() => lines,
                 Ok(_) => {
                     tracing::warn!(
-                        "this node's certificate is not good any more, and no invitation is in /etc/pve: run `quorate-agent join` \
-                         with a new token"
+                        "this node's certificate is no longer valid, and /etc/pve has no invitation: run \
+                         `quorate-agent join` with a new token"
                     );
                     return true;
                 }
                 Err(error) => {
                     tracing::warn!(
-                        "this node's certificate is not good any more, and it cannot join again: {error:#}"
+                        "this node's certificate is no longer valid, and it cannot join again: {error:#}"
                     );
                     return true;
                 }

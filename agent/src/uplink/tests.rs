@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use expect_test::expect;
 use facts::identity::ClusterId;
 use facts::lldp::Neighbour;
 use facts::reading::Reading;
@@ -258,11 +259,9 @@ async fn a_collector_that_says_nonsense_is_left_and_that_is_said() {
         .is_ok_and(|said| said.is_some())
     {}
     stage.stream(0).await;
-    assert!(
-        uplinks
-            .to_json()
-            .contains("event 99, which there never was")
-    );
+    let json: serde_json::Value = serde_json::from_str(&uplinks.to_json()).unwrap();
+    expect!["the collector acknowledges event 99, which does not exist"]
+        .assert_eq(json[COLLECTOR]["last_error"].as_str().unwrap());
 }
 
 #[tokio::test]
@@ -365,7 +364,7 @@ async fn a_damaged_enrolment_is_named_and_does_not_hold_up_the_others() {
     stage.stream(0).await;
     let json: serde_json::Value = serde_json::from_str(&uplinks.to_json()).unwrap();
     let why = json[OTHER]["last_error"].as_str().unwrap();
-    assert!(why.contains("collector.json is damaged"), "{why}");
+    expect!["DIR/collector.json is damaged: join again with `quorate-agent join ... --replace`, or remove the enrolment with `quorate-agent leave`: EOF while parsing an object at line 1 column 1"].assert_eq(&why.replace(damaged.to_str().unwrap(), "DIR"));
 }
 
 #[tokio::test]
@@ -429,7 +428,7 @@ async fn the_cas_that_the_collector_tells_of_are_kept_and_confirmed_and_others_a
         });
         found.await.unwrap();
     };
-    json("none signed the certificate that it shows").await;
+    json("did not sign its own certificate").await;
     assert_eq!(kept(), [print(&own), print(&new)]);
     // Said with the next Hello; a stream that is open goes on.
     stream.say(tell(vec![own.clone()])).await;

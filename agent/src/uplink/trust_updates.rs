@@ -82,7 +82,7 @@ impl CollectorLink {
         let trust = kept.trust();
         if trust != open.enrolled.trust() {
             let count = trust.len();
-            tracing::info!("collector {id}: it is known by {count} CAs now");
+            tracing::info!("collector {id}: trusting {count} CAs now");
         }
         open.session.trust_kept(trust);
         self.shared.look_again.notify_one();

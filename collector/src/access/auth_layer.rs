@@ -48,7 +48,7 @@ impl AuthLayer {
             return Ok(());
         }
         let peer = request.extensions().get::<Peer>();
-        let peer = peer.ok_or_else(|| Status::unauthenticated("nobody knows who asks"))?;
+        let peer = peer.ok_or_else(|| Status::unauthenticated("cannot identify the caller"))?;
         let judged = role::judge(peer, request.uri().path(), request.headers());
         let asker = judged.inspect_err(|status| {
             let more = format!("{}: {}", peer.identity, status.message());

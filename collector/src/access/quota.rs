@@ -124,13 +124,13 @@ impl Quota {
         let (method, at_once, a_minute) = self.row;
         let permit = self.at_once.open(caller).ok_or_else(|| {
             Status::resource_exhausted(format!(
-                "{method}: {at_once} of your questions are being answered already; wait for one of them"
+                "{method}: you already have {at_once} requests running; wait for one to finish"
             ))
         })?;
         let mut of_late = self.of_late.lock().unwrap_or_else(PoisonError::into_inner);
         if of_late.is_too_many(caller.to_string(), Instant::now()) {
             return Err(Status::resource_exhausted(format!(
-                "{method}: you asked {a_minute} times within a minute, which is the most; ask again in a minute"
+                "{method}: you reached the limit of {a_minute} requests a minute; try again in a minute"
             )));
         }
         of_late.add(caller.to_string(), Instant::now());

@@ -155,7 +155,7 @@ pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
     let asker = request.extensions().get::<Asker>();
     asker
         .cloned()
-        .ok_or_else(|| Status::permission_denied("nobody looked whether this is allowed"))
+        .ok_or_else(|| Status::permission_denied("this request did not pass the permission check"))
 }
 
 impl Asker {
@@ -169,20 +169,20 @@ impl Asker {
         let own = self.peer.identity.name();
         if !self.may_see(cluster) {
             return Err(Status::permission_denied(format!(
-                "{} may not ask for the cluster {cluster}",
+                "{} has no access to the cluster {cluster}",
                 self.peer.identity
             )));
         }
         // What is of no node is of the whole cluster.
         if self.scope == OwnNode && nodes.is_empty() {
             return Err(Status::permission_denied(format!(
-                "{} may ask this for itself alone, and not for what all nodes share",
+                "{} can do this only for itself, not for the whole cluster",
                 own.as_str()
             )));
         }
         match nodes.iter().find(|node| *node != own) {
             Some(other) if self.scope == OwnNode => Err(Status::permission_denied(format!(
-                "{} may ask this for itself alone, and not for {}",
+                "{} can do this only for itself, not for {}",
                 own.as_str(),
                 other.as_str()
             ))),
@@ -212,7 +212,7 @@ pub fn judge(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Asker, Stat
     let scope = scopes.and_then(|scopes| scopes.get(at?)).copied();
     match scope {
         Some(No) | None => Err(Status::permission_denied(format!(
-            "{called} is not for the role {}",
+            "{called} is not allowed for the role {}",
             caller.as_str()
         ))),
         Some(scope) => Ok(Asker {
@@ -231,7 +231,7 @@ fn caller(peer: &Peer, headers: &HeaderMap) -> Result<Caller, Status> {
         (Role::Operator, None) => Ok(Caller::Operator),
         (Role::Viewer, None) => Ok(Caller::Viewer),
         (_, Some(_)) => Err(Status::permission_denied(format!(
-            "{ON_BEHALF_OF}: only a node speaks for somebody else, and only for {ROOT}"
+            "{ON_BEHALF_OF}: only a node can set this, and only to {ROOT}"
         ))),
     }
 }

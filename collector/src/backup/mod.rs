@@ -38,22 +38,22 @@ const OF_NOBODY_ELSE: &str = "/var/tmp";
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    #[error("{} is there already: name a file that is not there yet", path.display())]
+    #[error("{} already exists: choose another file name", path.display())]
     There { path: PathBuf },
-    #[error("{} is no collector's state directory: there is no {IDENTITY} in it", path.display())]
+    #[error("{} is not a collector's state directory: {IDENTITY} is missing", path.display())]
     NoCollector { path: PathBuf },
-    #[error("{} cannot be read", path.display())]
+    #[error("cannot read {}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("{} cannot be written", path.display())]
+    #[error("cannot write {}", path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error("{} cannot be copied", path.display())]
+    #[error("cannot copy {}", path.display())]
     Copy {
         path: PathBuf,
         source: rusqlite::Error,
     },
     #[error("{} is locked for longer than {} s by another program", path.display(), LOCK_TIMEOUT.as_secs())]
     Locked { path: PathBuf },
-    #[error("{} is damaged, and so would be its copy ({what})", path.display())]
+    #[error("cannot back up {}: it is damaged ({what})", path.display())]
     Damaged { path: PathBuf, what: String },
 }
 

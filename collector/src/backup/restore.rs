@@ -23,18 +23,18 @@ pub const GAP: u64 = 1_000;
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     #[error(
-        "{} holds {what} already: move what is in it away, or name another state_dir in the configuration", path.display()
+        "{} already contains {what}: move its contents away, or set another state_dir in the configuration", path.display()
     )]
     There { path: PathBuf, what: &'static str },
-    #[error("{} cannot be read", path.display())]
+    #[error("cannot read {}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("{} is no backup of a collector ({what})", path.display())]
+    #[error("{} is not a collector backup ({what})", path.display())]
     NoBackup { path: PathBuf, what: String },
-    #[error("{} cannot be written", path.display())]
+    #[error("cannot write {}", path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error("what the backup holds of the ledger is not good")]
+    #[error("cannot use the ledger in the backup")]
     Ledger(#[source] LedgerError),
-    #[error("what the backup holds of the collector's identity is not good")]
+    #[error("cannot use the CA or identity.db in the backup")]
     Identity(#[source] IdentityError),
 }
 
@@ -72,7 +72,7 @@ pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive, RestoreErro
                 Ok((Some(age), pipe))
             }
             (true, None) => {
-                let why = "it is encrypted: name the file with its key, `--identity FILE`";
+                let why = "it is encrypted: pass its key with `--identity FILE`";
                 Err(io::Error::other(why))
             }
         }
@@ -166,7 +166,7 @@ fn unpack(archive: File, into: &Path) -> io::Result<()> {
         let place = place.ok_or_else(|| {
             io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("{} is in it", path.display()),
+                format!("unexpected entry {}", path.display()),
             )
         })?;
         let mut file = fs::OpenOptions::new()

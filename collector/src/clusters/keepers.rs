@@ -32,7 +32,7 @@ pub enum KeepersError {
     Elsewhere(CollectorMember),
     #[error("no member decides for this cluster just now; try again in a few seconds")]
     NoDecider,
-    #[error("the keeper did not begin")]
+    #[error("the cluster's task did not start")]
     NotBegun,
 }
 

@@ -153,8 +153,8 @@ impl MembershipTracker {
         let left = left.await.unwrap_or_default();
         if !left.is_empty() {
             tracing::warn!(
-                "{} left the cluster {cluster}: most of its nodes have a nodelist without it. It is not heard any more, and \
-                 is revoked in a day. If it belongs to the cluster, put it back into /etc/pve/corosync.conf",
+                "{} left the cluster {cluster}: most nodes no longer list it. The collector ignores it now, and \
+                 revokes it in a day. If this is a mistake, put it back into /etc/pve/corosync.conf",
                 agreement::list(&left)
             );
         }
@@ -172,7 +172,7 @@ impl MembershipTracker {
 }
 
 fn log_failure(error: &IdentityError) {
-    tracing::error!("the nodelists cannot be kept: {}", chain(error));
+    tracing::error!("cannot save the nodelists: {}", chain(error));
 }
 
 #[cfg(test)]

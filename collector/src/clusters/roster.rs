@@ -27,10 +27,10 @@ const REST_PER_CLUSTER: Duration = Duration::from_millis(2);
 
 #[derive(Debug, thiserror::Error)]
 pub enum RosterError {
-    #[error("the nodes cannot be listed")]
+    #[error("cannot list the nodes")]
     Identity(#[from] IdentityError),
 
-    #[error("listing the nodes broke off")]
+    #[error("listing the nodes was aborted")]
     BrokeOff,
 }
 

@@ -24,17 +24,17 @@ use crate::notify::{
 /// How long the sample's incident has lasted where it is not new.
 const LASTED: Duration = Duration::from_secs(425);
 
-/// Sends a receiver of alerts a message that says it is a test; without RECEIVER it lists them
+/// Sends a test alert; without RECEIVER, lists the receivers
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     place: ConfigArg,
-    /// As the configuration names it
+    /// The receiver's name in the configuration
     receiver: Option<String>,
-    /// What the message is about
+    /// The sample incident to send
     #[arg(long, value_name = "SAMPLE", default_value = "switch-down", value_parser = samples())]
     incident: String,
-    /// Why it is said
+    /// The kind of message
     #[arg(long, value_name = "KIND", default_value = "opened", value_parser = kinds())]
     kind: String,
     /// The receipt of an earlier test, which this one edits or replies to
@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let named = config.receivers.named();
     let Some(wanted) = &args.receiver else {
         if named.is_empty() {
-            return print("the configuration names no receivers of alerts");
+            return print("no alert receivers are configured");
         }
         let rows = named
             .iter()
@@ -77,7 +77,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    let runtime = runtime.context("no runtime can be made")?;
+    let runtime = runtime.context("cannot start the runtime")?;
     runtime.block_on(send(&opened, &message, args.first.as_deref()))
 }
 
@@ -112,12 +112,12 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
     let mask = SecretMask::new(&*opened.chat);
     let Some(request) = opened.chat.request(&sending) else {
         bail!(
-            "{} is not told of {:?}: {} cannot edit what was said{}",
+            "{} gets no {:?} message: {} cannot edit a sent message{}",
             opened.name,
             message.kind.name(),
             opened.kind,
             if first.is_none() {
-                " without the receipt of it (--first)"
+                " without its receipt (--first)"
             } else {
                 ""
             }
@@ -132,7 +132,7 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
     if let Some(every) = opened.chat.repeats_every() {
         let every = every.as_secs();
         print(format!(
-            "while the incident is open it is told the same every {every} s\n"
+            "this is repeated every {every} s while the incident is open\n"
         ))?;
     }
     let begun = Instant::now();
@@ -159,7 +159,7 @@ fn conclude(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
         DeliveryOutcome::Delivered { receipt: None } => print("delivered"),
         DeliveryOutcome::Later { after, why } => {
             let after = after.map_or(String::new(), |after| {
-                format!(", not before {} s are over", after.as_secs_f64())
+                format!(" after {} s", after.as_secs_f64())
             });
             bail!(
                 "not delivered; it would be tried again{after}: {}",
@@ -172,7 +172,7 @@ fn conclude(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
         ),
         DeliveryOutcome::FirstIsGone => {
             bail!(
-                "not delivered: the first message is not there any more; it would be said as a new one"
+                "not delivered: the first message no longer exists; a real alert would be sent as a new message"
             )
         }
     }

@@ -9,18 +9,18 @@ use super::{ConfigArg, lifetime};
 use crate::exit::{print, print_json};
 use crate::identity::audit::AuditEntry;
 
-/// Lists who did what to nodes, people, tokens, the CA, leases and silences, the oldest first
+/// Lists who changed nodes, people, tokens, the CA, maintenance and silences, oldest first
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     place: ConfigArg,
-    /// Only what was done since so long ago, such as 12h or 7d
+    /// Only entries of the last TIME, such as 12h or 7d
     #[arg(long, value_name = "TIME", value_parser = lifetime::parse)]
     since: Option<Duration>,
     /// Prints JSON
     #[arg(long)]
     json: bool,
-    /// Lists nothing, and checks whether an entry was changed or is missing: exit code 3 if so
+    /// Only check the log: exit code 3 if an entry was changed or is missing
     #[arg(long, conflicts_with = "since")]
     verify: bool,
 }
@@ -59,5 +59,5 @@ fn verified(entries: &[AuditEntry], is_json: bool) -> anyhow::Result<()> {
             newest.number, newest.at, newest.hash
         )
     });
-    print(format!("The audit log is whole: {count} entries{newest}"))
+    print(format!("The audit log is intact: {count} entries{newest}"))
 }

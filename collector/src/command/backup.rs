@@ -13,27 +13,27 @@ use crate::identity::Identities;
 /// How often it is said how far it is.
 const SAY_EVERY: Duration = Duration::from_secs(1);
 
-/// Copies all that must not be lost into one file: the CA, the identities and the ledger; also while the collector runs.
-/// The file holds the CA's key: keep it secret
+/// Saves the CA, the identities and the ledger in one file, also while the collector runs. The file holds the CA's key:
+/// keep it secret
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     #[command(flatten)]
     place: ConfigArg,
-    /// The file to write, which must not be there yet
+    /// The file to create; it must not exist
     file: PathBuf,
     /// Encrypt it for this key of `age` (age1…, from `age-keygen`)
     #[arg(long, value_name = "KEY")]
     recipient: Option<String>,
 }
 
-/// Puts a backup into the state directory, which must hold no collector
+/// Restores a backup into an empty state directory
 #[derive(Debug, clap::Args)]
 pub(crate) struct Restore {
     #[command(flatten)]
     place: ConfigArg,
-    /// What `quorate-collector backup` wrote
+    /// The file from `quorate-collector backup`
     file: PathBuf,
-    /// Of an encrypted one: the file with its key, as `age-keygen` made it
+    /// The key file from `age-keygen`, for an encrypted backup
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
     /// Become this member, with the file that `member add` wrote
@@ -63,9 +63,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
     });
     if let Err(error) = kept {
         let why = chain(error.as_ref());
-        note(format!(
-            "`quorate status` does not know of this backup: {why}"
-        ));
+        note(format!("`quorate status` will not show this backup: {why}"));
     }
     if Identities::has_store(&config.state_dir) {
         note("Events, incidents and maintenance are in PostgreSQL: back that up, too.");
@@ -73,13 +71,13 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
     let (secret, identity) = match args.recipient {
         None => ("It holds the CA's key: keep it secret.", ""),
         Some(_) => (
-            "Only the key that it is encrypted for opens it.",
+            "It is encrypted: you need the age key to restore it.",
             " --identity KEYFILE",
         ),
     };
     print(format!(
-        "{} has all that {} must not lose ({bytes} bytes). {secret}\n\
-         `quorate-collector restore {}{identity}` puts it into a state directory that holds no collector.",
+        "{} is a backup of {} ({bytes} bytes). {secret}\nTo restore it into an empty state directory: \
+         `quorate-collector restore {}{identity}`",
         args.file.display(),
         config.state_dir.display(),
         args.file.display()
@@ -101,10 +99,9 @@ pub(crate) fn restore(args: &Restore) -> anyhow::Result<()> {
         );
     }
     print(format!(
-        "{} holds the collector of {} again. Start it with `systemctl start quorate-collector`; see that the one it was copied from does \
-         not run any more.\n\
-         What was acknowledged or decided since the backup is not in it. Nodes whose certificate was made since join again by \
-         themselves within minutes, or `journalctl -u quorate-agent` there says what to do.",
+        "Restored {} from {}. Make sure that the original collector is stopped, then run `systemctl start \
+         quorate-collector`.\nEvents and decisions since the backup are not restored. Nodes with a newer \
+         certificate join again within minutes; if one does not, see `journalctl -u quorate-agent` there.",
         config.state_dir.display(),
         args.file.display()
     ))

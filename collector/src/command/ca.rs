@@ -20,7 +20,7 @@ pub(crate) enum CaCommand {
     Retire(RetireCa),
 }
 
-/// Shows the CAs, who is not ready for the next step yet, and what that is
+/// Shows the CAs, the next step, and who is not ready for it
 #[derive(Debug, clap::Args)]
 pub(crate) struct ShowCa {
     #[command(flatten)]
@@ -37,22 +37,22 @@ pub(crate) struct RotateCa {
     place: ConfigArg,
 }
 
-/// Has the new CA sign from now on, also the collector's own certificate; refused while somebody does not trust it yet
+/// Starts signing with the new CA; refused until all nodes and people trust it
 #[derive(Debug, clap::Args)]
 pub(crate) struct SwitchCa {
     #[command(flatten)]
     place: ConfigArg,
-    /// Also if somebody does not trust the new CA yet: whoever that is does not know the collector any more
+    /// Switch anyway: nodes and people that do not trust the new CA lose access
     #[arg(long)]
     force: bool,
 }
 
-/// Makes the old CA good for nothing, with all that it signed; refused while somebody speaks with a certificate of it
+/// Revokes the old CA and all its certificates; refused while one of them is in use
 #[derive(Debug, clap::Args)]
 pub(crate) struct RetireCa {
     #[command(flatten)]
     place: ConfigArg,
-    /// Also if somebody still has a certificate of the old CA: whoever that is has to join anew
+    /// Retire it anyway: nodes with an old certificate must join again, and people need new files
     #[arg(long)]
     force: bool,
 }
@@ -66,8 +66,9 @@ pub(crate) fn run(command: &CaCommand) -> anyhow::Result<()> {
             let RotationOutcome { ca, .. } = identities.rotate(now)?;
             let people = sentence_of_people(&identities.dependents(now)?, &ca);
             print(format!(
-                "The new CA is {}. Agents are told now, and confirm it by themselves; those that are away, when they are back.\n\
-                 {people}Next: `quorate-collector ca switch`, when `quorate-collector ca show` names nobody any more.",
+                "The new CA is {}. Agents get it automatically; offline agents get it when they are \
+                 back.\n{people}Next: wait until `quorate-collector ca show` lists nobody as not ready, then run \
+                 `quorate-collector ca switch`.",
                 hex(&ca)
             ))
         }
@@ -77,9 +78,9 @@ pub(crate) fn run(command: &CaCommand) -> anyhow::Result<()> {
             let stepped = identities.switch(args.force, now);
             let stepped = stepped.map_err(|error| refused(error, "switch"))?;
             print(format!(
-                "{} signs from now on. Agents renew their certificates by themselves within a minute.\n{}{}\
-                 When `quorate-collector ca show` names nobody any more, make a backup (no node is known by one from before), and then: \
-                 `quorate-collector ca retire`.",
+                "{} signs from now on. Agents renew their certificates within a minute.\n{}{}Next: wait until \
+                 `quorate-collector ca show` lists nobody as not ready. Make a backup, because older ones lack \
+                 the new certificates. Then run `quorate-collector ca retire`.",
                 hex(&stepped.ca),
                 sentence_of_tokens(stepped.tokens),
                 sentence_of_lost(&stepped.lost)
@@ -90,8 +91,8 @@ pub(crate) fn run(command: &CaCommand) -> anyhow::Result<()> {
             let stepped = identities.retire(args.force, now);
             let stepped = stepped.map_err(|error| refused(error, "retire"))?;
             print(format!(
-                "The old CA is retired: only {} is trusted. Its key is removed here; it is still in backups \
-                 that were made before.\n{}Make a new backup: one from before knows nothing of this CA.",
+                "The old CA is retired: only {} is trusted. The old key is deleted here, but older backups still \
+                 contain it.\n{}Make a new backup now.",
                 hex(&stepped.ca),
                 sentence_of_lost(&stepped.lost)
             ))
@@ -105,8 +106,7 @@ fn refused(error: RotationError, step: &str) -> anyhow::Error {
         return anyhow::Error::new(error);
     };
     anyhow::anyhow!(
-        "nothing was done, because this would be lost:\n{}\n\
-         `quorate-collector ca {step} --force` goes on without them",
+        "refused, because these would lose access:\n{}\nTo go on without them: `quorate-collector ca {step} --force`",
         lines(&lost)
     )
 }
@@ -138,7 +138,7 @@ fn sentence_of_people(dependents: &[CaDependent], ca: &KnownCa) -> String {
         return String::new();
     }
     format!(
-        "People need new files (`quorate-collector operator add NAME --out FILE`), which are good at once: {}.\n",
+        "These people need new files now (`quorate-collector operator add NAME --out FILE`): {}.\n",
         names.join(", ")
     )
 }
@@ -147,8 +147,8 @@ fn sentence_of_tokens(tokens: usize) -> String {
     match tokens {
         0 => String::new(),
         tokens => format!(
-            "{tokens} tokens are good for nothing any more, because they name the old CA: make new ones with \
-             `quorate-collector token create`. Clusters renew their join files by themselves.\n"
+            "{tokens} tokens of the old CA are no longer valid: make new ones with `quorate-collector token \
+             create`. Clusters renew their join files automatically.\n"
         ),
     }
 }
@@ -159,7 +159,7 @@ fn sentence_of_lost(lost: &[LostDependent]) -> String {
     }
     let lost: Vec<String> = lost.iter().map(|one| format!("  {one}")).collect();
     format!(
-        "Lost, until they join anew (`quorate-agent join`) or get new files:\n{}\n",
+        "These have no access until they join again (`quorate-agent join`) or get new files:\n{}\n",
         lost.join("\n")
     )
 }
@@ -254,7 +254,7 @@ fn text(picture: CaOverviewJson) -> String {
 
 fn word(standing: CaStanding) -> &'static str {
     match standing {
-        CaStanding::Waiting => "trusted, signs nothing but people's files yet",
+        CaStanding::Waiting => "trusted, signs only people's files so far",
         CaStanding::Signing => "signs",
         CaStanding::Leaving => "only trusted",
         CaStanding::Retired => "retired",
@@ -269,22 +269,22 @@ fn next(cas: &[KnownCa], is_waited_for: bool) -> anyhow::Result<&'static str> {
     let (waiting, leaving) = (is_there(CaStanding::Waiting), is_there(CaStanding::Leaving));
     Ok(match (waiting, leaving, is_waited_for) {
         (true, _, true) => {
-            "see to those who are not ready; `quorate-collector ca switch` is refused until then"
+            "fix what is listed as not ready; `quorate-collector ca switch` is refused until then"
         }
         (true, _, false) => "`quorate-collector ca switch`",
         (false, true, true) => {
-            "agents renew their certificates by themselves; `quorate-collector ca retire` is refused until then"
+            "wait for the agents to renew their certificates; `quorate-collector ca retire` is refused until then"
         }
         (false, true, false) => "`quorate-collector ca retire`",
-        (false, false, true) => {
-            "nothing but to wait: those who are not ready still trust the CA that was retired"
-        }
-        (false, false, false) => "nothing; `quorate-collector ca rotate` begins to replace the CA",
+        (false, false, true) => "wait: the agents that are not ready still trust the retired CA",
+        (false, false, false) => "nothing; to replace the CA, run `quorate-collector ca rotate`",
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
     use crate::authority::Duty;
     use crate::identity::Identities;
@@ -296,14 +296,18 @@ mod tests {
         let now = Timestamp::now();
         let identities = Identities::init(dir.path(), &[], Duty::Authority, now).unwrap();
         let says = |is_waited_for| next(&identities.cas().unwrap(), is_waited_for).unwrap();
-        assert!(says(false).contains("ca rotate"));
+        let idle = says(false);
+        expect!["nothing; to replace the CA, run `quorate-collector ca rotate`"].assert_eq(idle);
         identities.rotate(now).unwrap();
         assert_eq!(says(false), "`quorate-collector ca switch`");
-        assert!(says(true).contains("refused"));
+        expect![
+            "fix what is listed as not ready; `quorate-collector ca switch` is refused until then"
+        ]
+        .assert_eq(says(true));
         identities.switch(false, now).unwrap();
         assert_eq!(says(false), "`quorate-collector ca retire`");
-        assert!(says(true).contains("by themselves"));
+        expect!["wait for the agents to renew their certificates; `quorate-collector ca retire` is refused until then"].assert_eq(says(true));
         identities.retire(false, now).unwrap();
-        assert!(says(false).contains("ca rotate"));
+        assert_eq!(says(false), idle);
     }
 }

@@ -4,7 +4,7 @@
 use super::ConfigArg;
 use crate::exit::print;
 
-/// Reads the configuration and says whether the collector would start with it
+/// Checks the configuration
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -17,7 +17,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let receivers = config.receivers.open()?;
     let site = config.site();
     print(format!(
-        "the configuration is good: state in {}, agents and people on {}, enrolment on {}; declared: {}, {}; {}; {}",
+        "the configuration is valid: state in {}, agents and people on {}, enrolment on {}; declared: {}, {}; {}; {}",
         config.state_dir.display(),
         config.listen,
         config.enrolment_listen,

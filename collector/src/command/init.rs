@@ -13,16 +13,15 @@ use crate::identity::Identities;
 use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken};
 use crate::process::machine::host_name;
 
-/// Makes the collector's CA and id, and a first token; once
+/// Sets up a new collector: its CA, its id and a first token
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     place: ConfigArg,
-    /// Where the nodes reach this collector: HOST or HOST:PORT; several, if it has several. Without it, this machine's
-    /// name
+    /// Where the nodes reach this collector: HOST or HOST:PORT; can be repeated. Default: the host name
     #[arg(long = "address", value_name = "ADDRESS", value_parser = address)]
     addresses: Vec<String>,
-    /// Only look on: another collector decides for the clusters that report here, and gives the leases
+    /// Set up a read-only observer: another collector decides for the clusters and grants maintenance
     #[arg(long)]
     observer: bool,
     /// Keep the ledger in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
@@ -59,16 +58,16 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     if let Some(store) = store {
         let moved = store.move_in(&config, identities);
         moved.context(
-            "the collector is made, but on SQLite; `quorate-collector move` tries PostgreSQL again",
+            "the collector is set up, but on SQLite; to try PostgreSQL again, run `quorate-collector move`",
         )?;
         identities = Identities::open(&config.state_dir)?;
     }
     let token = identities.make_token(None, JOIN_USES, JOIN_LIFETIME, now)?;
     print(format!(
-        "This is the {} {}. What it keeps is in {}: keep that, and its copies, secret.\n\n\
-         Start it (`systemctl start quorate-collector`), then run this on one node of the cluster; the others follow by themselves:\n\n    \
-         {}\n\n\
-         The token is good until {:.0}, for {JOIN_USES} nodes. Without Proxmox VE, leave out --cluster and run it on every node.",
+        "Created the {} {}. Its state is in {}: keep that directory and its copies secret.\n\nStart it \
+         (`systemctl start quorate-collector`), then run this on one node of the cluster; the others join \
+         automatically:\n\n    {}\n\nThe token is valid until {:.0}, for {JOIN_USES} nodes. Without Proxmox VE, \
+         leave out --cluster and run it on every node.",
         what(duty),
         identities.id(),
         config.state_dir.display(),
@@ -80,7 +79,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 fn what(duty: Duty) -> &'static str {
     match duty {
         Duty::Authority => "collector",
-        Duty::Observer => "observer, which sees everything and decides nothing,",
+        Duty::Observer => "observer (a read-only collector)",
     }
 }
 

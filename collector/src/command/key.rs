@@ -21,18 +21,18 @@ pub(crate) enum KeyCommand {
     Revoke(Revoke),
 }
 
-/// Makes a key for a screen on the wall, for badges, or for a program; it is shown this once
+/// Creates a key for a wall screen, badges or a program; it is shown only once
 #[derive(Debug, clap::Args)]
 pub(crate) struct Add {
     #[command(flatten)]
     place: ConfigArg,
-    /// Of whoever gets it: letters, digits, '-', '_' and '.'
+    /// A name for the key: letters, digits, '-', '_' and '.'
     #[arg(value_parser = name)]
     name: NodeName,
-    /// For a program that reads all that a viewer sees, names of people included; without it, for walls, badges and the glance
+    /// Allow reading all that a viewer sees, including people's names. Default: only wall, badges and glance
     #[arg(long)]
     api: bool,
-    /// The id of the only cluster that it is good for; without it, for all
+    /// Limit it to the cluster with this id. Default: all clusters
     #[arg(long, value_name = "ID", value_parser = cluster)]
     cluster: Option<ClusterId>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct List {
     json: bool,
 }
 
-/// Makes all keys of this name good for nothing, at once
+/// Revokes all keys with this name, at once
 #[derive(Debug, clap::Args)]
 pub(crate) struct Revoke {
     #[command(flatten)]
@@ -65,10 +65,10 @@ pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
             let tokens = AccessTokens::open(&config.state_dir)?;
             match tokens.end_keys(args.name.as_str())? {
                 0 => bail!(
-                    "nobody called {} has a key: see `quorate-collector key list`",
+                    "there is no key for {}: see `quorate-collector key list`",
                     args.name
                 ),
-                _ => print(format!("the keys of {} open nothing any more", args.name)),
+                _ => print(format!("revoked the keys of {}", args.name)),
             }
         }
     }
@@ -77,7 +77,7 @@ pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
 fn add(args: &Add) -> anyhow::Result<()> {
     let (config, identities) = args.place.open()?;
     let Some(page) = config.page(&identities)? else {
-        bail!("there is no page that a key could open: `web.listen` in the configuration is empty");
+        bail!("keys need the page, which is off: set `web.listen` in the configuration");
     };
     let holder = Identity::person(args.cluster.clone(), Role::Viewer, args.name.clone())?;
     let tokens = AccessTokens::open(&config.state_dir)?;
@@ -102,7 +102,9 @@ fn add(args: &Add) -> anyhow::Result<()> {
             )
         })
     };
-    print(format!("{uses}\n\nNo key is shown again."))
+    print(format!(
+        "{uses}\n\nCopy this now: keys are shown only once."
+    ))
 }
 
 /// An address that names its cluster goes on meaning it when another one joins.

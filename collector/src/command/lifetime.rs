@@ -6,8 +6,7 @@ use std::time::Duration;
 const LONGEST: Duration = Duration::from_secs(366 * 86_400);
 
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let allowed =
-        || "a number and one of s, m, h, d is meant, such as 24h, and at most 366d".to_owned();
+    let allowed = || "expected a number with s, m, h or d, such as 24h; at most 366d".to_owned();
     let unit = text.chars().next_back().ok_or_else(allowed)?;
     let number = text.strip_suffix(unit).unwrap_or_default();
     let seconds = match unit {

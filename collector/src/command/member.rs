@@ -28,10 +28,10 @@ pub(crate) struct AddMemberArgs {
     /// The new member's name, such as its host name
     #[arg(value_parser = |name: &str| NodeName::new(name))]
     name: NodeName,
-    /// Where the nodes reach it: HOST or HOST:PORT; several, if it has several
+    /// Where the nodes reach it: HOST or HOST:PORT; can be repeated
     #[arg(long = "address", value_name = "ADDRESS", required = true)]
     addresses: Vec<String>,
-    /// The file to write, which must not be there yet
+    /// The file to create; it must not exist
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 }
@@ -41,7 +41,7 @@ pub(crate) struct AddMemberArgs {
 pub(crate) struct RemoveMemberArgs {
     #[command(flatten)]
     place: ConfigArg,
-    /// As `quorate status` shows it
+    /// The member's name in `quorate status`
     name: String,
 }
 

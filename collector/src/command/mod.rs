@@ -29,7 +29,7 @@ use crate::process::owner;
 /// What every command takes.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigArg {
-    /// The configuration; without it /etc/quorate/collector.toml, which need not be there
+    /// The configuration file. Default: /etc/quorate/collector.toml, if it exists
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -44,7 +44,7 @@ impl ConfigArg {
         let config = self.read()?;
         owner::take_on(&config.state_dir).with_context(|| {
             format!(
-                "root cannot become the user that {} belongs to",
+                "cannot switch from root to the owner of {}",
                 config.state_dir.display()
             )
         })?;

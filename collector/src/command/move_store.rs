@@ -95,7 +95,7 @@ impl TargetStore {
     pub(super) fn move_in(&self, config: &Config, identities: Identities) -> Result<()> {
         ensure!(
             self.owner.as_deref() != Some(identities.id()),
-            "an earlier move broke off: drop this database, create it again, and repeat. Nothing is lost"
+            "an earlier move was interrupted: drop this database, create it again, and repeat. Nothing is lost"
         );
         self.check_empty()?;
         ensure!(

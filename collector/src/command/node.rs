@@ -17,7 +17,7 @@ pub(crate) enum NodeCommand {
     RenameCluster(RenameCluster),
 }
 
-/// Lists the nodes and how long their certificates are good
+/// Lists the nodes, and when their certificates expire
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListNodes {
     #[command(flatten)]
@@ -27,31 +27,31 @@ pub(crate) struct ListNodes {
     json: bool,
 }
 
-/// Sends a node away at once, with the tokens that it asked for; it joins again only after `node approve`
+/// Revokes a node and its tokens at once; it can join again only after `node approve`
 #[derive(Debug, clap::Args)]
 pub(crate) struct RevokeNode {
     #[command(flatten)]
     named: NodeArgs,
 }
 
-/// Lets a node join that cannot prove to be the machine of its name; what had the name before is sent away
+/// Lets a node join that cannot prove its identity; revokes the previous node with that name
 #[derive(Debug, clap::Args)]
 pub(crate) struct Approve {
     #[command(flatten)]
     named: NodeArgs,
-    /// The key that the joining node printed, where several machines ask for the name
+    /// The key that the joining node printed; needed if several machines ask for the name
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 }
 
-/// Gives a cluster another name, by which alerts are sent; its agents cannot
+/// Renames a cluster; alert routes match the new name
 #[derive(Debug, clap::Args)]
 pub(crate) struct RenameCluster {
     #[command(flatten)]
     place: ConfigArg,
-    /// Its id or present name
+    /// The cluster's id or current name
     cluster: String,
-    /// The name from now on
+    /// The new name
     name: String,
 }
 
@@ -60,7 +60,7 @@ struct NodeArgs {
     #[command(flatten)]
     place: ConfigArg,
     name: String,
-    /// Id or name of its cluster, where several have a node of this name
+    /// The cluster's id or name; needed if several clusters have a node with this name
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
 }
@@ -97,7 +97,7 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
 
 fn what_went(name: &str, revoked: &Revocation) -> String {
     let mut lines = vec![format!(
-        "{name} of the cluster {} was sent away; it joins again only after `quorate-collector node approve {name}`",
+        "revoked {name} of the cluster {}; it can join again only after `quorate-collector node approve {name}`",
         revoked.cluster.name
     )];
     let names = |names: &[NodeName]| {
@@ -106,21 +106,21 @@ fn what_went(name: &str, revoked: &Revocation) -> String {
     };
     if !revoked.tokens.is_empty() {
         lines.push(format!(
-            "The tokens that it asked for are good for nothing any more: {}. Nodes that still have to join need a new one: \
-             `quorate-agent join ... --cluster` on one node",
+            "Also revoked its tokens: {}. If other nodes still have to join, run `quorate-agent join ... \
+             --cluster` on one node",
             revoked.tokens.join(", ")
         ));
     }
     if !revoked.with_it.is_empty() {
         lines.push(format!(
-            "Sent away, too, because they joined with its tokens and their cluster does not know them: {}",
+            "Also revoked these nodes, which joined with its tokens and are not in the nodelist: {}",
             names(&revoked.with_it)
         ));
     }
     if !revoked.staying.is_empty() {
         lines.push(format!(
-            "Joined with its tokens and stay, because they are in the nodelist of the cluster: {}. If its key was stolen, \
-             look whether each of them is the machine that you know",
+            "Kept these nodes, which joined with its tokens but are in the nodelist: {}. If its key was stolen, \
+             check that they are your machines",
             names(&revoked.staying)
         ));
     }

@@ -36,13 +36,13 @@ pub(crate) struct AddOperator {
     /// Letters, digits, '-', '_' and '.'
     #[arg(value_parser = name)]
     name: NodeName,
-    /// What they may do: an operator changes things, a viewer looks
+    /// An operator can make changes, a viewer can only read
     #[arg(long, default_value = "operator", value_enum)]
     role: OperatorRole,
-    /// The id of the only cluster that it is good for; without it, for all
+    /// Limit it to the cluster with this id. Default: all clusters
     #[arg(long, value_name = "ID", value_parser = cluster)]
     cluster: Option<ClusterId>,
-    /// The file to write, which must not be there yet; without it, standard output
+    /// The file to create; it must not exist. Default: standard output
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -74,7 +74,7 @@ pub(crate) struct RevokeOperator {
 
 pub(super) fn name(text: &str) -> Result<NodeName, String> {
     // The rules are the same; the sentence of the error speaks of nodes.
-    NodeName::new(text).map_err(|_| "1 to 63 letters, digits, '-', '_' or '.' are meant".to_owned())
+    NodeName::new(text).map_err(|_| "expected 1 to 63 letters, digits, '-', '_' or '.'".to_owned())
 }
 
 pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
@@ -85,10 +85,10 @@ pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
             let (_, identities) = args.place.open()?;
             let name = args.name.as_str();
             match identities.revoke_person(name, Timestamp::now())? {
-                0 => bail!(
-                    "nobody called {name} has a living certificate: see `quorate-collector operator list`"
-                ),
-                _ => print(format!("{name} may do nothing here any more")),
+                0 => {
+                    bail!("{name} has no valid certificate: see `quorate-collector operator list`")
+                }
+                _ => print(format!("revoked all certificates of {name}")),
             }
         }
     }
@@ -136,9 +136,9 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
         }
         Some((path, mut file)) => {
             let written = writeln!(file, "{text}").and_then(|()| file.sync_all());
-            written.with_context(|| format!("{} cannot be written", path.display()))?;
+            written.with_context(|| format!("cannot write {}", path.display()))?;
             print(format!(
-                "{identity} is good until {:.0}: {} holds its key, keep it secret\n{login}",
+                "{identity} is valid until {:.0}: {} holds its key, keep it secret\n{login}",
                 issued.not_after,
                 path.display()
             ))
@@ -156,12 +156,13 @@ fn login(config: &Config, identities: &Identities, serial: &str) -> anyhow::Resu
     let known_by = match link.fingerprint.as_str() {
         "" => String::new(),
         fingerprint => format!(
-            "\nThe browser will warn: the certificate is the collector's own. It is the right one if its SHA-256 is\n{fingerprint}"
+            "\nThe browser will warn about the collector's own certificate. Accept it if its SHA-256 is\n{fingerprint}"
         ),
     };
     let minutes = link.valid_s / 60;
     Ok(format!(
-        "\nThe page, for {minutes} minutes and once (`quorate login` makes another link):\n{}{known_by}",
+        "\nLog in to the page with this link. It works once, within {minutes} minutes (`quorate login` makes \
+         another):\n{}{known_by}",
         link.url
     ))
 }
@@ -172,12 +173,7 @@ fn make(path: &Path) -> anyhow::Result<(&Path, File)> {
         .create_new(true)
         .mode(0o600)
         .open(path);
-    let cannot = || {
-        format!(
-            "{} cannot be made: name a file that is not there yet",
-            path.display()
-        )
-    };
+    let cannot = || format!("cannot create {}, which must be a new file", path.display());
     Ok((path, made.with_context(cannot)?))
 }
 

@@ -53,7 +53,7 @@ const WRITTEN_DOWN: Duration = Duration::from_millis(100);
 /// Below the state directory.
 const LAST_HEARD: &str = "last-heard";
 
-/// Runs the collector until it is told to end (SIGTERM)
+/// Runs the collector until SIGTERM
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -67,16 +67,16 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .context("the collector's threads cannot be started")?;
+        .context("cannot start the collector's threads")?;
     runtime.block_on(live(&config, identities, &args.place))
 }
 
 async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> anyhow::Result<()> {
     let systemd = Arc::new(Systemd::of_the_environment());
-    systemd.status("Reads its ledger");
-    let ended = signals(Arc::clone(&systemd)).context("signals cannot be waited for")?;
+    systemd.status("Reading the ledger");
+    let ended = signals(Arc::clone(&systemd)).context("cannot install the signal handlers")?;
     // Before anybody can hear that the collector is there: a SIGHUP that nobody waits for ends a program.
-    let hangup = signal(SignalKind::hangup()).context("SIGHUP cannot be waited for")?;
+    let hangup = signal(SignalKind::hangup()).context("cannot install the SIGHUP handler")?;
     let (orders, transport) = (config.orders()?, Transport::new()?);
     let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
@@ -118,16 +118,16 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let mut delivery = tokio::spawn(delivery.run(taken));
     let ended: anyhow::Result<()> = tokio::select! {
             ended = collector.serve(routes, keepers, ended) => ended.map_err(anyhow::Error::from),
-            () = roster.run(changes) => bail!("the list of nodes is not looked after any more"),
-            () = departures.run() => bail!("who has left is not looked for any more"),
-            _ = &mut delivery => bail!("nobody is alerted any more"),
-            () = supervised.attend() => bail!("nobody tells systemd any more how the collector is"),
+            () = roster.run(changes) => bail!("the task that updates the node list stopped"),
+            () = departures.run() => bail!("the task that finds removed nodes stopped"),
+            _ = &mut delivery => bail!("alert delivery stopped"),
+            () = supervised.attend() => bail!("the task that reports to systemd stopped"),
             failed = reload(hangup, place, give, &systemd) => failed,
-            () = member => bail!("this member has stopped its pulse"),
-    () = page => bail!("the page is not served any more"),
-            () = http => bail!("/healthz, /readyz and /metrics are not answered any more"),
-            () = health::follow(health, ledger.can_write()) => bail!("nobody says any more how well the collector is"),
-            () = ledger.retain_for_ever(Retention::default()) => bail!("the ledger is not looked after any more"),
+            () = member => bail!("this member's heartbeat stopped"),
+    () = page => bail!("the web server stopped"),
+            () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
+            () = health::follow(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
+            () = ledger.retain_for_ever(Retention::default()) => bail!("the task that maintains the ledger stopped"),
         };
     // Nobody gives orders any more. A message that is on its way arrives, and that it did is written down; what takes longer
     // goes out again with the next start.
@@ -174,7 +174,7 @@ fn open_http(listen: SocketAddr) -> Option<HttpListener> {
         Ok(http) => Some(http),
         Err(error) => {
             tracing::error!(
-                "health and metrics are not answered: {}; choose another port in the configuration, or \"\" for none",
+                "health and metrics disabled: {}; choose another port in the configuration, or \"\" for none",
                 chain(&error)
             );
             None
@@ -192,7 +192,7 @@ fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> O
         Ok(web) => web,
         Err(error) => {
             tracing::error!(
-                "there is no page: {}; mend [web] in the configuration, or set `listen` there to \"\" for none",
+                "page disabled: {}; fix [web] in the configuration, or set `listen` there to \"\" for no page",
                 chain(error.as_ref())
             );
             None
@@ -289,23 +289,22 @@ async fn reload(
     systemd: &Systemd,
 ) -> anyhow::Result<()> {
     while hangup.recv().await.is_some() {
-        systemd.reloading("Reads its configuration again");
+        systemd.reloading("Reloading the configuration");
         let read = place.read().map_err(anyhow::Error::from);
         match read.and_then(|config| config.orders()) {
             Ok(orders) => {
                 tracing::info!(
-                    "the configuration was read again: receivers, routes and the heartbeat are those of the file; what else it \
-                     says holds from the next start"
+                    "reloaded receivers, routes and the heartbeat; other settings need a restart"
                 );
                 give.send(orders).await?;
-                systemd.ready("Has read its configuration again");
+                systemd.ready("Reloaded the configuration");
             }
             Err(error) => {
                 tracing::error!(
                     "reload failed, keeping the old configuration: {}",
                     chain(error.as_ref())
                 );
-                systemd.ready("Did not take its configuration: its log says why");
+                systemd.ready("Reload failed: see the log");
             }
         }
     }
@@ -326,8 +325,8 @@ fn signals(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
-        systemd.stopping("Told to end");
-        tracing::info!("told to end");
+        systemd.stopping("Stopping");
+        tracing::info!("stopping on request");
     })
 }
 
@@ -337,6 +336,6 @@ fn raise_descriptors() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
     if let Err(error) = raised {
-        tracing::warn!("the number of open files cannot be raised: {error}");
+        tracing::warn!("cannot raise the limit of open files: {error}");
     }
 }

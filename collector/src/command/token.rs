@@ -20,18 +20,18 @@ pub(crate) enum TokenCommand {
     Revoke(RevokeToken),
 }
 
-/// Makes a token for `quorate-agent join`; it is shown this once
+/// Creates a token for `quorate-agent join`; it is shown only once
 #[derive(Debug, clap::Args)]
 pub(crate) struct CreateToken {
     #[command(flatten)]
     place: ConfigArg,
-    /// How long it is good
+    /// How long it is valid
     #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = lifetime::parse)]
     lifetime: Duration,
     /// How many nodes can enrol with it
     #[arg(long, value_name = "N", default_value_t = JOIN_USES, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     uses: u32,
-    /// The id of the cluster that it is for; without it, the first one that uses it
+    /// Limit it to the cluster with this id. Default: the first cluster that uses it
     #[arg(long, value_name = "ID", value_parser = cluster)]
     cluster: Option<ClusterId>,
     /// Prints JSON
@@ -39,7 +39,7 @@ pub(crate) struct CreateToken {
     json: bool,
 }
 
-/// Lists the tokens and what they are good for
+/// Lists the tokens, with expiry and remaining uses
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListTokens {
     #[command(flatten)]
@@ -49,12 +49,12 @@ pub(crate) struct ListTokens {
     json: bool,
 }
 
-/// Makes a token good for nothing
+/// Revokes a token
 #[derive(Debug, clap::Args)]
 pub(crate) struct RevokeToken {
     #[command(flatten)]
     place: ConfigArg,
-    /// As `token list` names it
+    /// The token's id in `token list`
     id: String,
 }
 
@@ -98,7 +98,7 @@ fn create(args: &CreateToken) -> anyhow::Result<()> {
         });
     }
     print(format!(
-        "{command}\n\nThe token {} is good until {:.0}, for {} nodes. It is not shown again.",
+        "{command}\n\nThe token {} is valid until {:.0}, for {} nodes. It is not shown again.",
         new.id, new.not_after, args.uses
     ))
 }
@@ -142,7 +142,7 @@ fn row(TokenRow { token, standing }: TokenRow) -> [String; 6] {
         format!("{:.0}", token.not_after),
         token
             .uses_left
-            .map_or("once a name".to_owned(), |uses| uses.to_string()),
+            .map_or("once per node".to_owned(), |uses| uses.to_string()),
         token
             .cluster
             .map_or("the first to use it".to_owned(), String::from),

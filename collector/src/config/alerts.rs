@@ -164,10 +164,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
                     [] => "there is none".to_owned(),
                     names => format!("there are {}", names.join(", ")),
                 };
-                let why = format!(
-                    "names {:?}, and no receiver is called so: {known}",
-                    to.to_string()
-                );
+                let why = format!("has the unknown receiver {:?}: {known}", to.to_string());
                 found.push(KeyConflict::new("route.to", why).in_row(row));
             }
         }
@@ -179,7 +176,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
         let name = named.receiver.name();
         if !name.is_empty() && !is_told(name) {
             let why = format!(
-                "{name:?} stands in no [[route]], so that it would never be told anything: name it in one, or take it out"
+                "{name:?} is in no [[route]], so it would get no alerts: add it to a route, or remove it"
             );
             found.push(KeyConflict::new(named.name_key, why).in_row(named.row));
         }
@@ -242,7 +239,7 @@ fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     match patterns.iter().find(|pattern| !is_known(pattern)) {
         None => Ok(patterns),
         Some(pattern) => Err(format!(
-            "names {:?}, and no rule is called so: `quorate explain` lists them",
+            "has the unknown rule {:?}: `quorate explain` lists all rules",
             pattern.to_string()
         )),
     }

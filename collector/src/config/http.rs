@@ -9,8 +9,7 @@ use super::value::socket_address;
 
 /// "" stands for none. Who is not on this machine would have to log in, and by TLS.
 pub(super) fn listen(value: &Value<'_>) -> Taken<Option<SocketAddr>> {
-    const ALLOWED: &str = "an address of this machine alone, such as \"127.0.0.1:7463\" or \"[::1]:7463\", because whoever asks \
-                           there needs no login and sees no TLS";
+    const ALLOWED: &str = "a loopback address such as \"127.0.0.1:7463\" or \"[::1]:7463\", because this port has no login and no TLS";
     if value.as_str() == Some("") {
         return Ok(None);
     }

@@ -50,7 +50,7 @@ impl Settings for ThresholdTable {
     fn contradictions(&self) -> Vec<KeyConflict> {
         let is_turned = self.0.latency_critical_us < self.0.latency_warning_us;
         let why = format!(
-            "must be no less than `thresholds.latency_warning_us`, which is {}",
+            "must be at least `thresholds.latency_warning_us`, which is {}",
             self.0.latency_warning_us
         );
         let found = is_turned.then(|| KeyConflict::new("latency_critical_us", why));
@@ -84,7 +84,7 @@ impl Settings for OverrideRow {
             found.push(KeyConflict::new("node", why));
         }
         if self.0.is_empty() {
-            let why = "stands without any threshold: name one of [thresholds] beside it";
+            let why = "has no threshold to override: add a key of [thresholds]";
             let key = if self.0.node.is_some() {
                 "node"
             } else {
@@ -140,7 +140,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
         }
         for port in &switch.ports {
             if let Some(other) = of_port.insert(port.to_string(), &switch.name) {
-                let why = format!("names {port}, which stands below switch {other:?} already");
+                let why = format!("names {port}, which already belongs to switch {other:?}");
                 found.push(KeyConflict::new("switch.ports", why).in_row(row));
             }
         }
@@ -151,7 +151,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
             continue;
         };
         if placed.contains(&service) {
-            let why = format!("is {service} in two [[dependency]]: it runs in one place");
+            let why = format!("is {service} in two [[dependency]]: keep only one");
             found.push(KeyConflict::new("dependency.service", why).in_row(row));
         }
         placed.push(service);
@@ -184,7 +184,7 @@ fn dependency_is_whole(row: &DependencyRow) -> Vec<KeyConflict> {
 }
 
 fn switch_name(value: &Value<'_>) -> Taken<String> {
-    const ALLOWED: &str = "a name in quotes, of at most 100 letters";
+    const ALLOWED: &str = "a name in quotes, of at most 100 characters";
     let name = text(value, ALLOWED)?;
     let is_name = name.trim() == name
         && (1..=MAX_NAME_CHARS).contains(&name.chars().count())

@@ -119,17 +119,17 @@ fn every_mistake_in_a_declaration_is_named_at_once_with_its_line() {
          service = 'qdevice'\n\
          on = 'external'\n",
         &expect![[r#"
-            collector.toml:2: `switch.name` must be a name in quotes, of at most 100 letters, and is ""
+            collector.toml:2: `switch.name` must be a name in quotes, of at most 100 characters, and is ""
             collector.toml:3: `switch.ports` must be a list of ports in quotes, such as ["pve-0[1-8]/eno1"]: "pve-01" names no port: write NODE/INTERFACE, as in pve-0[1-8]/eno1
-            collector.toml:4: unknown key `switch.port`; the nearest known key is `switch.ports`, and all are: name, ports
+            collector.toml:4: unknown key `switch.port`; did you mean `switch.ports`? Known keys: name, ports
             collector.toml:9: `switch.name` "a" is named by two [[switch]]: put all of its ports into one
-            collector.toml:10: `switch.ports` names */eno1, which stands below switch "a" already
+            collector.toml:10: `switch.ports` names */eno1, which already belongs to switch "a"
             collector.toml:11: `switch.name` is missing
             collector.toml:12: `switch.ports` must be a list of ports in quotes, such as ["pve-0[1-8]/eno1"], and is a text
             collector.toml:14: `dependency.service` must be "qdevice" or "collector", and is "dns"
             collector.toml:15: `dependency.on` must be "external", the name of a node, or "guest 105": "a node" is not a node name: 1 to 63 letters, digits, '-', '_' or '.'
             collector.toml:16: `dependency.on` is missing
-            collector.toml:19: `dependency.service` is qdevice in two [[dependency]]: it runs in one place
+            collector.toml:19: `dependency.service` is qdevice in two [[dependency]]: keep only one
         "#]],
     );
     check_wrong(
@@ -143,11 +143,11 @@ fn every_mistake_in_a_declaration_is_named_at_once_with_its_line() {
          node = 'pve-01'\n\
          interface = 'a b'\n",
         &expect![[r#"
-            collector.toml:2: unknown key `thresholds.flap`; the nearest known key is `thresholds.flaps`, and all are: flaps, flap_window_s, latency_warning_us, latency_critical_us, retransmits, port_errors, nic_hang_window_s, reforming_warning_ms, clock_skew_ms, certificate_days, maintenance_without_lease_s
+            collector.toml:2: unknown key `thresholds.flap`; did you mean `thresholds.flaps`? Known keys: flaps, flap_window_s, latency_warning_us, latency_critical_us, retransmits, port_errors, nic_hang_window_s, reforming_warning_ms, clock_skew_ms, certificate_days, maintenance_without_lease_s
             collector.toml:3: `thresholds.flaps` must be a whole number of flaps from 1 to 1000000000, and is 0
-            collector.toml:4: `thresholds.latency_critical_us` must be no less than `thresholds.latency_warning_us`, which is 2000
+            collector.toml:4: `thresholds.latency_critical_us` must be at least `thresholds.latency_warning_us`, which is 2000
             collector.toml:5: `override.node` is missing: name a node, an interface or both; for all nodes there is [thresholds]
-            collector.toml:8: `override.node` stands without any threshold: name one of [thresholds] beside it
+            collector.toml:8: `override.node` has no threshold to override: add a key of [thresholds]
             collector.toml:9: `override.interface` must be the name of an interface in quotes: "a b" is not an interface name: 1 to 15 bytes without '/' or blanks
         "#]],
     );
@@ -198,9 +198,9 @@ fn routes_to_nobody_of_rules_that_are_none_and_receivers_that_are_never_told_are
          [[route]]\nto = ['nobody']\nrules = ['bond-degarded']\nhours = '8-18'\nzone = 'Mars/Olympus'\n\
          [[route]]\nseverity = 'bad'\ndays = ['monday']\n",
         &expect![[r#"
-            collector.toml:2: `receiver.ntfy.name` "oncall" stands in no [[route]], so that it would never be told anything: name it in one, or take it out
-            collector.toml:5: `route.to` names "nobody", and no receiver is called so: there are oncall
-            collector.toml:6: `route.rules` names "bond-degarded", and no rule is called so: `quorate explain` lists them
+            collector.toml:2: `receiver.ntfy.name` "oncall" is in no [[route]], so it would get no alerts: add it to a route, or remove it
+            collector.toml:5: `route.to` has the unknown receiver "nobody": there are oncall
+            collector.toml:6: `route.rules` has the unknown rule "bond-degarded": `quorate explain` lists all rules
             collector.toml:7: `route.hours` must be hours such as "08:00-18:00", or "22:00-06:00" for a night, and is "8-18"
             collector.toml:8: `route.zone` must be the name of a time zone that this system knows, such as "Europe/Vienna" or "UTC", and is "Mars/Olympus"
             collector.toml:9: `route.to` is missing: name a receiver
@@ -230,12 +230,12 @@ fn every_mistake_in_a_receiver_is_named_at_once_with_its_line_and_no_secret_is()
         &expect![[r#"
             collector.toml:1: `receiver.slack.channel` is missing: `token` needs it
             collector.toml:2: `receiver.slack.name` must be a name in quotes: at most 64 of a to z, 0 to 9 and -, and is "Ops"
-            collector.toml:6: `receiver.ntfy.topic` must be a secret in quotes, or better "file:/absolute/path", "env:NAME" or "credential:NAME", and is something else behind the colon
+            collector.toml:6: `receiver.ntfy.topic` must be a secret in quotes, or better "file:/absolute/path", "env:NAME" or "credential:NAME", and is a prefix with an invalid path or name
             collector.toml:7: `receiver.gotify.token` is missing
-            collector.toml:9: `receiver.gotify.server` must be an address in quotes that begins with https:// or http://, with no password in it, and is another one
-            collector.toml:11: `receiver.command.name` "gotify" is the name of another one, of [[receiver.gotify]]
+            collector.toml:9: `receiver.gotify.server` must be an address in quotes that begins with https:// or http://, with no password in it, and is something else
+            collector.toml:11: `receiver.command.name` "gotify" is already used by a [[receiver.gotify]]
             collector.toml:12: `receiver.command.program` must be an absolute path in quotes, and is "page-me"
-            collector.toml:13: unknown key `receiver.slak`; the nearest known key is `receiver.slack`, and all are: [[receiver.slack]], [[receiver.mattermost]], [[receiver.rocketchat]], [[receiver.discord]], [[receiver.teams]], [[receiver.telegram]], [[receiver.matrix]], [[receiver.ntfy]], [[receiver.gotify]], [[receiver.mail]], [[receiver.proxmox]], [[receiver.alertmanager]], [[receiver.pagerduty]], [[receiver.webhook]], [[receiver.command]]
+            collector.toml:13: unknown key `receiver.slak`; did you mean `receiver.slack`? Known keys: [[receiver.slack]], [[receiver.mattermost]], [[receiver.rocketchat]], [[receiver.discord]], [[receiver.teams]], [[receiver.telegram]], [[receiver.matrix]], [[receiver.ntfy]], [[receiver.gotify]], [[receiver.mail]], [[receiver.proxmox]], [[receiver.alertmanager]], [[receiver.pagerduty]], [[receiver.webhook]], [[receiver.command]]
         "#]],
     );
 }
@@ -290,12 +290,12 @@ fn every_wrong_key_and_value_is_named_at_once_with_its_line() {
          [enrolments]\n\
          listen = 'x'\n",
         &expect![[r#"
-            collector.toml:1: unknown key `lsiten`; the nearest known key is `listen`, and all are: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.frames, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
+            collector.toml:1: unknown key `lsiten`; did you mean `listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.frames, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
             collector.toml:2: `state_dir` must be an absolute path in quotes, and is "relative"
             collector.toml:3: `listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460", and is a number
             collector.toml:4: `addresses` must be a list of addresses in quotes, such as ["quorate.example"]: "a b" is not an address: HOST, HOST:PORT, or [IPV6]:PORT
             collector.toml:6: `enrolment.listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460", and is "localhost"
-            collector.toml:7: unknown key `enrolments`; the nearest known key is `enrolment.listen`, and all are: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.frames, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
+            collector.toml:7: unknown key `enrolments`; did you mean `enrolment.listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.frames, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
         "#]],
     );
     check_wrong(
@@ -312,7 +312,8 @@ fn the_default_file_need_not_be_there_but_a_named_one_must() {
     let dir = tempfile::tempdir().unwrap();
     let named = dir.path().join("collector.toml");
     let error = Config::read(Some(&named)).unwrap_err();
-    assert!(error.to_string().contains("collector.toml cannot be read"));
+    expect!["cannot read the configuration FILE"]
+        .assert_eq(&error.to_string().replace(named.to_str().unwrap(), "FILE"));
     std::fs::write(&named, "state_dir = '/a'\n").unwrap();
     let config = Config::read(Some(&named)).unwrap();
     assert_eq!(config.state_dir, Path::new("/a"));

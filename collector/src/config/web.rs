@@ -158,16 +158,17 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     let is_open = |listen: SocketAddr| !listen.ip().to_canonical().is_loopback();
     if !config.web_tls && config.web_listen.is_some_and(is_open) {
-        let why = "must be true where `web.listen` is no address of this machine alone: others could read along";
+        let why =
+            "must be true unless `web.listen` is a loopback address: others could read the traffic";
         found.push(KeyConflict::new("web.tls", why));
     }
     match (&config.web_certificate, &config.web_key) {
         (Some(_), None) => {
-            let why = "stands without `web.key`";
+            let why = "needs `web.key`";
             found.push(KeyConflict::new("web.certificate", why));
         }
         (None, Some(_)) => {
-            let why = "stands without `web.certificate`";
+            let why = "needs `web.certificate`";
             found.push(KeyConflict::new("web.key", why));
         }
         _ => {}
@@ -180,7 +181,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     }
     let is_named = !config.web_proxy_user.is_empty();
     if is_named && (!config.web_proxy_secret.is_set() || config.web_trusted_proxies.is_empty()) {
-        let why = "needs `web.trusted_proxies` and `web.proxy_secret`: anybody could say to be anybody without them";
+        let why = "needs `web.trusted_proxies` and `web.proxy_secret`: without them anybody can log in under any name";
         found.push(KeyConflict::new("web.proxy_user", why));
     }
     found

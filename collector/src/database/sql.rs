@@ -15,7 +15,7 @@ pub enum DatabaseError {
     Tls(#[from] rustls::Error),
     #[error("cannot start the thread for PostgreSQL")]
     Thread,
-    #[error("a row is not understood")]
+    #[error("cannot decode a row")]
     Row(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 

@@ -21,6 +21,6 @@ pub(super) async fn readyz(State(handler): State<Arc<MetricsHandler>>) -> Respon
     }
     line(
         StatusCode::SERVICE_UNAVAILABLE,
-        "not ready: the ledger cannot be written, so that no event is kept and no lease is given; the collector's log says why",
+        "not ready: cannot write the ledger, so events are not saved and maintenance cannot begin; see the collector's log",
     )
 }

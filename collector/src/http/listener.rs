@@ -78,7 +78,7 @@ impl HttpListener {
                 }
                 Err(error) if is_of_one_connection(&error) => {}
                 Err(error) => {
-                    tracing::error!("no connection can be taken at `http.listen`: {error}");
+                    tracing::error!("cannot accept a connection at `http.listen`: {error}");
                     sleep(PAUSE).await;
                 }
             }
@@ -113,7 +113,7 @@ impl HttpConnection {
             ended = http.serve_connection(TokioIo::new(tcp), service) => match ended {
                 Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
                 Err(error) if error.is_parse_too_large() => refuse(RefusalReason::TooLarge, "its head"),
-                Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "it is no HTTP/1.1"),
+                Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "the request is not HTTP/1.1"),
                 // Whoever hung up will ask again.
                 Ok(()) | Err(_) => {}
             },
@@ -145,12 +145,12 @@ pub(super) fn line(status: StatusCode, words: &str) -> Response {
 async fn not_here() -> Response {
     line(
         StatusCode::NOT_FOUND,
-        "there is no such path; there are /healthz, /readyz and /metrics",
+        "not found; try /healthz, /readyz or /metrics",
     )
 }
 
 async fn only_get() -> Response {
-    let words = "it is asked by GET or HEAD";
+    let words = "use GET or HEAD";
     let mut response = line(StatusCode::METHOD_NOT_ALLOWED, words);
     let allow = header::HeaderValue::from_static("GET, HEAD");
     response.headers_mut().insert(header::ALLOW, allow);

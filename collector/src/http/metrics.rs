@@ -114,7 +114,7 @@ fn text(picture: &MetricsSnapshot) -> String {
 
 pub(super) async fn answer(State(handler): State<Arc<MetricsHandler>>) -> Response {
     let Some(text) = handler.text().await else {
-        let words = "the metrics could not be put together; this is a bug, please report it";
+        let words = "cannot render the metrics; this is a bug, please report it";
         return line(StatusCode::INTERNAL_SERVER_ERROR, words);
     };
     let headers = [

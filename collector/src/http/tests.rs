@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, StatusCode, header};
+use expect_test::expect;
 use tokio::sync::watch;
 use tower::ServiceExt as _;
 
@@ -101,11 +102,7 @@ async fn what_is_neither_asked_for_nor_there_says_what_is() {
     for path in ["/", "/metrics/", "/healthz/x", "/v1/pre-reboot"] {
         let missing = ask(true, Method::GET, path, "*/*").await;
         assert_eq!(missing.status, 404, "{path}");
-        assert!(
-            missing.body.contains("/healthz, /readyz and /metrics"),
-            "{}",
-            missing.body
-        );
+        expect!["not found; try /healthz, /readyz or /metrics"].assert_eq(missing.body.trim_end());
     }
 }
 

@@ -31,11 +31,11 @@ pub struct Waiting {
 #[derive(Debug, thiserror::Error)]
 pub enum ApprovalError {
     #[error(
-        "no node waits to join as {name}: run `quorate-agent join` there first, and then this again within a day"
+        "no node waits to join as {name}: run `quorate-agent join` there first, then approve it within a day"
     )]
     NobodyWaits { name: String },
     #[error(
-        "several machines ask to join as {name}: say with --key which one you mean. Each has printed its own key:\n{}",
+        "several machines ask to join as {name}: choose one with --key. Each has printed its own key:\n{}",
         lines(waiting)
     )]
     Several { name: String, waiting: Vec<Waiting> },
@@ -111,13 +111,13 @@ impl Identities {
                  FROM approval JOIN cluster ON cluster.id = approval.cluster
                  WHERE approval.name = ?1 AND approval.since_unix_s > ?2 ORDER BY approval.since_unix_s",
             )
-            .doing("listing who waits")?;
+            .doing("listing join requests")?;
         let rows = rows.query_map(params![name, oldest(now)], |row| {
             Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?))
         });
         let rows: Vec<(String, String, String, i64)> = rows
             .and_then(Iterator::collect)
-            .doing("listing who waits")?;
+            .doing("listing join requests")?;
         let waiting = rows.into_iter().map(|(id, name, key, since)| {
             Ok(Waiting {
                 cluster: KnownCluster {
@@ -147,7 +147,7 @@ impl Identities {
                          SELECT rowid FROM approval WHERE cluster = ?2 ORDER BY since_unix_s DESC, rowid DESC LIMIT ?3)",
                     params![oldest(now), cluster, MOST_OF_A_CLUSTER],
                 )
-                .doing("forgetting who waited")?;
+                .doing("deleting old join requests")?;
             Ok(())
         })
     }
@@ -167,7 +167,7 @@ fn keep(
              ON CONFLICT DO UPDATE SET since_unix_s = ?4, said_yes = max(said_yes, ?5)",
             params![cluster, name, key, now.as_second(), said_yes],
         )
-        .doing("keeping who waits")?;
+        .doing("saving a join request")?;
     Ok(())
 }
 

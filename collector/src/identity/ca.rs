@@ -48,29 +48,29 @@ const KEYS: [&rcgen::SignatureAlgorithm; 3] = [
 
 #[derive(Debug, thiserror::Error)]
 pub enum CaError {
-    #[error("{} cannot be read", path.display())]
+    #[error("cannot read {}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("{} cannot be written", path.display())]
+    #[error("cannot write {}", path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error("{} is not what `quorate-collector init` wrote", path.display())]
+    #[error("{} is damaged, or was not written by `quorate-collector init`", path.display())]
     Parse { path: PathBuf, source: rcgen::Error },
-    #[error("{} is not the key of this CA: put the right one there, from a backup", path.display())]
+    #[error("{} is not the key of this CA: restore it from a backup", path.display())]
     OtherKey { path: PathBuf },
-    #[error("{} cannot be removed", path.display())]
+    #[error("cannot remove {}", path.display())]
     Remove { path: PathBuf, source: io::Error },
-    #[error("{what} cannot be signed")]
+    #[error("cannot sign {what}")]
     Sign {
         what: &'static str,
         source: rcgen::Error,
     },
-    #[error("the collector's own key cannot be used")]
+    #[error("cannot use the collector's own key")]
     ServerKey(#[source] rustls::Error),
 }
 
 /// A request for a certificate that cannot be met.
 #[derive(Debug, thiserror::Error)]
 pub enum BadRequest {
-    #[error("it is no PKCS#10 request signed with its own key")]
+    #[error("it is not a PKCS#10 request signed with its own key")]
     Request(#[source] rcgen::Error),
     #[error("its key is none of ECDSA P-256, ECDSA P-384, Ed25519")]
     Key,

@@ -92,7 +92,7 @@ pub(super) fn without_trust(dependents: &[CaDependent], ca: &KnownCa) -> Vec<Los
         LostDependent::new(
             dependent,
             "has not confirmed that it trusts the new CA",
-            "has a file that does not know the new CA",
+            "has a file that lacks the new CA",
         )
     });
     lost.collect()
@@ -104,7 +104,7 @@ pub(super) fn with_certificates_of(dependents: &[CaDependent], ca: &KnownCa) -> 
     let lost = with.map(|dependent| {
         LostDependent::new(
             dependent,
-            "still speaks with a certificate of the old CA",
+            "still uses a certificate of the old CA",
             "has a file with a certificate of the old CA",
         )
     });
@@ -173,7 +173,7 @@ impl Identities {
             let said = params![identity, peer.serial, trust, now.as_second()];
             changes
                 .execute(sql, said)
-                .doing("keeping what an agent trusts")?;
+                .doing("saving what an agent trusts")?;
             end_older(changes, peer, now)
         })
     }
@@ -251,12 +251,12 @@ fn living_certificates(
             "SELECT identity, ca FROM certificate
              WHERE revoked_unix_s IS NULL AND not_after_unix_s > ?1 ORDER BY identity",
         )
-        .doing("listing living certificates")?;
+        .doing("listing valid certificates")?;
     let rows = rows.query_map(params![now.as_second()], |row| {
         Ok((row.get(0)?, row.get(1)?))
     });
     rows.and_then(Iterator::collect)
-        .doing("listing living certificates")
+        .doing("listing valid certificates")
 }
 
 /// What was said with certificates that do not live any more counts for nothing.

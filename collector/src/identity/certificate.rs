@@ -50,9 +50,9 @@ impl fmt::Display for IssuedCertificate {
 #[derive(Debug, thiserror::Error)]
 pub enum NotRenewed {
     /// It was good when the connection was opened.
-    #[error("its certificate was revoked, or is over")]
+    #[error("its certificate is revoked or expired")]
     NotLiving,
-    #[error("it is not in the nodelist of its cluster any more, as most of its nodes report it")]
+    #[error("most nodes of its cluster no longer have it in their nodelist")]
     Left,
     #[error(transparent)]
     TooOften(#[from] TooOften),
@@ -224,7 +224,7 @@ fn keep(
                 ca.fingerprint()
             ],
         )
-        .doing("keeping a certificate")?;
+        .doing("saving a certificate")?;
     Ok(IssuedCertificate {
         serial: signed.serial,
         der: signed.der.to_vec(),
@@ -248,7 +248,7 @@ pub(super) fn living_until(
                 row.get(0)
             })
         })
-        .doing("looking for living certificates")?;
+        .doing("looking for valid certificates")?;
     until.map(time).transpose()
 }
 
@@ -264,7 +264,7 @@ pub(super) fn is_living(
             params![serial, now.as_second()],
             |row| row.get(0),
         )
-        .doing("looking for a living certificate")
+        .doing("looking for a valid certificate")
 }
 
 /// The token that the holder of this certificate enrolled with.

@@ -51,7 +51,7 @@ impl Identities {
             let sql = "UPDATE token SET asked_by = ?1 WHERE id = ?2";
             changes
                 .execute(sql, params![node.to_string(), new.id])
-                .doing("keeping who asked for a token")?;
+                .doing("saving who asked for a token")?;
             let sql = "UPDATE token SET revoked_unix_s = ?1 WHERE id IN (
                            SELECT id FROM token
                            WHERE kind = 'cluster_file' AND cluster = ?2 AND revoked_unix_s IS NULL

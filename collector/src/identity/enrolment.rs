@@ -78,11 +78,11 @@ pub enum NotEnrolled {
     #[error("its token {id} is for another cluster")]
     OtherCluster { id: String },
     #[error(
-        "{node} is not in the nodelist of its cluster, as most of its nodes report it: it can join once it is, or with a \
-         token of its own (`quorate-collector token create`)"
+        "{node} is not in the nodelist that most nodes of its cluster report: add it to the cluster first, or \
+         give it its own token (`quorate-collector token create`)"
     )]
     NotListed { node: NodeName },
-    #[error("its cluster has {MOST_NODES} nodes already, and can have no more")]
+    #[error("its cluster has reached the limit of {MOST_NODES} nodes")]
     TooMany,
     #[error(transparent)]
     TooOften(#[from] TooOften),
@@ -94,9 +94,9 @@ pub enum NotEnrolled {
     )]
     InDoubt { doubt: Doubt, key: String },
     #[error(
-        "the collector {known} (epoch {epoch}) decides for its cluster already, and {own} would be a second one: make \
-         this one an observer (`quorate-collector init --observer` in another state_dir), or let every node leave that one \
-         first (`quorate-agent leave {known}`)"
+        "collector {known} (epoch {epoch}) already decides for its cluster, so {own} cannot. Make this one an \
+         observer (`quorate-collector init --observer` in another state_dir), or first run `quorate-agent leave \
+         {known}` on every node"
     )]
     OtherAuthority {
         known: String,
@@ -104,9 +104,9 @@ pub enum NotEnrolled {
         own: String,
     },
     #[error(
-        "the cluster {name:?} with nodes of these names is known here under the id {known}, and not {said}. If its CA was \
-         replaced, or this is another cluster of that name, make it a token of its own: \
-         `quorate-collector token create --cluster {said}`"
+        "a cluster {name:?} with the same node names already has the id {known}, not {said}. If its CA was \
+         replaced, or this is another cluster, give it its own token: `quorate-collector token create --cluster \
+         {said}`"
     )]
     ReplacedCa {
         name: String,
@@ -163,7 +163,7 @@ impl Identities {
             check_number(changes, identity)?;
             spend(changes, &token, applicant)?;
             if revoke(changes, identity, NEW_MACHINE, now)? > 0 {
-                tracing::warn!("{identity} joined anew: its certificate of before is revoked");
+                tracing::warn!("{identity} joined again: its old certificate is revoked");
             }
             set_standing(changes, identity, NodeStanding::Enrolled, now)?;
             leave_former(changes, identity, applicant, now)?;

@@ -46,7 +46,7 @@ impl Identities {
         Ok(newest.map(|newest| Expiry {
             cluster: None,
             sentence: format!(
-                "the newest backup of the collector is of {}: make one with `quorate-collector backup FILE`",
+                "the newest backup of the collector is from {}: make one with `quorate-collector backup FILE`",
                 day(newest)
             ),
         }))
@@ -60,7 +60,8 @@ impl Identities {
                 endings.push(Expiry {
                     cluster: None,
                     sentence: format!(
-                        "the collector's CA ends on {}, and all certificates with it: begin with `quorate-collector ca rotate`",
+                        "the collector's CA expires on {}, and all certificates with it: begin with \
+                         `quorate-collector ca rotate`",
                         day(until)
                     ),
                 });
@@ -92,7 +93,8 @@ impl Identities {
             endings.push(Expiry {
                 cluster: identity.cluster().cloned(),
                 sentence: format!(
-                    "{name}'s file for `quorate` ends on {}: make a new one with `quorate-collector operator add {name}{options} --out FILE`",
+                    "{name}'s file for `quorate` expires on {}: make a new one with `quorate-collector operator \
+                     add {name}{options} --out FILE`",
                     day(until)
                 ),
             });
@@ -110,7 +112,7 @@ impl Identities {
         let ending = |(id, until)| Expiry {
             cluster: None,
             sentence: format!(
-                "the token {id} ends on {}: make a new one with `quorate-collector token create`",
+                "the token {id} expires on {}: make a new one with `quorate-collector token create`",
                 day(until)
             ),
         };
@@ -143,7 +145,8 @@ impl Identities {
             Ok(Expiry {
                 cluster: identity.cluster().cloned(),
                 sentence: format!(
-                    "{name} joined anew on {}: if nobody installed it anew, run `quorate-collector node revoke {name}`",
+                    "{name} joined as a new machine on {}: if nobody reinstalled it, run `quorate-collector node \
+                     revoke {name}`",
                     day(time(at)?)
                 ),
             })
@@ -159,19 +162,20 @@ impl Identities {
                 "SELECT DISTINCT cluster, name FROM approval JOIN nodelist USING (cluster, name)
                  WHERE said_yes = 0 AND since_unix_s > ?1",
             )
-            .doing("listing who waits")?;
+            .doing("listing join requests")?;
         let since = now.saturating_sub(ASKED_WITHIN).unwrap_or(Timestamp::MIN);
         let rows = rows.query_map(params![since.as_second()], |row| {
             Ok((row.get(0)?, row.get(1)?))
         });
         let rows: Vec<(String, String)> = rows
             .and_then(Iterator::collect)
-            .doing("listing who waits")?;
+            .doing("listing join requests")?;
         let waiting = rows.into_iter().map(|(cluster, name)| {
             Ok(Expiry {
                 cluster: Some(cluster_id(cluster)?),
                 sentence: format!(
-                    "{name} asks to join, and needs your yes: `journalctl -u 'quorate-agent*'` there says why, and the command"
+                    "{name} needs your approval to join: `journalctl -u 'quorate-agent*'` there shows the reason \
+                     and the command"
                 ),
             })
         });
@@ -185,13 +189,15 @@ impl Identities {
         soon: Timestamp,
     ) -> Result<Vec<(String, Timestamp)>, IdentityError> {
         let reader = self.reader();
-        let mut rows = reader.prepare_cached(sql).doing("listing what ends soon")?;
+        let mut rows = reader
+            .prepare_cached(sql)
+            .doing("listing what expires soon")?;
         let rows = rows.query_map(params![now.as_second(), soon.as_second()], |row| {
             Ok((row.get(0)?, row.get(1)?))
         });
         let rows: Vec<(String, i64)> = rows
             .and_then(Iterator::collect)
-            .doing("listing what ends soon")?;
+            .doing("listing what expires soon")?;
         let row = |(text, until)| Ok((text, time(until)?));
         rows.into_iter().map(row).collect()
     }
@@ -203,6 +209,8 @@ fn day(at: Timestamp) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
     use crate::authority::Duty;
 
@@ -220,20 +228,16 @@ mod tests {
         };
         assert_eq!(after(300), [""; 0]);
         let [only] = after(340).try_into().unwrap();
-        assert!(
-            only.starts_with("anna's file for `quorate` ends on 2028-01-15"),
-            "{only}"
-        );
+        expect!["anna's file for `quorate` expires on 2028-01-15: make a new one with `quorate-collector operator add anna --out FILE`"].assert_eq(&only);
         assert_eq!(after(366), [""; 0]);
         identities.backed_up(now).unwrap();
         assert_eq!(after(29), [""; 0]);
         let [backup] = after(30).try_into().unwrap();
-        let expect = "the newest backup of the collector is of 2027-01-15: ";
-        assert!(backup.starts_with(expect), "{backup}");
+        expect!["the newest backup of the collector is from 2027-01-15: make one with `quorate-collector backup FILE`"].assert_eq(&backup);
         identities
             .backed_up(now + SignedDuration::from_hours(24 * 3_640))
             .unwrap();
         let [ca] = after(3_640).try_into().unwrap();
-        assert!(ca.starts_with("the collector's CA ends on "), "{ca}");
+        expect!["the collector's CA expires on 2037-01-14, and all certificates with it: begin with `quorate-collector ca rotate`"].assert_eq(&ca);
     }
 }

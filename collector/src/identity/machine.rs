@@ -43,13 +43,13 @@ pub struct FormerProof {
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotTheMachine {
-    #[error("it signed with no key of Proxmox VE")]
+    #[error("it did not sign with a Proxmox VE node key")]
     NoProof,
-    #[error("its cluster has another CA than the one that is known here")]
+    #[error("its Proxmox VE CA differs from the known CA of its cluster")]
     OtherCa,
-    #[error("its certificate of Proxmox VE cannot be read")]
+    #[error("cannot read its Proxmox VE certificate")]
     Unreadable,
-    #[error("its certificate of Proxmox VE does not vouch for it")]
+    #[error("its Proxmox VE certificate does not prove its identity")]
     Unproven(#[source] webpki::Error),
 }
 

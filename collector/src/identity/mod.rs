@@ -54,25 +54,25 @@ const TRUST_CHANGES_A_MINUTE: u32 = 12;
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     #[error(
-        "{} is no collector's state directory yet: make it one with `quorate-collector init`", path.display()
+        "no collector is set up in {}: run `quorate-collector init`", path.display()
     )]
     NotMade { path: PathBuf },
     #[error(
-        "{} holds a collector already: it keeps its CA, its tokens and its nodes. \
-         For a new one, choose another state_dir", path.display()
+        "a collector is already set up in {}; nothing was changed. For a new one, choose another state_dir", path.display()
     )]
     MadeAlready { path: PathBuf },
-    #[error("{} cannot be made", path.display())]
+    #[error("cannot create {}", path.display())]
     MakeDir { path: PathBuf, source: io::Error },
-    #[error("{} can be written again: this collector has to be started anew to see what is written there", path.display())]
+    #[error("{} is writable again: the collector must restart to see changes there", path.display())]
     WritableAgain { path: PathBuf },
-    #[error("{} cannot be opened", path.display())]
+    #[error("cannot open {}", path.display())]
     Open {
         path: PathBuf,
         source: rusqlite::Error,
     },
     #[error(
-        "{} was written by a newer quorate-collector (its format is {found}, and {known} is known here): install that one",
+        "{} was written by a newer quorate-collector (format {found}; this version reads up to {known}): install \
+         the newer version",
         path.display()
     )]
     Newer {
@@ -86,25 +86,25 @@ pub enum IdentityError {
         source: rusqlite::Error,
     },
     #[error(
-        "identity.db holds {text:?}, which is no {what}: it was changed by hand, or is damaged"
+        "identity.db holds {text:?}, which is not a valid {what}: it was changed by hand, or is damaged"
     )]
     Damaged { what: &'static str, text: String },
     #[error(transparent)]
     Ca(#[from] CaError),
     #[error("identity.db holds no CA that signs: it was changed by hand, or is damaged")]
     NoCa,
-    #[error("this machine gives no random numbers")]
+    #[error("cannot get random numbers from the system")]
     NoRandom,
     #[error("cannot share the identities with the other members")]
     Store(#[from] DatabaseError),
     #[error(
-        "change {number} in the table identity_change is missing or not from a member. Delete rows that somebody made up; \
-         if there are none, set this member up anew with `quorate-collector member add`"
+        "change {number} in the table identity_change is missing or not from a member. Delete any forged rows; \
+         if there are none, set this member up again with `quorate-collector member add`"
     )]
     BrokenList { number: i64 },
     #[error(
-        "the store has lost changes that this member has. Repeat on another member what `quorate-collector audit` shows only here, \
-         then set this member up anew with `quorate-collector member add`"
+        "the store has lost changes that this member has. Repeat on another member what `quorate-collector \
+         audit` shows only here, then set this member up again with `quorate-collector member add`"
     )]
     LostChanges,
     #[error(
@@ -169,13 +169,13 @@ impl Identities {
             "INSERT INTO collector (one, id, epoch, duty, made_unix_s) VALUES (1, ?1, 1, ?2, ?3)",
             params![id, duty.as_str(), now.as_second()],
         )
-        .doing("keeping the collector's id")?;
+        .doing("saving the collector's id")?;
         for address in addresses {
             row.execute("INSERT INTO address (text) VALUES (?1)", params![address])
-                .doing("keeping an address")?;
+                .doing("saving an address")?;
         }
         audit::append(&row, &AuditActor::terminal(), "made the collector", now)?;
-        row.commit().doing("keeping the collector's id")?;
+        row.commit().doing("saving the collector's id")?;
         Self::open(state_dir)
     }
 
@@ -198,7 +198,7 @@ impl Identities {
             reader: Mutex::new(connect(&path, here)?),
             is_read_only: writer
                 .is_readonly("main")
-                .doing("looking whether it can be written")?,
+                .doing("checking that it is writable")?,
             writer: Mutex::new(writer),
             path,
         })
@@ -230,7 +230,7 @@ impl Identities {
                     "UPDATE collector SET backup_unix_s = ?1",
                     params![now.as_second()],
                 )
-                .doing("keeping when a backup was made")?;
+                .doing("saving when a backup was made")?;
             Ok(((), Some("made a backup".to_owned())))
         })
     }
@@ -240,7 +240,7 @@ impl Identities {
         let at: Option<i64> = self
             .reader()
             .query_row(sql, [], |row| row.get(0))
-            .doing("looking when a backup was made")?;
+            .doing("reading the time of the last backup")?;
         at.map(certificate::time).transpose()
     }
 

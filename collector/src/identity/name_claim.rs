@@ -64,12 +64,12 @@ impl Witnesses {
 pub enum Doubt {
     #[error("{node} was revoked")]
     Revoked { node: NodeName },
-    #[error("{node} does not prove to be the machine of that name: {why}")]
+    #[error("cannot verify that this machine is {node}: {why}")]
     OtherMachine { node: NodeName, why: NotTheMachine },
     #[error("too few nodes of its cluster confirm that {node} joins")]
     Unseen { node: NodeName },
     #[error(
-        "{node} was another machine until now: this one can join once that one stays silent, in {} min at most", SILENT_FOR.as_secs() / 60
+        "another machine is enrolled as {node}: if that one stays silent, this one can join in {} min at most", SILENT_FOR.as_secs() / 60
     )]
     Taken { node: NodeName },
 }

@@ -73,7 +73,7 @@ pub enum NodeError {
     Several { name: String, clusters: Vec<String> },
     #[error("no cluster here has the id or name {text:?}: see `quorate-collector node list`")]
     NoSuchCluster { text: String },
-    #[error("several clusters are called {name:?}: say which by its id ({})", ids.join(", "))]
+    #[error("several clusters are called {name:?}: choose one by its id ({})", ids.join(", "))]
     SeveralClusters { name: String, ids: Vec<String> },
     #[error(transparent)]
     Identity(#[from] IdentityError),
@@ -211,7 +211,7 @@ pub(super) fn set_standing(
                 now.as_second()
             ],
         )
-        .doing("keeping a node")?;
+        .doing("saving a node")?;
     Ok(())
 }
 
@@ -238,7 +238,7 @@ pub(super) fn add_cluster(
             "INSERT INTO cluster (id, name, since_unix_s) VALUES (?1, ?2, ?3)",
             params![cluster.id.as_str(), cluster.name, now.as_second()],
         )
-        .doing("keeping a cluster")?;
+        .doing("saving a cluster")?;
     Ok(())
 }
 
@@ -268,7 +268,7 @@ pub(super) fn keep_machine_ca(
             "UPDATE cluster SET machine_ca = ?1 WHERE id = ?2",
             params![ca.as_ref(), cluster.as_str()],
         )
-        .doing("keeping a cluster's CA")?;
+        .doing("saving a cluster's CA")?;
     Ok(())
 }
 

@@ -15,9 +15,7 @@ const TOKENS: u32 = 20;
 const REMEMBERED_S: i64 = 30 * 86_400;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "it asks too often: it got {most} {what} within an hour, and gets no more before that hour is over"
-)]
+#[error("it reached the limit of {most} {what} an hour; try again later")]
 pub struct TooOften {
     most: u32,
     what: &'static str,
@@ -72,6 +70,6 @@ pub(super) fn forget_certificates(
             "DELETE FROM certificate WHERE not_after_unix_s < ?1 AND identity LIKE 'quorate://%/node/%'",
             params![now.as_second() - REMEMBERED_S],
         )
-        .doing("forgetting old certificates")?;
+        .doing("deleting old certificates")?;
     Ok(())
 }

@@ -114,11 +114,11 @@ fn joined_by(changes: &Transaction<'_>, node: &Identity) -> Result<Vec<Identity>
             "SELECT DISTINCT identity FROM certificate JOIN token ON token.id = certificate.token
              WHERE token.asked_by = ?1 AND certificate.revoked_unix_s IS NULL ORDER BY identity",
         )
-        .doing("looking who joined with a token")?;
+        .doing("listing the nodes that joined with a token")?;
     let rows = rows.query_map(params![node.to_string()], |row| row.get(0));
     let rows: Vec<String> = rows
         .and_then(Iterator::collect)
-        .doing("looking who joined with a token")?;
+        .doing("listing the nodes that joined with a token")?;
     let known = rows.into_iter().map(|text| {
         Identity::parse(&text).map_err(|_| IdentityError::Damaged {
             what: "identity",
@@ -138,7 +138,7 @@ fn is_known_to_its_cluster(
             params![node.to_string()],
             |row| row.get(0),
         )
-        .doing("looking who has spoken")?;
+        .doing("listing the nodes that have connected")?;
     match node.cluster() {
         Some(cluster) if has_spoken => is_listed(changes, cluster, node.name()),
         _ => Ok(false),

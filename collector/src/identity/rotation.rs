@@ -73,19 +73,17 @@ pub struct Trust {
 
 #[derive(Debug, thiserror::Error)]
 pub enum RotationError {
-    #[error(
-        "another CA is on its way already: `quorate-collector ca show` says what is to be done next"
-    )]
+    #[error("a CA rotation is already in progress: `quorate-collector ca show` has the next step")]
     OnItsWay,
     #[error("no new CA is waiting: make one with `quorate-collector ca rotate`")]
     NoneWaiting,
-    #[error("no CA is leaving: `quorate-collector ca show` says how it stands")]
+    #[error("there is no old CA to retire: see `quorate-collector ca show`")]
     NoneLeaving,
     #[error(
-        "the collector's own certificate still comes from the old CA: `quorate-collector ca switch` comes first"
+        "the collector's own certificate still comes from the old CA: run `quorate-collector ca switch` first"
     )]
     NotSwitched,
-    #[error("they would lose the collector: {}", list(lost))]
+    #[error("these would lose access to the collector: {}", list(lost))]
     Lost { lost: Vec<LostDependent> },
     #[error(transparent)]
     Identity(#[from] IdentityError),
@@ -341,7 +339,7 @@ fn stand(
             "UPDATE ca SET standing = ?1, since_unix_s = ?2 WHERE number = ?3",
             params![standing.as_str(), now.as_second(), ca.number],
         )
-        .doing("keeping what a CA is for")?;
+        .doing("saving what a CA is for")?;
     Ok(())
 }
 

@@ -108,10 +108,16 @@ fn a_database_of_a_newer_version_is_refused() {
     let database = Connection::open(dir.path().join(DATABASE)).unwrap();
     database.execute_batch("PRAGMA user_version = 99").unwrap();
     let refused = Identities::open(dir.path()).unwrap_err();
-    let text = refused.to_string();
     assert!(
-        text.contains("its format is 99, and 5 is known here"),
-        "{text}"
+        matches!(
+            refused,
+            IdentityError::Newer {
+                found: 99,
+                known: 5,
+                ..
+            }
+        ),
+        "{refused}"
     );
 }
 

@@ -91,15 +91,13 @@ pub struct NewToken {
 pub enum TokenError {
     #[error("there is no token {id}: see `quorate-collector token list`")]
     NoSuch { id: String },
-    #[error("no token can be made")]
+    #[error("cannot create a token")]
     Mint(#[source] BadToken),
-    #[error("a token cannot live for {} s", lifetime.as_secs())]
+    #[error("{} s is not a valid lifetime for a token", lifetime.as_secs())]
     Lifetime { lifetime: Duration },
-    #[error("the certificate of the node that asks was revoked, or is over")]
+    #[error("the requesting node's certificate is revoked or expired")]
     NotLiving,
-    #[error(
-        "the node that asks is not in the nodelist of its cluster, as most of its nodes report it"
-    )]
+    #[error("the requesting node is not in the nodelist that most nodes of its cluster report")]
     NotListed,
     #[error(transparent)]
     TooOften(#[from] TooOften),
@@ -160,9 +158,9 @@ impl Identities {
                     WHERE revoked_unix_s IS NULL AND not_after_unix_s > ?1 AND coalesce(uses_left, 1) > 0
                  )",
             )
-            .doing("looking for good tokens")?;
+            .doing("looking for valid tokens")?;
         row.query_row(params![now.as_second()], |row| row.get(0))
-            .doing("looking for good tokens")
+            .doing("looking for valid tokens")
     }
 
     /// Whoever joins with it knows the collector by the CA that signs now.
@@ -205,7 +203,7 @@ pub(super) fn keep(
                 uses
             ],
         )
-        .doing("keeping a token")?;
+        .doing("saving a token")?;
     Ok(())
 }
 
@@ -232,7 +230,7 @@ pub(super) fn forget_old(changes: &Transaction<'_>, now: Timestamp) -> Result<()
                   AND certificate.revoked_unix_s IS NULL AND certificate.not_after_unix_s > ?2)",
             params![now.as_second() - REMEMBERED_S, now.as_second()],
         )
-        .doing("forgetting old tokens")?;
+        .doing("deleting old tokens")?;
     Ok(())
 }
 

@@ -405,8 +405,7 @@ impl Actor {
         match trouble {
             Some(why) => tracing::error!(
                 %cluster,
-                "the ledger cannot be written: {why}; no event is acknowledged until it can, and what nodes report is \
-                 kept in memory only"
+                "the ledger cannot be written: {why}; events are not acknowledged, and reports stay in memory only"
             ),
             None => tracing::info!(%cluster, "the ledger can be written again"),
         }

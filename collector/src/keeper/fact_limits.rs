@@ -66,7 +66,7 @@ impl FactSizes {
 /// `it is not kept: with it, the facts of this node would take 40 MiB of memory, and the limit is 32 MiB`
 pub(super) fn not_kept(whose: &str, bytes: usize, most: usize) -> String {
     format!(
-        "it is not kept: with it, {whose} would take {} MiB of memory, and the limit is {} MiB",
+        "dropped: {whose} would take {} MiB of memory, and the limit is {} MiB",
         bytes.div_ceil(1 << 20),
         most.div_ceil(1 << 20)
     )

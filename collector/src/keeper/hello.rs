@@ -75,7 +75,7 @@ pub fn check(
         return Err(StreamRefusal::field("hello.cluster.name", why));
     }
     if !is_uuid(&hello.boot_id) {
-        let why = format!("{} is not a UUID in small letters", quoted(&hello.boot_id));
+        let why = format!("{} is not a lower-case UUID", quoted(&hello.boot_id));
         return Err(StreamRefusal::field("hello.boot_id", why));
     }
     let length = hello.spool_id.len();
@@ -93,10 +93,7 @@ pub fn check(
     if let Some(authority) = &hello.authority
         && !is_uuid(&authority.collector)
     {
-        let why = format!(
-            "{} is not a UUID in small letters",
-            quoted(&authority.collector)
-        );
+        let why = format!("{} is not a lower-case UUID", quoted(&authority.collector));
         return Err(StreamRefusal::field("hello.authority.collector", why));
     }
     Ok(Greeting {
@@ -146,7 +143,7 @@ fn check_numbers(first: u64, next: u64) -> Result<(), StreamRefusal> {
         return Err(StreamRefusal::field("hello.spool_next", why));
     }
     if next > MAX_NUMBER {
-        let why = format!("{next} is no number that a spool can come to");
+        let why = format!("{next} is too large for an event number");
         return Err(StreamRefusal::field("hello.spool_next", why));
     }
     Ok(())
@@ -154,7 +151,7 @@ fn check_numbers(first: u64, next: u64) -> Result<(), StreamRefusal> {
 
 pub(super) fn boottime(boottime_ms: u64) -> Result<u64, StreamRefusal> {
     if boottime_ms > MAX_BOOTTIME_MS {
-        let why = format!("{boottime_ms} ms is longer than any node was up");
+        let why = format!("{boottime_ms} ms is not a plausible uptime");
         return Err(StreamRefusal::field("boottime_ms", why));
     }
     Ok(boottime_ms)
@@ -173,9 +170,9 @@ fn check_version(agent: &str, collector: &str) -> Result<(), StreamRefusal> {
     {
         return Ok(());
     } else if theirs < ours {
-        "bring the agent up to date"
+        "upgrade the agent"
     } else {
-        "bring the collector up to date first"
+        "upgrade the collector first"
     };
     Err(StreamRefusal::Version {
         agent: agent.to_owned(),
@@ -227,12 +224,12 @@ mod tests {
 
     #[test]
     fn agents_that_are_too_old_or_too_new_are_refused_by_name_with_what_to_do() {
-        version("1.1.0", "version 1.1.0 and the collector 1.4.0");
-        version("1.1.0", "bring the agent up to date");
-        version("0.4.0", "bring the agent up to date");
-        version("1.6.0", "version 1.6.0 and the collector 1.4.0");
-        version("1.6.0", "bring the collector up to date first");
-        version("2.4.0", "bring the collector up to date first");
+        version("1.1.0", "1.1.0 is not compatible with collector 1.4.0");
+        version("1.1.0", "upgrade the agent");
+        version("0.4.0", "upgrade the agent");
+        version("1.6.0", "1.6.0 is not compatible with collector 1.4.0");
+        version("1.6.0", "upgrade the collector first");
+        version("2.4.0", "upgrade the collector first");
     }
 
     #[test]

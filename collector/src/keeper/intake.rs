@@ -171,7 +171,10 @@ impl Intake {
     ) -> Result<DecodedMessage, StreamRefusal> {
         check_count("delta.facts", &delta.facts)?;
         if delta.revision <= delta.base {
-            let why = format!("{} is not behind base, {}", delta.revision, delta.base);
+            let why = format!(
+                "{} must be greater than base, {}",
+                delta.revision, delta.base
+            );
             return Err(StreamRefusal::field("delta.revision", why));
         }
         if self.revision != Some(delta.base) {
@@ -244,7 +247,7 @@ impl Intake {
             return Err(StreamRefusal::field("heartbeat.age_s", why));
         }
         if jiff::Timestamp::from_millisecond(wire.unix_ms).is_err() {
-            let why = format!("{} ms since 1970 is no time", wire.unix_ms);
+            let why = format!("{} ms since 1970 is not a valid time", wire.unix_ms);
             return Err(StreamRefusal::field("heartbeat.unix_ms", why));
         }
         let is_same = self.revision == Some(wire.revision);
@@ -291,7 +294,7 @@ impl Intake {
                 Some(_) | None => number,
             };
             if number == 0 || last < number || last > MAX_NUMBER {
-                let why = format!("{number} to {last} are no numbers of a spool");
+                let why = format!("{number} to {last} is not a valid range of event numbers");
                 return Err(StreamRefusal::field("events.number", why));
             }
             let worth = LateEventKind::from_event(&event);
@@ -317,8 +320,8 @@ impl Intake {
 
     fn here(&self) -> String {
         match self.revision {
-            Some(revision) => format!("and revision {revision} is here"),
-            None => "and no report is here that it could build on".to_owned(),
+            Some(revision) => format!("but the collector has revision {revision}"),
+            None => "but the collector has no report yet".to_owned(),
         }
     }
 }

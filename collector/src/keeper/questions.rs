@@ -12,7 +12,7 @@ use super::{ANSWER_WITHIN_MS, MAX_QUESTIONS, Now, StreamId};
 pub enum QuestionError {
     #[error("{node} is not connected")]
     NotConnected { node: NodeName },
-    #[error("{MAX_QUESTIONS} questions to {node} wait for their answers already")]
+    #[error("{node} already has {MAX_QUESTIONS} unanswered questions")]
     TooMany { node: NodeName },
     #[error("{node} did not answer within {seconds} s")]
     Late { node: NodeName, seconds: u64 },
@@ -20,7 +20,7 @@ pub enum QuestionError {
     Ended { node: NodeName },
     #[error("{node} cannot answer: {why}")]
     Failed { node: NodeName, why: String },
-    #[error("the collector ends")]
+    #[error("the collector is stopping")]
     Ends,
 }
 

@@ -16,38 +16,36 @@ pub enum StreamRefusal {
     #[error("the certificate is of cluster {certified}, and hello says {said}")]
     OtherCluster { certified: String, said: String },
     #[error(
-        "the agent has version {agent} and the collector {collector}, which takes agents up to two minor versions \
-         older and one newer: {remedy}"
+        "agent {agent} is not compatible with collector {collector}: {remedy}. An agent can be two minor \
+         versions older, or one newer"
     )]
     Version {
         agent: String,
         collector: String,
         remedy: &'static str,
     },
-    #[error(
-        "events.number: {got} where {wanted} must come; what is missing must be told as missing"
-    )]
+    #[error("events.number: got {got}, expected {wanted}; a gap must be reported as missing")]
     Gap { wanted: u64, got: u64 },
     #[error("a newer stream of {node} took its place")]
     Newer { node: NodeName },
     #[error("the certificate of {node} was revoked")]
     Revoked { node: NodeName },
     #[error(
-        "{node} is not in the nodelist of its cluster any more, as most of its nodes report it: if it belongs there, put it \
-         back into /etc/pve/corosync.conf"
+        "most nodes of the cluster no longer have {node} in their nodelist: if this is a mistake, put it back \
+         into /etc/pve/corosync.conf"
     )]
     Left { node: NodeName },
-    #[error("nothing was heard on this stream for {seconds} s")]
+    #[error("received nothing on this stream for {seconds} s")]
     Silent { seconds: u64 },
-    #[error("the agent does not take what the collector sends")]
+    #[error("the agent does not read what the collector sends")]
     DoesNotRead,
     #[error("{why}")]
     NoMemory { why: String },
     #[error(
-        "events were not taken while the ledger could not be written: connect again and send them again"
+        "events were not saved while the ledger was not writable: reconnect and send them again"
     )]
     EventsNotTaken,
-    #[error("the collector ends")]
+    #[error("the collector is stopping")]
     Ends,
 }
 

@@ -60,14 +60,15 @@ pub enum AppendOutcome {
 
 #[derive(Debug, thiserror::Error)]
 pub enum LedgerError {
-    #[error("the ledger {} cannot be opened", path.display())]
+    #[error("cannot open the ledger {}", path.display())]
     Open {
         path: PathBuf,
         source: rusqlite::Error,
     },
     #[error(
-        "the ledger {} was written by a newer version of Quorate (its form is {found}, this program knows up to {known}): \
-         run that version, or put back {0}.form-{known}, the copy from before (quorate-collector(8) and docs/operate.md say how)",
+        "the ledger {} was written by a newer version of Quorate (format {found}; this version reads up to \
+         {known}). Run the newer version, or restore {0}.form-{known}, the copy from before the upgrade (see \
+         quorate-collector(8) and docs/operate.md)",
         path.display()
     )]
     Newer {
@@ -76,30 +77,30 @@ pub enum LedgerError {
         known: i64,
     },
     #[error(
-        "the ledger {} is damaged ({what}): put back a copy of the file, or move it away and let the agents tell again \
-         what they still have; then start the collector again",
+        "the ledger {} is damaged ({what}): restore a copy or move it away, then restart the collector. The \
+         agents resend the events that they still have",
         path.display()
     )]
     Damaged { path: PathBuf, what: String },
-    #[error("the copy {} of the ledger cannot be made before its form is changed", path.display())]
+    #[error("cannot copy the ledger to {} before upgrading its format", path.display())]
     Copy {
         path: PathBuf,
         source: rusqlite::Error,
     },
-    #[error("the ledger cannot be read")]
+    #[error("cannot read the ledger")]
     Read { source: DatabaseError },
-    #[error("{} cannot be synced", path.display())]
+    #[error("cannot sync {}", path.display())]
     Sync {
         path: PathBuf,
         source: std::io::Error,
     },
-    #[error("the thread that writes the ledger cannot be started")]
+    #[error("cannot start the thread that writes the ledger")]
     Writer { source: std::io::Error },
     #[error("{why}")]
     Closed { why: String },
     #[error("the ledger does not answer: {why}")]
     NoAnswer { why: String },
-    #[error("decisions up to {oldest} are not kept one by one any more: take the snapshot")]
+    #[error("decisions up to {oldest} were compacted: read the snapshot")]
     TooOld { oldest: Revision },
 }
 

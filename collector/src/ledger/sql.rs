@@ -141,7 +141,7 @@ impl SqlLedger {
                     let _ = tokio::time::timeout(RETAIN_EVERY, kept_small).await;
                 }
                 Err(error) => {
-                    tracing::error!("old events cannot be taken out of the ledger: {error}");
+                    tracing::error!("cannot delete old events from the ledger: {error}");
                     tokio::time::sleep(RETAIN_EVERY).await;
                 }
             }
@@ -158,9 +158,9 @@ impl SqlLedger {
         loop {
             match self.retain(retention, now_unix_ms).await {
                 Ok(0) => self.is_too_large(retention.max_bytes).await,
-                Ok(count) => tracing::info!("{count} old events were taken out of the ledger"),
+                Ok(count) => tracing::info!("deleted {count} old events from the ledger"),
                 Err(error) => {
-                    tracing::error!("old events cannot be taken out of the ledger: {error}");
+                    tracing::error!("cannot delete old events from the ledger: {error}");
                     tokio::time::sleep(SIZE_EVERY).await;
                 }
             }
@@ -220,7 +220,7 @@ impl SqlLedger {
     }
 }
 
-const GONE: &str = "its writer has ended";
+const GONE: &str = "its writer thread stopped";
 
 #[tonic::async_trait]
 impl Ledger for SqlLedger {

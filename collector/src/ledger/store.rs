@@ -47,7 +47,9 @@ impl LedgerStore {
             opened => place(opened),
         };
         if let StoreState::Closed { why, .. } = &place {
-            tracing::error!("{why}; the collector watches from memory, and acknowledges no event");
+            tracing::error!(
+                "{why}; monitoring continues in memory, and events are not acknowledged"
+            );
         }
         let (can_write, _) = watch::channel(matches!(place, StoreState::Open(_)));
         Ok(Self {
@@ -186,6 +188,8 @@ impl Ledger for LedgerStore {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[tokio::test]
@@ -198,9 +202,7 @@ mod tests {
         assert!(!*store.can_write().borrow());
         let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
         let error = store.snapshot(&cluster).await.unwrap_err().to_string();
-        for word in ["is damaged", "not a database", "put back a copy", "start"] {
-            assert!(error.contains(word), "{word}: {error}");
-        }
+        expect!["the ledger FILE is damaged (file is not a database): restore a copy or move it away, then restart the collector. The agents resend the events that they still have"].assert_eq(&error.replace(path.to_str().unwrap(), "FILE"));
         let decision = Arc::new(Decision {
             id: crate::ledger::decision::DecisionId {
                 writer: 1,

@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use expect_test::expect;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
@@ -305,7 +306,7 @@ async fn a_file_of_a_newer_version_is_refused_with_the_reason() {
     let error = SqlLedger::open(&path).unwrap_err();
     assert!(matches!(error, LedgerError::Newer { found: 99, .. }));
     let text = error.to_string();
-    assert!(text.contains("was written by a newer version"), "{text}");
+    expect!["the ledger FILE was written by a newer version of Quorate (format 99; this version reads up to 8). Run the newer version, or restore FILE.form-8, the copy from before the upgrade (see quorate-collector(8) and docs/operate.md)"].assert_eq(&text.replace(path.to_str().unwrap(), "FILE"));
 }
 
 #[tokio::test]

@@ -87,7 +87,9 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
 impl MemberPulse {
     fn once(&mut self) -> Result<()> {
         let (identities, began) = (Arc::clone(&self.identities), Instant::now());
-        let (own, store) = identities.membership().context("this is no member")?;
+        let (own, store) = identities
+            .membership()
+            .context("this collector is not a member")?;
         // First: a member that may have missed a revocation keeps no cluster.
         identities.catch_up()?;
         let (members, ca_key) = (identities.members()?, identities.newest_ca_key()?);

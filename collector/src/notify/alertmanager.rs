@@ -59,7 +59,7 @@ fn is_whole(row: &AlertmanagerRow) -> Vec<KeyConflict> {
     if row.token.is_set() && row.password.is_set() {
         found.push(KeyConflict::new(
             "token",
-            "does not go with `password`: one of them is enough",
+            "conflicts with `password`: set only one of them",
         ));
     }
     found

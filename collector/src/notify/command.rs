@@ -42,7 +42,7 @@ fn arguments(value: &Value<'_>) -> Taken<Vec<String>> {
         "a list of at most 64 arguments in quotes; no secrets: others on this machine see them";
     let arguments = texts(value, ALLOWED)?;
     if arguments.len() > MAX_ARGUMENTS || arguments.iter().any(|text| text.contains('\0')) {
-        return Err(refused(ALLOWED, "another one"));
+        return Err(refused(ALLOWED, "something else"));
     }
     Ok(arguments.into_iter().map(str::to_owned).collect())
 }
@@ -67,7 +67,7 @@ impl Receiver for CommandRow {
         };
         let program = self.program.clone().ok_or_else(|| wrong("is missing"))?;
         if !program.is_file() {
-            return Err(wrong("is not there"));
+            return Err(wrong("does not exist"));
         }
         Ok(Box::new(CommandChat {
             program,
@@ -138,6 +138,6 @@ mod tests {
             ..CommandRow::default()
         };
         let error = row.open().unwrap_err().to_string();
-        expect!["`program` of receiver \"page\" is not there"].assert_eq(&error);
+        expect![[r#"`program` of receiver "page" does not exist"#]].assert_eq(&error);
     }
 }

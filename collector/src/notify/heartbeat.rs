@@ -48,16 +48,16 @@ impl HeartbeatConditions {
         loop {
             pace.tick().await;
             let why = match self.ailment().await {
-                Some(why) => Some(format!("the heartbeat is held back: {why}")),
+                Some(why) => Some(format!("heartbeat paused: {why}")),
                 None => self
                     .call(&request)
                     .await
-                    .map(|why| format!("the heartbeat is not taken: {why}")),
+                    .map(|why| format!("heartbeat failed: {why}")),
             };
             if why != said {
                 match &why {
                     Some(why) => tracing::error!("{why}"),
-                    None => tracing::info!("the heartbeat goes on"),
+                    None => tracing::info!("heartbeat resumed"),
                 }
             }
             said = why;
@@ -75,7 +75,7 @@ impl HeartbeatConditions {
     /// Why not all is well.
     async fn ailment(&self) -> Option<String> {
         if !*self.can_write.borrow() {
-            return Some("the ledger cannot be written".to_owned());
+            return Some("cannot write the ledger".to_owned());
         }
         let oldest = Timestamp::now().as_millisecond() - RECEIVER_MAY_FAIL_MS;
         let fails = self
@@ -84,12 +84,12 @@ impl HeartbeatConditions {
             .into_iter()
             .find(|receiver| (1..oldest).contains(&receiver.failing_since_unix_ms));
         if let Some(receiver) = fails {
-            return Some(format!("nothing arrives at receiver {}", receiver.name));
+            return Some(format!("delivery to receiver {} fails", receiver.name));
         }
         let keepers = self.keepers.all().await;
         let mut views = keepers.iter().map(|(_, keeper)| keeper.view());
         let silent = views.find(|view| is_out_of_sight(view))?;
-        Some(format!("no agent of cluster {} is heard", silent.name))
+        Some(format!("no agent of cluster {} reports", silent.name))
     }
 }
 

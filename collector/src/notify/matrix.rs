@@ -38,7 +38,7 @@ fn is_whole(row: &MatrixRow) -> Vec<settings::KeyConflict> {
         ("room_id", !row.room_id.is_empty()),
     ]);
     if !row.room_id.is_empty() && !row.room_id.starts_with('!') {
-        let why = "must be a room's id, which begins with !: an alias is not taken";
+        let why = "must be a room id, which begins with !, not an alias";
         found.push(settings::KeyConflict::new("room_id", why));
     }
     found

@@ -75,7 +75,7 @@ impl ReceiverTables {
                 continue;
             }
             if let Some(other) = kinds.insert(name.to_owned(), named.kind) {
-                let why = format!("{name:?} is the name of another one, of [[receiver.{other}]]");
+                let why = format!("{name:?} is already used by a [[receiver.{other}]]");
                 found.push(KeyConflict::new(named.name_key, why).in_row(named.row));
             }
         }

@@ -85,7 +85,7 @@ pub(super) fn web_address(value: &Value<'_>) -> Taken<String> {
     if is_good {
         Ok(address.trim_end_matches('/').to_owned())
     } else {
-        Err(refused(ALLOWED, "another one"))
+        Err(refused(ALLOWED, "something else"))
     }
 }
 
@@ -106,7 +106,7 @@ pub(super) fn name(value: &Value<'_>) -> Taken<String> {
 
 /// A name, an id or a channel of a service: one line, no blanks around it; "" stands for none.
 pub(super) fn word(value: &Value<'_>) -> Taken<String> {
-    const ALLOWED: &str = "one line of at most 256 letters in quotes";
+    const ALLOWED: &str = "one line of at most 256 characters in quotes";
     let word = text(value, ALLOWED)?;
     let is_word = word.trim() == word && word.len() <= 256 && !word.chars().any(char::is_control);
     if is_word {
@@ -142,11 +142,11 @@ pub(super) fn url_or_token(
     match (url.is_set(), token.is_set()) {
         (true, true) => vec![KeyConflict::new(
             "url",
-            "does not go with `token`: one of them is enough",
+            "conflicts with `token`: set only one of them",
         )],
         (false, false) => vec![KeyConflict::new(
             "token",
-            "is missing; `url` would do as well",
+            "is missing: set it, or set `url`",
         )],
         (false, true) => unset(with_token, "is missing: `token` needs it"),
         (true, false) => Vec::new(),

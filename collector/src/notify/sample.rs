@@ -52,7 +52,7 @@ pub(crate) fn switch_down() -> Message {
 
 pub(crate) fn node_down() -> Message {
     Message {
-        quorum: "7 of 8 votes, 5 needed, margin 2".to_owned(),
+        quorum: "7 of 8 votes, 5 needed, can lose 2".to_owned(),
         evidence: vec!["pve-01: pve-03 is not in the membership, 31 s ago".to_owned()],
         ..sample(
             "corosync-node-left",

@@ -66,7 +66,7 @@ pub(crate) enum SecretError {
         source: std::io::Error,
     },
     #[error(
-        "`{key}` of receiver {receiver:?} stands in the variable {name}, which is not set in the collector's environment"
+        "`{key}` of receiver {receiver:?} refers to the variable {name}, which is not set in the collector's environment"
     )]
     NotSet {
         receiver: String,
@@ -157,7 +157,7 @@ pub(crate) fn secret(value: &Value<'_>) -> Taken<Secret> {
         is_name.then(|| name.to_owned())
     };
     // Not the value itself: it may be the secret, with a mistake in its prefix.
-    let wrong = || refused(ALLOWED, "something else behind the colon");
+    let wrong = || refused(ALLOWED, "a prefix with an invalid path or name");
     match text.split_once(':') {
         _ if text.is_empty() => Ok(Secret::Unset),
         Some(("file", path)) if path.starts_with('/') => Ok(Secret::File(PathBuf::from(path))),

@@ -59,7 +59,7 @@ fn is_whole(row: &SlackRow) -> Vec<KeyConflict> {
     found.extend(url_or_token(&row.url, &row.token, with_token));
     found.extend(missing(&[("api", !row.api.is_empty())]));
     if row.url.is_set() && !row.channel.is_empty() {
-        let why = "does not go with `url`: an incoming webhook has its own channel";
+        let why = "conflicts with `url`: an incoming webhook has its own channel";
         found.push(KeyConflict::new("channel", why));
     }
     found

@@ -71,7 +71,7 @@ impl Receiver for TelegramRow {
             return Err(SecretError::Wrong {
                 receiver: self.name.clone(),
                 key: "token",
-                why: "is no token of a bot: these are like 123456:AbC-dEf",
+                why: "is not a bot token, which looks like 123456:AbC-dEf",
             });
         }
         Ok(Box::new(Telegram {

@@ -79,7 +79,8 @@ impl Template {
             && let Err(error) = serde_json::from_str::<Json>(&body)
         {
             return Err(format!(
-                "what {} makes is no JSON: {error}. {{{{ headline }}}} stands there with its quotes already; two texts are one by ~",
+                "the output of {} is not JSON: {error}. {{{{ headline }}}} already includes its quotes; join two \
+                 strings with ~",
                 self.name
             ));
         }
@@ -121,6 +122,7 @@ fn trial(message: &Message) -> OutgoingMessage<'_> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
     use model::alert::MessageKind;
 
     use crate::notify::testing::{message, sending};
@@ -140,10 +142,7 @@ mod tests {
         assert_eq!(body["loud"], true);
         assert_eq!(body["seen"][0], "pve-01: eno2: no carrier, 4 s ago");
         let text = body["text"].as_str().unwrap();
-        assert!(
-            text.ends_with("(8 of 8 votes, 5 needed, can lose 3)"),
-            "{text}"
-        );
+        expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3)"].assert_eq(text);
     }
 
     #[test]
@@ -183,7 +182,7 @@ mod tests {
             ("{{ headline ", "syntax error"),
             (
                 r#"{"text": "{{ headline }}"}"#,
-                "what sms.json makes is no JSON",
+                "the output of sms.json is not JSON",
             ),
             (
                 r#"{"first": {{ evidence[0] }}}"#,

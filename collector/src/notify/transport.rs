@@ -26,7 +26,7 @@ pub(crate) struct Transport {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TransportError {
-    #[error("HTTP cannot be spoken")]
+    #[error("cannot set up the HTTP client")]
     Client(#[source] reqwest::Error),
 }
 
@@ -67,9 +67,9 @@ impl Transport {
     async fn http(&self, request: &HttpRequest) -> Result<ChatAnswer, String> {
         let failed = |error: reqwest::Error| {
             let why = if error.is_timeout() {
-                "it took longer than 10 s"
+                "timed out after 10 s"
             } else if self.trusts_nobody && request.url.starts_with("https:") {
-                "this system trusts no certificate, install ca-certificates"
+                "this system has no CA certificates, install ca-certificates"
             } else if error.is_connect() {
                 "no connection"
             } else {
@@ -78,7 +78,7 @@ impl Transport {
             words(why, &error.without_url())
         };
         let method = reqwest::Method::from_bytes(request.method.as_bytes());
-        let method = method.map_err(|_| format!("{} is no method of HTTP", request.method))?;
+        let method = method.map_err(|_| format!("{} is not an HTTP method", request.method))?;
         let mut going = self.http.request(method, &request.url);
         for (name, value) in &request.headers {
             going = going.header(*name, value);
@@ -100,7 +100,10 @@ impl Transport {
                 Ok(None) => break,
                 // The status says what became of the message, also where the rest never ends; at worst there is no receipt.
                 Err(error) => {
-                    tracing::debug!("{}", words("the answer broke off", &error.without_url()));
+                    tracing::debug!(
+                        "{}",
+                        words("the answer is incomplete", &error.without_url())
+                    );
                     break;
                 }
             }

@@ -41,7 +41,7 @@ settings::keys! {
 fn is_whole(row: &WebhookRow) -> Vec<KeyConflict> {
     let mut found = missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())]);
     if row.template.is_none() && row.content_type != JSON {
-        let why = "is of what a template makes, and there is none: name one, or take it out";
+        let why = "needs `template`: set that, or remove this key";
         found.push(KeyConflict::new("content_type", why));
     }
     found
@@ -88,7 +88,7 @@ impl Receiver for WebhookRow {
             return Err(SecretError::Wrong {
                 receiver: self.name.clone(),
                 key: "key",
-                why: "must have at least 16 letters: `openssl rand -hex 32` makes one",
+                why: "must have at least 16 characters: `openssl rand -hex 32` makes one",
             });
         }
         let template = self.template.as_ref();
@@ -142,7 +142,7 @@ impl Webhook {
         match template.fill(&told) {
             Ok(body) => (&self.content_type, body),
             Err(why) => {
-                tracing::warn!("a message goes out as plain JSON: {why}");
+                tracing::warn!("the template failed, sending plain JSON: {why}");
                 (JSON, told.to_string())
             }
         }
@@ -170,6 +170,8 @@ fn header(key: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+use expect_test::expect;
+
     use crate::notify::testing::{BodyOf as _, Try};
 
     use super::*;
@@ -199,8 +201,7 @@ mod tests {
         assert_eq!(body["to"], "+43123456789");
         assert_eq!(body["urgent"], true);
         let text = body["text"].as_str().unwrap();
-        assert!(text.starts_with("CRITICAL test: this is a test: switch sw-b is down"));
-        assert!(text.ends_with(" (8 of 8 votes, 5 needed, can lose 3)"));
+expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3)"].assert_eq(text);
     }
 
     #[test]

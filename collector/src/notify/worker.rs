@@ -130,7 +130,7 @@ impl Worker {
             Some(DeliveryOutcome::Delivered { receipt }) => {
                 state.backoff.reset();
                 if self.health.arrived(&self.receiver.name) {
-                    tracing::info!(receiver = self.receiver.name, "alerts arrive again");
+                    tracing::info!(receiver = self.receiver.name, "alert delivery works again");
                 }
                 self.arrived(state, &next, receipt).await;
             }
@@ -138,7 +138,8 @@ impl Worker {
                 self.failed(state, &next, after, &why).await
             }
             Some(DeliveryOutcome::FirstIsGone) => {
-                let why = "it has no message of that name, though none was named";
+                let why =
+                    "the receiver reports a missing earlier message, but this alert refers to none";
                 self.failed(state, &next, None, why).await;
             }
             Some(DeliveryOutcome::Refused { why }) => {
@@ -216,7 +217,7 @@ impl Worker {
         tracing::error!(
             receiver = self.receiver.name,
             incident = next.owed.message.incident,
-            "an alert is given up: {}",
+            "giving up on an alert: {}",
             self.masked(&why)
         );
         // Whoever refuses a message is there.
@@ -331,7 +332,7 @@ impl Worker {
 
 fn broke_down() -> DeliveryOutcome {
     DeliveryOutcome::Refused {
-        why: "this program broke down over it; this is a bug in it, please report it".to_owned(),
+        why: "sending it panicked; this is a bug, please report it".to_owned(),
     }
 }
 

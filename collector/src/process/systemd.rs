@@ -38,14 +38,14 @@ const TRIED: &str = "tried-whether-the-disk-writes";
 /// A hang that a new start would mend.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum CollectorHang {
-    #[error("the keeper of cluster {cluster} has taken no turn for {} s", TURN_TIMEOUT.as_secs())]
+    #[error("the task of cluster {cluster} is stuck for {} s", TURN_TIMEOUT.as_secs())]
     Keeper { cluster: ClusterId },
-    #[error("the keeper of cluster {cluster} has ended")]
+    #[error("the task of cluster {cluster} stopped")]
     KeeperEnded { cluster: ClusterId },
-    #[error("the ledger's writer has ended")]
+    #[error("the ledger's writer stopped")]
     WriterEnded,
     #[error(
-        "the ledger's writer has been at one piece of work for {} minutes, though the disk writes",
+        "the ledger's writer is stuck for {} minutes, although the disk works",
         WRITER_TIMEOUT.as_secs() / 60
     )]
     WriterHangs,
@@ -97,7 +97,7 @@ impl SystemdWatchdog {
             match &hang {
                 None => self.systemd.alive(),
                 Some(hang) if before.as_ref() != Some(hang) => tracing::error!(
-                    "{hang}: this is a bug, please report it; systemd is given no sign of life, and starts the collector anew"
+                    "{hang}: this is a bug, please report it; systemd's watchdog will restart the collector"
                 ),
                 Some(_) => {}
             }
@@ -142,17 +142,19 @@ impl SystemdWatchdog {
 /// `heard`: how many nodes are connected, of how many.
 fn sentence(clusters: usize, heard: (usize, usize), can_write: bool) -> String {
     let watched = match clusters {
-        0 => "Waits for the first node to join".to_owned(),
-        1 => format!("Hears {} of {} nodes of a cluster", heard.0, heard.1),
+        0 => "Waiting for the first node to join".to_owned(),
+        1 => format!("{} of {} nodes report, in 1 cluster", heard.0, heard.1),
         _ => format!(
-            "Hears {} of {} nodes of {clusters} clusters",
+            "{} of {} nodes report, in {clusters} clusters",
             heard.0, heard.1
         ),
     };
     if can_write {
         watched
     } else {
-        format!("{watched}; the ledger cannot be written: nothing is kept or promised")
+        format!(
+            "{watched}; cannot write the ledger: events are not saved, and maintenance cannot begin"
+        )
     }
 }
 
@@ -295,8 +297,8 @@ mod tests {
 
     #[test]
     fn the_sentence_says_who_is_heard_and_that_nothing_is_kept() {
-        expect!["Waits for the first node to join"].assert_eq(&sentence(0, (0, 0), true));
-        expect!["Hears 3 of 4 nodes of a cluster"].assert_eq(&sentence(1, (3, 4), true));
-        expect!["Hears 9 of 12 nodes of 2 clusters; the ledger cannot be written: nothing is kept or promised"].assert_eq(&sentence(2, (9, 12), false));
+        expect!["Waiting for the first node to join"].assert_eq(&sentence(0, (0, 0), true));
+        expect!["3 of 4 nodes report, in 1 cluster"].assert_eq(&sentence(1, (3, 4), true));
+        expect!["9 of 12 nodes report, in 2 clusters; cannot write the ledger: events are not saved, and maintenance cannot begin"].assert_eq(&sentence(2, (9, 12), false));
     }
 }

@@ -47,8 +47,11 @@ pub(crate) fn take_back(request: &v1::TakeBackRequest, by: String) -> Result<Lea
 pub(crate) fn list(known: &LeaseView<'_>) -> Result<v1::ListAcceptedResponse, Status> {
     let accepted = known.decided()?.accepted().at(known.now.unix_ms);
     let all: Vec<AcceptedJson> = accepted.map(to_json).collect();
-    let json = serde_json::to_string(&AcceptedListJson { accepted: &all })
-        .map_err(|error| Status::internal(format!("what is accepted is no JSON: {error}")))?;
+    let json = serde_json::to_string(&AcceptedListJson { accepted: &all }).map_err(|error| {
+        Status::internal(format!(
+            "cannot encode the accepted warnings as JSON: {error}"
+        ))
+    })?;
     Ok(v1::ListAcceptedResponse {
         accepted: all.into_iter().map(message).collect(),
         json,

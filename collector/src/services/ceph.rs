@@ -56,7 +56,7 @@ pub(crate) async fn answers(
     while let Some(done) = asked.join_next().await {
         match done {
             Ok(answer) => answers.push(answer),
-            Err(error) => tracing::error!("a question to Ceph was not asked to its end: {error}"),
+            Err(error) => tracing::error!("a query to Ceph was aborted: {error}"),
         }
     }
     answers
@@ -105,7 +105,7 @@ async fn answer(keeper: &Keeper, question: CephQuestion, of: &Candidates) -> Cep
     let until = Instant::now() + ALL_NODES;
     let Ok(mut kept) = timeout_at(until, keeper.last_said().of_ceph(question.what).lock()).await
     else {
-        let why = "others ask Ceph too, and were not answered in time";
+        let why = "timed out waiting for other queries to Ceph";
         return none(keeper, question, of.first.clone(), why.to_owned());
     };
     let now_ms = keeper.now().mono_ms;
@@ -143,7 +143,7 @@ async fn ask(
         let within = ONE_NODE.min(until.saturating_duration_since(Instant::now()));
         let said = match timeout(within, keeper.ask(node, probe(&question))).await {
             Ok(Ok(json)) => serde_json::from_str::<OkToStop>(&json)
-                .map_err(|error| format!("what {node} answers cannot be read: {error}")),
+                .map_err(|error| format!("cannot read the answer of {node}: {error}")),
             Ok(Err(none)) => Err(none.to_string()),
             Err(_) => Err(format!("{node} did not answer in time")),
         };

@@ -37,8 +37,7 @@ const MOST_NAME_BYTES: usize = 255;
 /// Of one address in a minute. Guessing a secret of 160 bits is hopeless anyhow.
 const MOST_FAILURES: u32 = 30;
 /// The same for every token that is not good: a stranger learns nothing of those that exist.
-const BAD_TOKEN: &str = "this token is not good, or not any more: make another one on the collector with \
-                         `quorate-collector token create`";
+const BAD_TOKEN: &str = "this token is invalid or expired: run `quorate-collector token create` on the collector for a new one";
 
 /// The service.
 #[derive(Debug)]
@@ -76,7 +75,7 @@ impl Enrol {
         let (identities, applicant) = (Arc::clone(&self.identities), Arc::clone(applicant));
         let apply = move || identities.enrol(&applicant, stranger.address, Timestamp::now());
         let applied = tokio::task::spawn_blocking(apply).await;
-        applied.map_err(|_| Status::internal("the collector broke off; its log says why"))
+        applied.map_err(|_| Status::internal("internal error in the collector; its log says why"))
     }
 
     async fn witnesses(&self, applicant: &Applicant) -> Option<Witnesses> {
@@ -118,7 +117,7 @@ impl Enrolment for Enrol {
         request: Request<v1::EnrolRequest>,
     ) -> Result<Response<v1::EnrolResponse>, Status> {
         let stranger = request.extensions().get::<Stranger>().copied();
-        let stranger = stranger.ok_or_else(|| Status::internal("nobody knows who asks"))?;
+        let stranger = stranger.ok_or_else(|| Status::internal("cannot identify the caller"))?;
         let from = source(stranger.address);
         if self.failures().is_too_many(from, Instant::now()) {
             self.refusals
@@ -132,7 +131,7 @@ impl Enrolment for Enrol {
         let applicant = applicant(request).inspect_err(|status| {
             self.failures().add(from, Instant::now());
             let (reason, more) = match status.code() {
-                Code::Unauthenticated => (RefusalReason::Token, "it is none"),
+                Code::Unauthenticated => (RefusalReason::Token, "the token is malformed"),
                 _ => (RefusalReason::BadRequest, status.message()),
             };
             let more = format!("{node:?} wants to enrol: {more}");
@@ -234,7 +233,7 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
         .map_err(|_| Status::unauthenticated(BAD_TOKEN))?;
     let cluster = request
         .cluster
-        .ok_or_else(|| Status::invalid_argument("cluster: it is not said"))?;
+        .ok_or_else(|| Status::invalid_argument("cluster: it is missing"))?;
     bounded("cluster.id", &cluster.id)?;
     let id = ClusterId::new(cluster.id)
         .map_err(|bad| Status::invalid_argument(format!("cluster.id: {bad}")))?;
@@ -254,7 +253,7 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
         && !is_uuid(&told.collector)
     {
         return Err(Status::invalid_argument(
-            "authority.collector: it is no UUID in small letters",
+            "authority.collector: it is not a lower-case UUID",
         ));
     }
     let key = ProvenKey::of_request(&request.certificate_request)

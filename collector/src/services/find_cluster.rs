@@ -19,14 +19,14 @@ pub(super) async fn cluster(
         .is_some_and(|store| !store.elsewhere.is_empty())
     {
         return Err(Status::failed_precondition(
-            "several clusters fit: name one with --cluster; `quorate status` shows all",
+            "several clusters match: name one with --cluster; `quorate status` shows all",
         ));
     }
     match (found.pop(), found.is_empty()) {
         (Some(keeper), true) => Ok(keeper),
         (Some(last), false) => Err(Status::failed_precondition(several(&found, &last, wanted))),
         (None, _) => Err(Status::not_found(format!(
-            "no cluster that you may see is called {wanted:?}"
+            "there is no cluster {wanted:?}, or you have no access to it"
         ))),
     }
 }
@@ -92,7 +92,7 @@ fn several(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
         format!(" called {wanted:?}")
     };
     format!(
-        "there are {} clusters{called}: say which, by its id: {}",
+        "there are {} clusters{called}: choose one by its id: {}",
         names.len(),
         names.join(", ")
     )

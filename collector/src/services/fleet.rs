@@ -237,7 +237,7 @@ impl AgentStream {
                     tokio::select! {
                         () = self.read(intake, &keeper, &mailbox) => {}
                         // The next Welcome has the new addresses.
-                        () = members => mailbox.end(Status::unavailable("the collector has other members now")).await,
+                        () = members => mailbox.end(Status::unavailable("the collector's members changed")).await,
                     }
                 }
             }
@@ -374,7 +374,7 @@ fn speaker(peer: &Peer) -> Result<(ClusterId, NodeName), Status> {
     match (peer.identity.role(), peer.identity.cluster()) {
         (Role::Node, Some(cluster)) => Ok((cluster.clone(), peer.identity.name().clone())),
         _ => Err(Status::permission_denied(format!(
-            "only agents speak here, and the certificate is {}",
+            "only agents can call this, and the certificate is {}",
             peer.identity
         ))),
     }

@@ -108,7 +108,7 @@ impl GateService {
             }
             // Whoever is of one cluster alone does not learn which others there are.
             _ if asker.peer.identity.role() == Role::Node || own.is_some() => {
-                Status::permission_denied("cluster: it is not that of the certificate")
+                Status::permission_denied("cluster: it does not match the certificate")
             }
             _ => Status::not_found(format!("cluster: {error}")),
         })?;
@@ -147,7 +147,7 @@ impl GateService {
             return Ok(keeper);
         }
         let sentence = "it is not settled which collector decides for the cluster";
-        let remedy = "`quorate status` shows who was told of another one; exactly one may decide";
+        let remedy = "only one can decide: `quorate status` shows which nodes know another one";
         let (sentence, remedy) = (sentence.to_owned(), remedy.to_owned());
         Err(Verdict::unknown(
             ReasonKind::AuthorityUnsettled,
@@ -177,7 +177,7 @@ impl GateService {
     /// The same, where nothing but a list is asked for.
     async fn keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
         self.deciding_keeper(cluster).await.map_err(|unknown| {
-            let why = format!("leases are unknown here: {}", unknown.sentence);
+            let why = format!("cannot list maintenance here: {}", unknown.sentence);
             Status::failed_precondition(why)
         })
     }
@@ -308,8 +308,8 @@ impl GateService {
                 leases.answer(verdict, told.lease.as_ref(), told.is_done)
             }
             None => {
-                let sentence = "the lease might not be saved".to_owned();
-                let remedy = "`quorate maintenance list` shows it if it is";
+                let sentence = "the maintenance might not be saved".to_owned();
+                let remedy = "check with `quorate maintenance list`";
                 let verdict =
                     Verdict::unknown(ReasonKind::NotRecorded, sentence, remedy.to_owned());
                 leases.answer(verdict, None, false)
@@ -320,7 +320,7 @@ impl GateService {
 }
 
 fn nobody_named() -> Status {
-    Status::invalid_argument("nodes: at least one must be named, or a switch, or a network")
+    Status::invalid_argument("nodes: name at least one node, switch or network")
 }
 
 fn nodes_of(part: &Part) -> Vec<String> {
@@ -343,7 +343,7 @@ fn named(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
         0 => Err(nobody_named()),
         1..=MOST_NODES => Ok(named),
         many => Err(Status::invalid_argument(format!(
-            "{many} things are more than {MOST_NODES}"
+            "the request names {many} items, and the limit is {MOST_NODES}"
         ))),
     }
 }

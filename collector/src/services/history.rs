@@ -106,8 +106,7 @@ impl HistoryReader {
             None => Ok(behind(&newest, *last)),
             Some(place) if place.event > newest.last_event => {
                 Err(HistoryStop::Told(Status::out_of_range(format!(
-                    "this ledger has {} events, and place {} was read before: it was put back from a copy, or is another \
-                     one",
+                    "the ledger was restored or replaced: it has {} events, but you already read up to {}",
                     newest.last_event, place.event
                 ))))
             }

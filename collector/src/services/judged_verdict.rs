@@ -36,7 +36,7 @@ fn action(action: i32) -> Result<Action, Status> {
         Ok(v1::Action::Upgrade) => Action::Upgrade,
         Ok(v1::Action::Network) => Action::Network,
         Err(_) => {
-            let why = format!("action: {action} is none that this collector knows");
+            let why = format!("action: this collector does not know {action}");
             return Err(Status::invalid_argument(why));
         }
     })
@@ -93,5 +93,5 @@ impl JudgedVerdict {
 
 pub(crate) fn message(verdict: Verdict) -> Result<v1::Verdict, Status> {
     proto::verdict::message(verdict)
-        .map_err(|error| Status::internal(format!("the verdict is no JSON: {error}")))
+        .map_err(|error| Status::internal(format!("cannot encode the verdict as JSON: {error}")))
 }

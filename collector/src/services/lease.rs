@@ -38,7 +38,7 @@ pub(crate) fn begin(
         (true, things) => things == 1 && check.networks.is_empty(),
     };
     if !is_one {
-        let why = "a lease is of nodes, or of one switch";
+        let why = "maintenance is for nodes, or for one switch";
         return Err(Status::invalid_argument(why));
     }
     let planned_s = match request.planned_s {
@@ -67,7 +67,7 @@ fn request_id(text: String) -> Result<String, Status> {
         return Ok(text);
     }
     Err(Status::invalid_argument(format!(
-        "request_id: it has at most {MAX_REQUEST_ID} letters and digits"
+        "request_id: must be at most {MAX_REQUEST_ID} letters and digits"
     )))
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn leased_part(node: String, switch: String) -> Result<Part, Status> 
     if node.is_empty() {
         return Ok(Part::Switch(switch));
     }
-    let why = "a lease is of nodes, or of one switch: name one of them";
+    let why = "name the nodes, or one switch, of the maintenance";
     Err(Status::invalid_argument(why))
 }
 
@@ -96,9 +96,7 @@ pub(crate) fn end(of: Part, by: String, not_rebooted: bool) -> LeaseRequest {
 /// Why somebody does it: he is asked for it later.
 pub(crate) fn reason(text: &str) -> Result<String, Status> {
     if text.trim().is_empty() {
-        return Err(Status::invalid_argument(
-            "reason: nothing is taken, broken, accepted or silenced without one",
-        ));
+        return Err(Status::invalid_argument("reason: it is required"));
     }
     line("reason", text)
 }
@@ -107,7 +105,7 @@ pub(crate) fn line(field: &str, text: &str) -> Result<String, Status> {
     let text = text.trim();
     if text.chars().count() > MAX_REASON || text.chars().any(is_unprintable) {
         return Err(Status::invalid_argument(format!(
-            "{field}: it has one line of at most {MAX_REASON} characters"
+            "{field}: must be one line of at most {MAX_REASON} characters"
         )));
     }
     Ok(text.to_owned())
@@ -124,7 +122,7 @@ fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
         return Ok(true);
     }
     Err(Status::invalid_argument(
-        "override: it is the names that were given, typed again, and nothing else",
+        "override: repeat exactly the names that you gave",
     ))
 }
 
@@ -189,7 +187,7 @@ impl LeaseView<'_> {
     pub(crate) fn decided(&self) -> Result<&lease::Leases, Status> {
         self.view.leases.as_deref().ok_or_else(|| {
             Status::failed_precondition(
-                "which leases are held cannot be read; the collector's log says why",
+                "cannot read what is in maintenance; the collector's log says why",
             )
         })
     }
@@ -231,7 +229,7 @@ impl LeaseView<'_> {
 
 fn json(value: &impl Serialize) -> Result<String, Status> {
     serde_json::to_string(value)
-        .map_err(|error| Status::internal(format!("the lease is no JSON: {error}")))
+        .map_err(|error| Status::internal(format!("cannot encode the lease as JSON: {error}")))
 }
 
 fn unleased_message(told: UnleasedShutdown) -> v1::Unleased {

@@ -55,7 +55,7 @@ async fn hanging(keeper: &Keeper) -> Vec<Finding> {
         asked.spawn(async move {
             let question = Question::EtcPve(EtcPve {});
             let Ok(answer) = timeout(ETC_PVE_WITHIN, keeper.ask(&node, question)).await else {
-                let why = format!("nothing heard for {} s", ETC_PVE_WITHIN.as_secs());
+                let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
                 return Some(no_answer_from(&node, &why));
             };
             // Anything else its facts say.

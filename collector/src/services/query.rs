@@ -67,7 +67,7 @@ impl Query for QueryService {
             && store.iter().all(|store| store.elsewhere.is_empty())
         {
             return Err(Status::not_found(format!(
-                "no cluster that you may see is called {wanted:?}"
+                "there is no cluster {wanted:?}, or you have no access to it"
             )));
         }
         let clusters = found
@@ -132,8 +132,7 @@ impl Query for QueryService {
         let read = self.keepers.verdicts().read(cluster, id.clone()).await;
         let json = read.map_err(|error| no_verdicts(&error))?;
         let none = || {
-            let why =
-                format!("there is no verdict {id:?}, or not any more: they are kept for 30 days");
+            let why = format!("there is no verdict {id:?}; verdicts are kept for 30 days");
             Status::not_found(why)
         };
         let json = json.ok_or_else(none)?;
@@ -223,7 +222,7 @@ impl Query for QueryService {
             .map(|last| usize::try_from(last).unwrap_or(MAX_NEWEST));
         if last.is_some_and(|last| last > MAX_NEWEST) {
             return Err(Status::invalid_argument(format!(
-                "last: at most the newest {MAX_NEWEST} can be asked for; `since` has no such limit"
+                "last: the limit is {MAX_NEWEST}; use `since` for more"
             )));
         }
         let (parts, answered) = mpsc::channel(MAX_UNSENT);
@@ -302,7 +301,7 @@ impl EventListing {
             self.wanted.after = kept.place;
             let event = kept_event(&kept)?;
             if self.events.send(Ok(event)).await.is_err() {
-                return Err(Status::cancelled("the caller has gone"));
+                return Err(Status::cancelled("the caller disconnected"));
             }
         }
         Ok(count)
@@ -334,7 +333,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Status> + Send + 'static,
 ) -> Result<T, Status> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| Status::internal(format!("it could not be played: {error}")))?
+    done.map_err(|error| Status::internal(format!("the simulation failed: {error}")))?
 }
 
 /// One cluster at a glance, at this moment.

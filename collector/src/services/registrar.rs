@@ -74,7 +74,7 @@ impl Registrar {
         let noted = tokio::task::spawn_blocking(move || note(&identities, &of));
         if let Ok(Err(error)) = noted.await {
             let why = chain(&error);
-            tracing::warn!("what {} trusts cannot be kept: {why}", peer.identity);
+            tracing::warn!("cannot save which CAs {} trusts: {why}", peer.identity);
         }
     }
 }
@@ -85,7 +85,7 @@ async fn waiting<T: Send + 'static>(
     let asked = tokio::task::spawn_blocking(ask).await;
     asked.unwrap_or_else(|_| {
         Err(Status::internal(
-            "the collector broke off; its log says why",
+            "internal error in the collector; its log says why",
         ))
     })
 }

@@ -84,5 +84,5 @@ fn node_of(peer: &Peer) -> Result<&ClusterId, Status> {
     let cluster = peer.identity.cluster();
     cluster
         .filter(|_| peer.identity.role() == Role::Node)
-        .ok_or_else(|| Status::permission_denied("only a node has a cluster to speak for"))
+        .ok_or_else(|| Status::permission_denied("only a node can call this"))
 }

@@ -116,7 +116,7 @@ pub(crate) fn answer(
         Some(AlertAnswer::Refused(refused)) => refusal(&refused),
         Some(AlertAnswer::NotNow(why)) => unknown(why),
         None => {
-            let why = "it might not be saved: `quorate silence list` shows it if it is";
+            let why = "it might not be saved: check with `quorate silence list`";
             unknown(why.to_owned())
         }
     }
@@ -207,7 +207,7 @@ pub(crate) fn list(known: &LeaseView<'_>) -> Result<v1::ListSilencesResponse, St
     // Both are read together: where leases are not known, silences are not either.
     if known.view.leases.is_none() {
         return Err(Status::failed_precondition(
-            "which silences hold cannot be read; the collector's log says why",
+            "cannot read the silences; the collector's log says why",
         ));
     }
     let (alerts, now) = (&known.view.alerts, known.now.unix_ms);
@@ -289,5 +289,5 @@ fn stated(text: &str) -> Option<&str> {
 
 fn json(value: &impl Serialize) -> Result<String, Status> {
     serde_json::to_string(value)
-        .map_err(|error| Status::internal(format!("the silence is no JSON: {error}")))
+        .map_err(|error| Status::internal(format!("cannot encode the silence as JSON: {error}")))
 }

@@ -34,7 +34,7 @@ pub(crate) fn what_if(
         .play(&hypothesis)
         .map_err(|error| Status::not_found(error.to_string()))?;
     let json = serde_json::to_string(&outcome)
-        .map_err(|error| Status::internal(format!("the outcome is no JSON: {error}")))?;
+        .map_err(|error| Status::internal(format!("cannot encode the outcome as JSON: {error}")))?;
     Ok(v1::WhatIfResponse {
         sentence: outcome.sentence,
         rank: rank(outcome.rank).into(),
@@ -125,7 +125,7 @@ fn present(view: &ClusterView, declared: &Declarations, now: Now) -> Result<What
 fn failure(failure: v1::Failure) -> Result<Failure, Status> {
     let named = failure
         .part
-        .ok_or_else(|| Status::invalid_argument("failures: one names nothing that fails"))?;
+        .ok_or_else(|| Status::invalid_argument("failures: an entry is empty"))?;
     let part = part(named)?;
     let mode = if failure.is_mute {
         FailureMode::Mute
@@ -141,7 +141,7 @@ fn part(named: Named) -> Result<Part, Status> {
         Named::Node(node) => Part::Node(NodeName::new(node).map_err(no_name)?),
         Named::Interface(text) => {
             let (node, iface) = text.split_once('/').ok_or_else(|| {
-                Status::invalid_argument(format!("{text:?} is no interface: NODE/INTERFACE"))
+                Status::invalid_argument(format!("{text:?} is not NODE/INTERFACE"))
             })?;
             Part::Iface(
                 NodeName::new(node).map_err(no_name)?,

@@ -217,7 +217,7 @@ impl<H: Admission> TlsListener<H> {
                 Ok((tcp, address)) => self.begin(tcp, address),
                 Err(error) if is_of_one_connection(&error) => {}
                 Err(error) => {
-                    tracing::error!("no connection can be taken: {error}");
+                    tracing::error!("cannot accept a connection: {error}");
                     let oldest = self.handshakes().drop_oldest();
                     self.give_way(oldest);
                     sleep(PAUSE).await;

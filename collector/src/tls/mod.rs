@@ -83,7 +83,7 @@ impl OwnCertificate {
             return Ok(());
         }
         self.renew()?;
-        tracing::info!("the collector has a certificate of its own from another CA");
+        tracing::info!("the collector's own certificate now comes from the new CA");
         Ok(())
     }
 

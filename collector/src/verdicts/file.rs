@@ -206,7 +206,7 @@ impl VerdictFile {
             .query_row("SELECT body FROM piece WHERE id = ?1", [id], |row| {
                 row.get(0)
             })
-            .map_err(|error| format!("its piece {id} cannot be read: {error}"))?;
+            .map_err(|error| format!("cannot read its piece {id}: {error}"))?;
         serde_json::from_str(&body).map_err(|error| format!("its piece {id} is no JSON: {error}"))
     }
 

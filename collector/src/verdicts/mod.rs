@@ -36,18 +36,16 @@ pub(crate) const MAX_LISTED: u32 = 1_000;
 
 #[derive(Debug, thiserror::Error)]
 pub enum VerdictsError {
-    #[error(
-        "{path} cannot be used; it holds past verdicts and nothing else, and may be moved away"
-    )]
+    #[error("cannot use {path}; it holds only past verdicts, and is safe to move away")]
     File {
         path: String,
         source: rusqlite::Error,
     },
     #[error(
-        "{path} was made by a newer version (form {found}); move it away, and a new one is begun"
+        "{path} was written by a newer version (format {found}); move it away to start a new one"
     )]
     Newer { path: String, found: i64 },
-    #[error("the thread that writes verdicts cannot be started")]
+    #[error("cannot start the thread that writes verdicts")]
     Writer(#[source] std::io::Error),
     #[error("verdicts are not kept here")]
     NotKept,
@@ -243,7 +241,7 @@ fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
             VerdictJob::Keep(id, given) => {
                 let kept = file.keep(&id, &given);
                 if let (Err(error), false) = (&kept, in_trouble) {
-                    tracing::error!("verdicts cannot be written: {}", chain(error));
+                    tracing::error!("cannot write verdicts: {}", chain(error));
                 }
                 in_trouble = kept.is_err();
             }

@@ -27,13 +27,17 @@ pub(super) fn hide_people(
 fn hide<'a>(leases: &[Lease], texts: impl IntoIterator<Item = &'a mut String>) {
     for text in texts {
         for lease in leases {
-            // `lease 4 of pve-02 (reboot), taken by anna at 14:02 UTC: kernel update; planned until 15:02 UTC`
-            let known = lease.sentence.split(", taken").next();
-            replace(text, &lease.sentence, known.unwrap_or_default());
+            // `maintenance 4 of pve-02: reboot, begun by anna at 14:02 UTC (kernel update), planned until 15:02 UTC`
+            // Some rules leave out its beginning.
+            let personal = lease
+                .sentence
+                .find(", begun")
+                .and_then(|at| lease.sentence.get(at..));
+            replace(text, personal.unwrap_or(&lease.sentence), "");
             replace(text, &lease.owner, "whoever began it");
             // Until then they are its owner's, and no rule says them, or the reason why it was withdrawn.
             if lease.state == "broken" {
-                replace(text, &lease.words, "broken");
+                replace(text, &lease.words, "ended by force");
             }
         }
     }
@@ -53,24 +57,26 @@ mod tests {
 
     #[test]
     fn a_maintenance_is_told_without_its_people() {
-        let sentence = "lease 4 of pve-02 (reboot), taken by operator/anna at 2026-11-21 14:02 UTC: back for ben; planned until \
-                        2026-11-21 15:02 UTC";
+        let details = "reboot, begun by anna at 2026-11-21 14:02 UTC (back for ben), planned until 2026-11-21 15:02 UTC";
+        let sentence = format!("maintenance 4 of pve-02: {details}");
         let leases = [Lease {
             owner: "operator/anna".to_owned(),
             state: "broken".to_owned(),
-            sentence: sentence.to_owned(),
-            words: "broken by operator/ben: anna went home".to_owned(),
+            sentence: sentence.clone(),
+            words: "ended by force by operator/ben: anna went home".to_owned(),
             ..Lease::default()
         }];
         let mut status = ClusterStatus {
             incidents: vec![Incident {
-                sentence: format!("{sentence} was broken by operator/ben: anna went home"),
+                sentence: format!(
+                    "the maintenance of pve-02 was ended by force by operator/ben: anna went home; {details}"
+                ),
                 remedy: "Ask operator/anna whether it is meant.".to_owned(),
                 ..Incident::default()
             }],
             ..ClusterStatus::default()
         };
-        let reason = format!("another maintenance is under way: {sentence}");
+        let reason = format!("other work is under way: {sentence}");
         let verdict = Verdict {
             sentence: format!("NO-GO - do not reboot pve-01: {reason}"),
             reasons: vec![Reason {
@@ -86,7 +92,7 @@ mod tests {
         hide_people(&leases, &mut status, &mut take_downs);
         assert_eq!(
             status.incidents[0].sentence,
-            "lease 4 of pve-02 (reboot) was broken"
+            "the maintenance of pve-02 was ended by force; reboot"
         );
         let shown = format!("{status:?} {take_downs:?}");
         assert!(!shown.contains("anna") && !shown.contains("ben"), "{shown}");

@@ -154,8 +154,7 @@ async fn object(
                 ..v1::CheckRequest::default()
             };
             if request.nodes.is_empty() && request.switches.is_empty() {
-                let why =
-                    "name what is to be taken down: `check?node=pve-01` or `check?switch=sw-a`";
+                let why = "name a node or a switch: `check?node=pve-01` or `check?switch=sw-a`";
                 return Err(Status::not_found(why));
             }
             gate.check(request).await?.into_inner().json

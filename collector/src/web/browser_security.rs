@@ -53,7 +53,7 @@ fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
     let host = of_uri.or_else(|| of_header?.to_str().ok());
     if !host.is_some_and(|host| server.settings.is_own_host(host)) {
         return Some(
-            "the page does not know this name as its own: put it into `alerts.page` of collector.toml",
+            "unknown host name for this page: put it into `alerts.page` of collector.toml",
         );
     }
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
@@ -61,9 +61,7 @@ fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
     // the cookie (SameSite) and the token of each form are what protects.
     let site = request.headers().get(SEC_FETCH_SITE);
     if !is_read && site.is_some_and(|site| site != "same-origin") {
-        return Some(
-            "this form was not sent by the page itself: open the page anew, and send it from there",
-        );
+        return Some("this form came from another site: reload the page and try again");
     }
     None
 }

@@ -28,9 +28,9 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PageCertificateError {
-    #[error("{} cannot be read", path.display())]
+    #[error("cannot read {}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("{} cannot be written", path.display())]
+    #[error("cannot write {}", path.display())]
     Write { path: PathBuf, source: io::Error },
     #[error("{} holds no {what} in PEM", path.display())]
     Pem {
@@ -38,15 +38,15 @@ pub(crate) enum PageCertificateError {
         what: &'static str,
         source: pem::Error,
     },
-    #[error("{} and {} do not belong together", certificate.display(), key.display())]
+    #[error("{} and {} do not match", certificate.display(), key.display())]
     Unfit {
         certificate: PathBuf,
         key: PathBuf,
         source: rustls::Error,
     },
-    #[error("the page's own certificate cannot be made")]
+    #[error("cannot create the page's own certificate")]
     Make(#[source] rcgen::Error),
-    #[error("the page's TLS cannot be set up")]
+    #[error("cannot set up the page's TLS")]
     Tls(#[source] rustls::Error),
 }
 

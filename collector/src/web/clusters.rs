@@ -17,7 +17,7 @@ impl WebServer {
     /// All that somebody may see, by name.
     pub(super) fn clusters_of(&self, identity: &Identity) -> Result<Vec<Cluster>, Status> {
         let all = self.identities.clusters().map_err(|error| {
-            tracing::error!("no page can be shown: {}", chain(&error));
+            tracing::error!("cannot show the page: {}", chain(&error));
             Status::unavailable("the collector cannot read its clusters now; its log says why")
         })?;
         let seen = all.into_iter().filter(|it| identity.belongs_to(&it.id));
@@ -50,7 +50,7 @@ pub(super) fn find(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>
     let why = match (fitting.next(), fitting.next()) {
         (Some(one), None) => return Ok(Some(one.clone())),
         (None, _) if wanted.is_empty() => return Ok(None),
-        (None, _) => format!("no cluster that you may see is called {wanted:?}"),
+        (None, _) => format!("there is no cluster {wanted:?}, or you have no access to it"),
         (Some(_), Some(_)) if wanted.is_empty() => {
             "there are several clusters, and the address does not say which one".to_owned()
         }

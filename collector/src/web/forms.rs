@@ -60,7 +60,7 @@ impl<'a> Acting<'a> {
             form,
         };
         if acting.form.token != acting.visitor.form_token {
-            let why = "the form was not sent by this login of yours: open the page anew, and send it from there";
+            let why = "this form belongs to another login: reload the page and try again";
             return Err(acting.refused(&Status::permission_denied(why)));
         }
         match acting.maker.check_cluster() {

@@ -97,7 +97,7 @@ async fn accept_plain(
             Ok(accepted) => accepted,
             Err(error) if is_of_one_connection(&error) => continue,
             Err(error) => {
-                tracing::error!("no connection can be taken at `web.listen`: {error}");
+                tracing::error!("cannot accept a connection at `web.listen`: {error}");
                 sleep(PAUSE).await;
                 continue;
             }

@@ -100,7 +100,7 @@ fn login_page(server: &WebServer, code: StatusCode, words: LoginWords<'_>) -> Re
 }
 
 fn unavailable(error: &AccessTokenError) -> Response {
-    tracing::error!("nobody can log in: {}", chain(error));
+    tracing::error!("logins fail: {}", chain(error));
     StatusCode::SERVICE_UNAVAILABLE.into_response()
 }
 
@@ -137,7 +137,7 @@ pub(super) async fn log_out(
     if let Some(secret) = server.session_secret(&headers)
         && let Err(error) = server.tokens.end(AccessTokenKind::Session, secret)
     {
-        tracing::error!("a session is not ended: {}", chain(&error));
+        tracing::error!("cannot end a session: {}", chain(&error));
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
     let cookie = server.cookie("", 0, origin);

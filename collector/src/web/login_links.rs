@@ -20,7 +20,7 @@ use crate::services::query::run_blocking;
 pub(crate) enum LinkError {
     #[error(transparent)]
     Certificate(#[from] PageCertificateError),
-    #[error("no login can be made")]
+    #[error("cannot create a login")]
     Token(#[from] AccessTokenError),
 }
 
@@ -75,7 +75,7 @@ impl Page for LoginService {
         let link = run_blocking(move || {
             let link = page.login_link(&state_dir, &tokens, &serial, Timestamp::now());
             let link = link.map_err(|error| {
-                tracing::error!("{name} gets no login link: {}", chain(&error));
+                tracing::error!("cannot create a login link for {name}: {}", chain(&error));
                 Status::unavailable("the collector cannot make a login link now; its log says why")
             })?;
             tracing::info!("{name} got a login link for the page");

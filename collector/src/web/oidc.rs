@@ -70,7 +70,7 @@ pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) 
     let secret = match random::<SECRET_BYTES>() {
         Ok(bytes) => URL_SAFE_NO_PAD.encode(bytes),
         Err(error) => {
-            tracing::error!("nobody can log in: {}", chain(&error));
+            tracing::error!("logins fail: {}", chain(&error));
             return StatusCode::SERVICE_UNAVAILABLE.into_response();
         }
     };
@@ -101,12 +101,12 @@ pub(super) async fn finish(
     let Some(attempt) = attempt.filter(|attempt| attempt.state == answer.state) else {
         server.count_failed_login(origin);
         let why =
-            "This login was begun in another browser, under another address, or too long ago.";
+            "This login expired, or began in another browser or at another address. Log in again.";
         return login_failed(&server, StatusCode::BAD_REQUEST, why);
     };
     if answer.code.is_empty() {
         tracing::info!(
-            "the provider logged nobody in: {}",
+            "the provider refused a login: {}",
             answer.error.escape_debug()
         );
         return login_failed(
@@ -128,7 +128,7 @@ pub(super) async fn finish(
             .refusals
             .refuse(RefusalReason::NotAllowed, origin.address, more);
         let why = format!(
-            "The provider knows you as {name:?}, and Quorate knows nobody of this name: see `quorate-collector operator add`."
+            "Quorate has no user {name:?}. Ask an administrator to run `quorate-collector operator add`."
         );
         return login_failed(&server, StatusCode::FORBIDDEN, &why);
     };
@@ -145,7 +145,7 @@ pub(super) async fn finish(
             (axum::response::AppendHeaders(cookies), Redirect::to(&first)).into_response()
         }
         Err(error) => {
-            tracing::error!("nobody can log in: {}", chain(&error));
+            tracing::error!("logins fail: {}", chain(&error));
             StatusCode::SERVICE_UNAVAILABLE.into_response()
         }
     }
@@ -183,8 +183,11 @@ impl WebServer {
         let wanted = NodeName::new(name).ok()?;
         let made = run_blocking(move || {
             let unavailable = |error| {
-                tracing::error!("a newcomer gets no certificate: {}", chain(&error));
-                Status::unavailable("no certificate can be made now")
+                tracing::error!(
+                    "cannot create a certificate for a new user: {}",
+                    chain(&error)
+                );
+                Status::unavailable("cannot create a certificate now")
             };
             let people = identities.people().map_err(unavailable)?;
             let mut namesakes = people.iter().rev();

@@ -93,9 +93,9 @@ const ALL: &[ApiRow] = &[
 
 /// Every answer but an error has the status 200.
 const ERRORS: &[(&str, &str)] = &[
-    ("400", "The request makes no sense"),
-    ("401", "No key, or none that is good for this"),
-    ("403", "The key is not good for this"),
+    ("400", "The request is invalid"),
+    ("401", "The key is missing or invalid"),
+    ("403", "The key does not allow this"),
     ("404", "There is no such cluster, node or switch"),
     ("429", "Too many requests"),
     ("503", "There is no answer now"),

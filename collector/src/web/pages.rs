@@ -79,12 +79,16 @@ impl PageMaker {
     /// Why there is no page, in its place.
     fn refused(&self, status: &Status) -> RenderedPage {
         let (code, what, to_do) = match status.code() {
-            Code::NotFound => (StatusCode::NOT_FOUND, "There is nothing here", ""),
-            Code::PermissionDenied => (StatusCode::FORBIDDEN, "You may not do this", ""),
+            Code::NotFound => (StatusCode::NOT_FOUND, "Not found", ""),
+            Code::PermissionDenied => (
+                StatusCode::FORBIDDEN,
+                "You do not have permission for this",
+                "",
+            ),
             Code::InvalidArgument => (
                 StatusCode::BAD_REQUEST,
                 "This was not done",
-                "Go back, and mend the form.",
+                "Go back and correct the form.",
             ),
             Code::FailedPrecondition => (StatusCode::CONFLICT, "This is not possible here", ""),
             _ => (
@@ -205,7 +209,7 @@ impl PageMaker {
     }
 
     fn outlook(&self) -> Result<&VerdictOutlook, Status> {
-        let why = || Status::unavailable("the cluster is being looked at for the first time");
+        let why = || Status::unavailable("the first check of this cluster is still running");
         self.outlook.as_deref().ok_or_else(why)
     }
 
@@ -370,7 +374,9 @@ impl PageMaker {
         let mut incidents = status.incidents.iter();
         let incident = incidents.find(|one| one.number == number);
         let incident = incident.ok_or_else(|| {
-            Status::not_found(format!("there is no incident {number}, or not any more"))
+            Status::not_found(format!(
+                "incident {number} does not exist, or is no longer kept"
+            ))
         })?;
         let history = self.history(v1::ListHistoryRequest {
             since_unix_ms: Some(incident.opened_unix_ms - BEFORE_INCIDENT_MS),

@@ -153,7 +153,7 @@ impl WebServer {
         let looked = self.identities.people();
         let looked = looked.and_then(|people| Ok((people, self.identities.trust()?)));
         let (people, trust) = looked
-            .inspect_err(|error| tracing::error!("nobody can log in: {}", chain(error)))
+            .inspect_err(|error| tracing::error!("logins fail: {}", chain(error)))
             .ok()?;
         let now = Timestamp::now();
         let is_good = |known: &StoredCertificate| {
@@ -173,7 +173,7 @@ impl WebServer {
     fn holder(&self, kind: AccessTokenKind, secret: &str) -> Option<String> {
         let found = self.tokens.holder(kind, secret, Timestamp::now());
         found
-            .inspect_err(|error| tracing::error!("nobody can log in: {}", chain(error)))
+            .inspect_err(|error| tracing::error!("logins fail: {}", chain(error)))
             .ok()?
     }
 

@@ -214,7 +214,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
     check_not_allowed(grafana.acknowledge(acknowledge(1)).await);
     house
         .log
-        .line("quorate.v1.Alerts/Silence is not for the role viewer")
+        .line("quorate.v1.Alerts/Silence is not allowed for the role viewer")
         .await;
 
     let mut node = alerts(&house, &agent).await;
@@ -223,7 +223,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
     check_not_allowed(node.acknowledge(as_root(acknowledge(1))).await);
     house
         .log
-        .line("quorate.v1.Alerts/Expire is not for the role node-operator")
+        .line("quorate.v1.Alerts/Expire is not allowed for the role node-operator")
         .await;
 
     check_not_allowed(node.silence(silence("bond-*", "")).await);
@@ -233,7 +233,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
     check_not_allowed(node.list_receivers(list).await);
     house
         .log
-        .line("quorate.v1.Alerts/ListReceivers is not for the role agent")
+        .line("quorate.v1.Alerts/ListReceivers is not allowed for the role agent")
         .await;
     assert_eq!(silences(&mut grafana).await.silences, []);
 }

@@ -1,5 +1,6 @@
 //! The audit log, as `quorate-collector audit` shows it beside the running collector.
 
+use expect_test::expect;
 use facts::identity::Role;
 use jiff::Timestamp;
 use quorate_collector::authority::Duty;
@@ -44,7 +45,8 @@ async fn who_did_what_is_kept_in_a_chain_that_shows_a_change() {
         line.contains("audit=5") && line.contains(&hash[..16]),
         "{line}"
     );
-    assert!(done(&config, &["audit", "--verify"]).starts_with("The audit log is whole: 6 entries"));
+    let verified = done(&config, &["audit", "--verify"]);
+    expect!["The audit log is intact: 6 entries"].assert_eq(verified.split('.').next().unwrap());
 
     let database = rusqlite::Connection::open(house.state.path().join("identity.db")).unwrap();
     let sql = "UPDATE audit SET who = 'somebody else' WHERE number = 5";
@@ -52,8 +54,5 @@ async fn who_did_what_is_kept_in_a_chain_that_shows_a_change() {
     let broken = collector(&config, &["audit", "--verify"]);
     assert_eq!(broken.status.code(), Some(3));
     let why = complained(&broken);
-    assert!(
-        why.contains("entry 5 of the audit log was changed"),
-        "{why}"
-    );
+    expect!["error: entry 5 of the audit log was changed"].assert_eq(why.trim_end());
 }

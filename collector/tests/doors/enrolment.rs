@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use expect_test::expect;
 use facts::name::NodeName;
 use jiff::Timestamp;
 use proto::token::JoinToken;
@@ -165,10 +166,7 @@ async fn the_token_of_a_join_file_is_good_for_the_nodes_of_its_cluster() {
             break refused;
         }
     };
-    assert!(
-        refused.message().contains("not in the nodelist"),
-        "{refused:?}"
-    );
+    expect!["pve-09 is not in the nodelist that most nodes of its cluster report: add it to the cluster first, or give it its own token (`quorate-collector token create`)"].assert_eq(refused.message());
     // Who is in it shows that it is the machine of that name: see machine.rs.
     let refused = house.enrol(&token, "pve-02").await.unwrap_err();
     assert!(
@@ -248,8 +246,11 @@ async fn what_a_stolen_key_made_goes_with_it() {
     let dir = tempfile::tempdir().unwrap();
     let config = place_of(house.state.path(), dir.path());
     let said = done(&config, &["node", "revoke", "pve-01"]);
-    assert!(said.contains("does not know them: pve-03\n"), "{said}");
-    assert!(said.contains("nodelist of the cluster: pve-02."), "{said}");
+    // The second line has the random ids of the tokens.
+    let nodes: Vec<&str> = said.lines().skip(2).collect();
+    expect![[r#"
+        Also revoked these nodes, which joined with its tokens and are not in the nodelist: pve-03
+        Kept these nodes, which joined with its tokens but are in the nodelist: pve-02. If its key was stolen, check that they are your machines"#]].assert_eq(&nodes.join("\n"));
     open.ended().await;
     house.is_well_for(&honest).await;
 
@@ -414,10 +415,7 @@ async fn a_name_in_two_clusters_is_revoked_in_the_one_that_is_named() {
         assert!(why.contains(words), "{why}");
     }
     let said = done(&config, &["node", "revoke", "pve-01", "--cluster", "lab"]);
-    assert!(
-        said.contains("pve-01 of the cluster lab was sent away"),
-        "{said}"
-    );
+    expect!["revoked pve-01 of the cluster lab; it can join again only after `quorate-collector node approve pve-01`"].assert_eq(said.trim_end());
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use expect_test::expect;
 use jiff::Timestamp;
 use proto::dial::{DialError, dial};
 use proto::machine::{announced, signed_text};
@@ -162,7 +163,7 @@ async fn a_node_that_was_away_for_months_gets_its_name_back_by_itself() {
     };
     // Whoever reported a moment ago may just be booting.
     stage
-        .refuses(show, "pve-04 was another machine until now")
+        .refuses(show, "another machine is enrolled as pve-04")
         .await;
 
     let database = stage.house.state.path().join("identity.db");
@@ -180,10 +181,8 @@ async fn a_node_that_was_away_for_months_gets_its_name_back_by_itself() {
     let old = stage.house.identities.certificate(&stage.lost.chain[0]);
     assert!(old.unwrap().unwrap().revoked.is_some());
     let told = stage.house.identities.endings(Timestamp::now()).unwrap();
-    assert!(
-        told[0].sentence.starts_with("pve-04 joined anew on "),
-        "{told:?}"
-    );
+    let (news, _date) = told[0].sentence.split_once(" on ").unwrap();
+    expect!["pve-04 joined as a new machine"].assert_eq(news);
 }
 
 /// A thief who renews a stolen key first keeps its agent out, and a restored collector does not know what it gave out since.
@@ -247,7 +246,7 @@ async fn whoever_stole_an_agents_key_or_copied_a_disk_gets_no_name() {
         request.former = stage.former(CLUSTER, &request.certificate_request);
     };
     stage
-        .refuses(stolen, "it signed with no key of Proxmox VE")
+        .refuses(stolen, "it did not sign with a Proxmox VE node key")
         .await;
     // The copied disk holds all keys of all nodes. In the living cluster nobody sees it ask.
     let copied = |request: &mut v1::EnrolRequest| {
@@ -261,19 +260,21 @@ async fn whoever_stole_an_agents_key_or_copied_a_disk_gets_no_name() {
         request.machine = proof(b"another request");
         *stage.seen.lock().unwrap() = announced(&request.certificate_request);
     };
-    stage.refuses(replayed, "does not vouch for it").await;
+    stage.refuses(replayed, "does not prove its identity").await;
     let made_up = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
         request.machine = Some(Pve::new().prove(&stage.token, "pve-04", csr));
         *stage.seen.lock().unwrap() = announced(csr);
     };
-    stage.refuses(made_up, "its cluster has another CA").await;
+    stage.refuses(made_up, "differs from the known CA").await;
     let of_another = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
         request.machine = Some(stage.pve.prove(&stage.token, "pve-01", csr));
         *stage.seen.lock().unwrap() = announced(csr);
     };
-    stage.refuses(of_another, "does not vouch for it").await;
+    stage
+        .refuses(of_another, "does not prove its identity")
+        .await;
 }
 
 /// Each of them wants to be heard about pve-04.
@@ -318,12 +319,7 @@ async fn a_persons_yes_is_for_one_key() {
     let (key, _) = key.split_once('`').unwrap();
     assert!(several.contains(key), "{several}");
     let told = stage.house.identities.endings(Timestamp::now()).unwrap();
-    assert!(
-        told[0]
-            .sentence
-            .starts_with("pve-04 asks to join, and needs your yes"),
-        "{told:?}"
-    );
+    expect!["pve-04 needs your approval to join: `journalctl -u 'quorate-agent*'` there shows the reason and the command"].assert_eq(&told[0].sentence);
     approve(Some(key)).unwrap();
     stage.ask(&other, |_| {}).await.unwrap_err();
     stage.ask(&wanted, |_| {}).await.unwrap();

@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
+use expect_test::expect;
 use serde_json::Value;
 
 pub(crate) fn collector(config: &Path, args: &[&str]) -> Output {
@@ -90,9 +91,9 @@ fn a_collector_whose_port_for_metrics_is_taken_watches_all_the_same() {
     );
     std::fs::write(&config, text).unwrap();
     let mut running = Running::start(&config);
-    let said = running.line("health and metrics are not answered");
+    let said = running.line("health and metrics disabled");
     assert!(
-        said.contains(&format!("cannot listen on {address}, which `http.listen`")),
+        said.contains(&format!("{address} (`http.listen`")),
         "{said}"
     );
     running.line("listening for agents");
@@ -104,7 +105,13 @@ fn init_makes_a_collector_once_and_shows_the_one_command() {
     let config = place(dir.path());
     let not_yet = collector(&config, &["token", "list"]);
     assert_eq!(not_yet.status.code(), Some(3));
-    assert!(complained(&not_yet).contains("make it one with `quorate-collector init`"));
+    let complaint = |output| {
+        complained(output)
+            .trim_end()
+            .replace(dir.path().to_str().unwrap(), "DIR")
+    };
+    expect!["error: no collector is set up in DIR/state: run `quorate-collector init`"]
+        .assert_eq(&complaint(&not_yet));
 
     let text = done(&config, &["init", "--address", "quorate.example"]);
     assert!(
@@ -120,7 +127,7 @@ fn init_makes_a_collector_once_and_shows_the_one_command() {
 
     let again = collector(&config, &["init"]);
     assert_eq!(again.status.code(), Some(3));
-    assert!(complained(&again).contains("holds a collector already"));
+    expect!["error: a collector is already set up in DIR/state; nothing was changed. For a new one, choose another state_dir"].assert_eq(&complaint(&again));
     assert_eq!(std::fs::read(&key).unwrap(), before);
 }
 
@@ -166,7 +173,8 @@ fn tokens_and_people_are_listed_as_json_without_their_secrets() {
     }
     let twice = collector(&config, &["operator", "add", "anna", "--out", out]);
     assert_eq!(twice.status.code(), Some(3));
-    assert!(complained(&twice).contains("name a file that is not there yet"));
+    expect!["error: cannot create FILE, which must be a new file: File exists (os error 17)"]
+        .assert_eq(&complained(&twice).trim_end().replace(out, "FILE"));
     let people = done(&config, &["operator", "list", "--json"]);
     let people: Value = serde_json::from_str(&people).unwrap();
     assert_eq!(people.as_array().unwrap().len(), 1);
@@ -191,14 +199,17 @@ fn a_wrong_command_line_or_configuration_ends_it_before_it_listens() {
         collector(&config, &["run", "--help"]).status.code(),
         Some(3)
     );
-    assert!(done(&config, &["check-config"]).starts_with("the configuration is good"));
+    expect!["the configuration is valid"]
+        .assert_eq(done(&config, &["check-config"]).split(':').next().unwrap());
     std::fs::write(&config, "lsiten = 3\n").unwrap();
     for command in ["check-config", "run"] {
         let refused = collector(&config, &[command]);
         assert_eq!(refused.status.code(), Some(3));
         let why = complained(&refused);
         assert!(
-            why.contains("collector.toml:1: unknown key `lsiten`"),
+            why.contains("collector.toml:1: ")
+                && why.contains("`lsiten`")
+                && why.contains("`listen`"),
             "{why}"
         );
     }

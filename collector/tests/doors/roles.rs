@@ -138,7 +138,7 @@ async fn root_on_a_node_may_ask_about_all_and_take_a_lease_for_its_own_alone() {
     }
     house
         .log
-        .line("root@pve-01: pve-01 may ask this for itself alone, and not for pve-02")
+        .line("root@pve-01: pve-01 can do this only for itself, not for pve-02")
         .await;
     let end = v1::EndRequest {
         node: "pve-02".to_owned(),
@@ -150,7 +150,7 @@ async fn root_on_a_node_may_ask_about_all_and_take_a_lease_for_its_own_alone() {
     assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
     house
         .log
-        .line("quorate.v1.Gate/Break is not for the role node-operator")
+        .line("quorate.v1.Gate/Break is not allowed for the role node-operator")
         .await;
     house.is_well_for(&badge).await;
 }
@@ -169,7 +169,7 @@ async fn an_agent_by_itself_has_no_business_at_the_gate() {
     assert_eq!(refused.code(), Code::PermissionDenied);
     house
         .log
-        .line("quorate.v1.Gate/Check is not for the role agent")
+        .line("quorate.v1.Gate/Check is not allowed for the role agent")
         .await;
 }
 
@@ -186,7 +186,7 @@ async fn a_viewer_may_look_and_take_nothing() {
     assert_eq!(refused.code(), Code::PermissionDenied);
     let line = house
         .log
-        .line("quorate.v1.Gate/Begin is not for the role viewer")
+        .line("quorate.v1.Gate/Begin is not allowed for the role viewer")
         .await;
     assert!(line.contains("quorate://all/viewer/grafana"), "{line}");
     let refused = gate.check(as_root(check(&["pve-01"]))).await.unwrap_err();

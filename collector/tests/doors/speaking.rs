@@ -302,7 +302,7 @@ async fn root_on_a_node_may_ask_for_its_cluster_and_an_agent_may_not() {
     assert_eq!(refused.code(), Code::PermissionDenied);
     house
         .log
-        .line("quorate.v1.Query/GetStatus is not for the role agent")
+        .line("quorate.v1.Query/GetStatus is not allowed for the role agent")
         .await;
     let mut as_root = tonic::Request::new(asked());
     let root = "root".parse().unwrap();

@@ -74,7 +74,7 @@ fn membership(before: &Corosync, after: &Corosync) -> Vec<String> {
             known_nodes(after).max(is.len())
         ));
     } else if before.ring_id != after.ring_id {
-        clauses.push("formed anew with the same members".to_owned());
+        clauses.push("regrouped with the same members".to_owned());
     }
     clauses
 }

@@ -129,7 +129,7 @@ fn blinked(was: &Link, is: &Link) -> Option<String> {
         .filter(|times| *times > 0)?;
     let times = usize::try_from(times).ok()?;
     Some(format!(
-        "its carrier changed {} between two looks, and is as it was",
+        "its carrier changed {} between two readings, and is now as before",
         counted(times, "time")
     ))
 }

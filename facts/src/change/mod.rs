@@ -142,11 +142,11 @@ fn compare<T: PartialEq>(
         }
         (_, Reading::Failed { why }) => vec![Change::failed(family, why)],
         (Reading::Absent, Reading::Absent) => Vec::new(),
-        (_, Reading::Absent) => whole(format!("{key}: there is nothing of it any more")),
+        (_, Reading::Absent) => whole(format!("{key}: no longer present")),
         (Reading::Failed { .. }, Reading::Known { .. }) => {
             whole(format!("{key} can be read again"))
         }
-        (Reading::Absent, Reading::Known { .. }) => whole(format!("{key}: there is something now")),
+        (Reading::Absent, Reading::Known { .. }) => whole(format!("{key}: now present")),
     }
 }
 
@@ -170,7 +170,7 @@ fn news(family: Family) -> Option<&'static str> {
         Family::CorosyncConf => "corosync.conf was changed",
         Family::Certificates => "certificates of Proxmox VE were changed",
         Family::Packages => "packages were installed, updated or removed",
-        Family::Lldp => "other switch ports answer by LLDP than before",
+        Family::Lldp => "the LLDP neighbours changed",
         Family::Ovs => "the configuration of Open vSwitch was changed",
         _ => return None,
     })

@@ -14,7 +14,7 @@ pub(super) fn changes(before: &Power, after: &Power) -> Vec<Change> {
             sentences.push(format!("somebody asked for {}", what(announced)));
         }
         (Some(announced), None) => {
-            sentences.push(format!("{} was taken back", what(announced)));
+            sentences.push(format!("{} was cancelled", what(announced)));
         }
         _ => {}
     }
@@ -64,7 +64,7 @@ mod tests {
         }));
         let told = ["the node is shutting down", "somebody asked for a reboot"];
         assert_eq!(sentences(&running, &going), told);
-        let back = ["the node is running", "a reboot was taken back"];
+        let back = ["the node is running", "a reboot was cancelled"];
         assert_eq!(sentences(&going, &running), back);
     }
 }

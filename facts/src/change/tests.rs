@@ -98,7 +98,7 @@ fn a_flap_between_two_looks_is_told() {
     check(
         &with(2),
         &with(4),
-        &["eth0: its carrier changed 2 times between two looks, and is as it was"],
+        &["eth0: its carrier changed 2 times between two readings, and is now as before"],
     );
     check(&with(2), &with(2), &[]);
 }
@@ -204,7 +204,7 @@ fn a_family_that_cannot_be_read_any_more_is_told_once() {
     check(
         &failed("x"),
         &Fact::Members(Reading::Absent),
-        &["members: there is nothing of it any more"],
+        &["members: no longer present"],
     );
     check(&Fact::Members(Reading::NeverHeard), &failed("x"), &[]);
 }
@@ -230,7 +230,7 @@ fn a_family_without_words_of_its_own_says_that_it_changed_and_no_raw_value() {
     check(
         &heard(None),
         &heard(Some("sw-a")),
-        &["other switch ports answer by LLDP than before"],
+        &["the LLDP neighbours changed"],
     );
 }
 

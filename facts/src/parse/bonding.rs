@@ -285,7 +285,7 @@ impl<'a> BondParser<'a> {
 
 /// More than any machine has; a text with more is none of the kernel's.
 const MAX_PORTS: usize = 256;
-const ORPHAN: &str = "it belongs to a port, but no `Slave Interface:` line stands before it";
+const ORPHAN: &str = "it belongs to a port, but no `Slave Interface:` line comes before it";
 
 /// Keys that only a port has: seen before any port, the head of the file is missing.
 fn is_port_key(key: &str) -> bool {
@@ -369,6 +369,8 @@ fn empty_port(name: IfaceName) -> BondPort {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     fn name() -> IfaceName {
@@ -502,7 +504,7 @@ mod tests {
     fn ports_without_end_are_cut_and_said() {
         let parsed = parse(name(), &"Slave Interface: a\n".repeat(10_000)).unwrap();
         assert_eq!(parsed.value.slaves.len(), MAX_PORTS);
-        assert!(parsed.bad_lines[0].why.contains("at most 256 ports"));
+        expect!["a bond has at most 256 ports here"].assert_eq(&parsed.bad_lines[0].why);
     }
 
     #[test]

@@ -81,7 +81,7 @@ fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), Bad
     let value = match (entry.kind, shown) {
         ("bin", None) if entry.rest.is_empty() => CmapValue::Bin(None),
         ("bin", Some(bytes)) => CmapValue::Bin(Some(bytes.to_owned().into())),
-        (_, None) => return Err(BadLine::new(line, "there is no ` = ` behind the type")),
+        (_, None) => return Err(BadLine::new(line, "there is no ` = ` after the type")),
         ("str", Some(text)) => CmapValue::Str(text.to_owned().into()),
         ("i8", Some(number)) => CmapValue::I8(line.number(number, "the value")?),
         ("i16", Some(number)) => CmapValue::I16(line.number(number, "the value")?),
@@ -134,6 +134,8 @@ fn is_complaint(line: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     const ICMAP: &str = include_str!("../../fixtures/cmapctl/corosync-3.1.7-4-nodes.txt");
@@ -307,11 +309,8 @@ mod tests {
             .collect();
         let parsed = parse(&text).unwrap();
         assert_eq!(parsed.value.entries().len(), MAX_KEYS);
-        assert!(
-            parsed.bad_lines[0].why.contains("3 from here on"),
-            "{}",
-            parsed.bad_lines[0]
-        );
+        expect!["more than 100000 keys: 3 from here on are not kept"]
+            .assert_eq(&parsed.bad_lines[0].why);
     }
 
     #[test]

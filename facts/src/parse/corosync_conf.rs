@@ -89,7 +89,7 @@ impl ConfParser {
         if !text.contains('}') {
             return Err(BadLine::new(
                 line,
-                "it is no section, no setting and no closing brace",
+                "expected a section, a setting or a closing brace",
             ));
         }
         if self.too_deep > 0 {
@@ -99,7 +99,7 @@ impl ConfParser {
         match self.path.pop() {
             _ if text != "}" => Err(BadLine::new(
                 line,
-                "there is more than a closing brace in it",
+                "a closing brace must be alone on its line",
             )),
             None => Err(BadLine::new(line, "no section is open here")),
             Some(_) => Ok(()),
@@ -110,7 +110,7 @@ impl ConfParser {
         self.has_section |= self.path.is_empty() && SECTIONS.contains(&section);
         if self.path.len() >= MAX_DEPTH {
             self.too_deep += 1;
-            return Err(BadLine::new(line, "it is a section in too many others"));
+            return Err(BadLine::new(line, "sections are nested too deeply"));
         }
         self.path.push(section.to_owned());
         match self.path.join(".").as_str() {
@@ -127,7 +127,7 @@ impl ConfParser {
         if !rest.trim().is_empty() {
             return Err(BadLine::new(
                 line,
-                "corosync takes nothing behind an opening brace",
+                "corosync allows nothing after an opening brace",
             ));
         }
         Ok(())
@@ -389,12 +389,12 @@ mod tests {
         check_bad(
             "nodelist {\n node { name: x\n }\n}\n",
             2,
-            "behind an opening brace",
+            "after an opening brace",
         );
         check_bad("nodelist {\n node {\n  nodeid: 0\n }\n}\n", 3, "never zero");
         check_bad("totem {\n version: 2\n", 2, "never closed");
         check_bad("totem {\n}\n}\n", 3, "no section is open");
-        check_bad("totem {\n just words\n}\n", 2, "no setting");
+        check_bad("totem {\n just words\n}\n", 2, "expected a section");
     }
 
     #[test]

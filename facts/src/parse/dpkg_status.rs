@@ -154,7 +154,7 @@ impl DpkgParser {
                 number,
                 text: &text,
             };
-            let why = "it is not what is wanted, a flag and a state";
+            let why = "expected three words: selection, flag and state";
             self.bad_lines.push(BadLine::new(line, why));
             return;
         };
@@ -189,7 +189,7 @@ impl DpkgParser {
                     number: self.line_number,
                     text: package,
                 };
-                let why = format!("more than {MAX_VERSIONS} packages matter");
+                let why = format!("more than {MAX_VERSIONS} relevant packages");
                 self.bad_lines.push(BadLine::new(line, why));
             }
             (_, None) => {}

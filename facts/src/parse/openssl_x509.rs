@@ -23,8 +23,9 @@ pub fn parse(name: &str, text: &str) -> Result<Parsed<Certificate>, Unreadable> 
             certificate.subject = Some(subject.trim().to_owned());
             known = true;
         } else if let Some(end) = line.text.strip_prefix("notAfter=") {
-            let read = moment(end)
-                .ok_or_else(|| BadLine::new(line, "it is no date like Nov 18 09:33:52 2036 GMT"));
+            let read = moment(end).ok_or_else(|| {
+                BadLine::new(line, "it is not a date like Nov 18 09:33:52 2036 GMT")
+            });
             certificate.expires = bad_lines.keep(read);
             known = true;
         }

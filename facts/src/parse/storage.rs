@@ -86,7 +86,7 @@ fn of_storage(line: Line<'_>) -> Result<StorageSeen, BadLine> {
     let at = parts.next().and_then(|at| at.parse().ok());
     let at = at.and_then(|at| Timestamp::from_second(at).ok());
     if at.is_none() {
-        return Err(bad("no time stands behind the storage"));
+        return Err(bad("expected a time after the storage"));
     }
     Ok(StorageSeen {
         node,

@@ -72,7 +72,7 @@ fn active(line: Line<'_>) -> Result<ListedTask, BadLine> {
     let task = upid_of(line, upid)?;
     let (saved, rest) = split(rest);
     if !["0", "1"].contains(&saved) {
-        return Err(BadLine::new(line, "neither 0 nor 1 stands behind the UPID"));
+        return Err(BadLine::new(line, "expected 0 or 1 after the UPID"));
     }
     if rest.is_empty() {
         return Ok(ListedTask::Running(task));
@@ -167,7 +167,7 @@ fn outcome(status: &str) -> Option<TaskOutcome> {
 fn upid_of(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
     let parts: Vec<&str> = upid.splitn(9, ':').collect();
     let ["UPID", node, pid, pid_start, started, kind, id, user, ""] = parts.as_slice() else {
-        let why = "no UPID stands at its beginning (UPID:node:pid:pstart:starttime:type:id:user:)";
+        let why = "it does not begin with a UPID (UPID:node:pid:pstart:starttime:type:id:user:)";
         return Err(BadLine::new(line, why));
     };
     let pid = u32::try_from(hex(line, pid, "the process id")?)
@@ -193,7 +193,7 @@ fn hex(line: Line<'_>, digits: &str, what: &str) -> Result<u64, BadLine> {
 fn time(line: Line<'_>, seconds: u64) -> Result<Timestamp, BadLine> {
     let seconds = i64::try_from(seconds).ok();
     let read = seconds.and_then(|seconds| Timestamp::from_second(seconds).ok());
-    read.ok_or_else(|| BadLine::new(line, "its time is not one"))
+    read.ok_or_else(|| BadLine::new(line, "its time is invalid"))
 }
 
 /// The first word, and what stands behind it.

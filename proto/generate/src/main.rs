@@ -17,7 +17,7 @@ fn main() -> Result<()> {
     match std::env::args().nth(1).as_deref() {
         None => generate(Path::new(GENERATED)),
         Some("--check") => check(),
-        Some(word) => bail!("{word:?} is not --check, the only word that there is"),
+        Some(word) => bail!("unknown argument {word:?}; the only option is --check"),
     }
 }
 

@@ -50,10 +50,12 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
     assert_eq!(heard.len(), 1, "{told:#?}");
     assert_eq!(kind(&heard[0]), "opened");
     let sentence = heard[0].body["incident"]["sentence"].as_str().unwrap();
-    assert!(sentence.starts_with("switch sw-b is down"), "{sentence}");
+    assert_eq!(heard[0].body["incident"]["rule"], "switch-down");
+    assert_eq!(heard[0].body["incident"]["subject"], "switch sw-b");
+    let (news, _details) = sentence.split_once(':').unwrap();
     let headline = heard[0].body["headline"].as_str().unwrap();
     let locked: String = headline.chars().take(80).collect();
-    assert!(locked.contains("switch sw-b is down"), "{headline}");
+    assert!(locked.contains(news), "{headline}");
     let quorum = heard[0].body["quorum"].as_str().unwrap();
     assert!(quorum.starts_with("quorate"), "{quorum}");
     heard[0].clone()
@@ -81,14 +83,14 @@ fn a_dead_switch_is_one_message_to_each_receiver_and_its_return_another() {
     collector
         .configure(&rack, "[[route]]\nto = [\"nobody\"]\n")
         .unwrap();
-    expect_log(&collector, "no receiver is called so");
+    expect_log(&collector, "unknown receiver");
     let switch = "[[switch]]\nname = \"sw-b\"\nports = [\"*/eth1\"]\n";
     // How fast corosync is on a busy machine is no part of this.
     let route = "[[route]]\nto = [\"*\"]\nrules = [\"switch-*\", \"link-*\", \"node-silent\", \"corosync-[a-km-qs-z]*\", \"corosync-link-*\"]\n";
     collector
         .configure(&rack, &format!("{switch}{receivers}{route}"))
         .unwrap();
-    expect_log(&collector, "the configuration was read again");
+    expect_log(&collector, "reloaded receivers");
     // Switches take effect with the next start.
     collector.end().unwrap();
     collector.run(&rack).unwrap();
@@ -176,7 +178,7 @@ fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
         .collect();
     toml += "[[route]]\nto = [\"*\"]\nrules = [\"bond-*\", \"link-*\"]\n";
     collector.configure(&rack, &toml).unwrap();
-    expect_log(&collector, "the configuration was read again");
+    expect_log(&collector, "reloaded receivers");
     let mut random = fastrand::Rng::with_seed(seed);
     let _mended = break_and_mend(&rack, &mut collector, kills, &mut random);
     let waited = wait_until("the end of all of it to have arrived", TOLD_WITHIN, || {

@@ -6,11 +6,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use expect_test::expect;
 use proto::v1;
 use proto::v1::event::Event as Kind;
 use quorate_tests::{
     Agent, Collector, History, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, wait_until,
 };
+
+use crate::error_of;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const NODES: usize = 3;
@@ -89,7 +92,9 @@ impl Stage {
             .collector
             .command(&self.rack, &["restore", BACKUP])
             .unwrap();
-        assert!(said.contains("Start it with"), "{said}");
+        expect![[r#"
+            Restored /var/lib/quorate/collector from /var/lib/quorate/backup.tar. Make sure that the original collector is stopped, then run `systemctl start quorate-collector`.
+            Events and decisions since the backup are not restored. Nodes with a newer certificate join again within minutes; if one does not, see `journalctl -u quorate-agent` there."#]].assert_eq(said.trim_end());
         self.collector.run(&self.rack).unwrap();
         wait_until("all nodes to be connected", TIMEOUT, || {
             let status = self.collector.status(&self.rack)?;
@@ -142,7 +147,10 @@ fn a_collector_that_is_put_back_from_a_backup_goes_on_where_that_was_made_and_te
         .collector
         .command(&stage.rack, &["backup", BACKUP])
         .unwrap();
-    assert!(said.contains("keep it secret"), "{said}");
+    let (_size, advice) = said.split_once("). ").unwrap();
+    expect![[r#"
+        It holds the CA's key: keep it secret.
+        To restore it into an empty state directory: `quorate-collector restore /var/lib/quorate/backup.tar`"#]].assert_eq(advice.trim_end());
     let mode = stage.path(BACKUP).metadata().unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     wait_until("the status to know of the backup", TIMEOUT, || {
@@ -153,7 +161,9 @@ fn a_collector_that_is_put_back_from_a_backup_goes_on_where_that_was_made_and_te
     })
     .unwrap();
     let again = stage.collector.command(&stage.rack, &["backup", BACKUP]);
-    assert!(again.unwrap_err().to_string().contains("is there already"));
+    let refused = again.unwrap_err().to_string();
+    expect!["/var/lib/quorate/backup.tar already exists: choose another file name"]
+        .assert_eq(error_of(&refused));
     // These are acknowledged, and their agents may have let them go.
     stage.wait_for_more();
 

@@ -4,9 +4,12 @@
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::fs;
 
+use expect_test::expect;
 use quorate_collector::access::refusal::RefusalReason;
 use quorate_tests::{Agent, Collector, Journal, Rack, TIMEOUT, give_cluster_id, wait_until};
 use serde_json::Value;
+
+use crate::error_of;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const NODES: usize = 3;
@@ -108,11 +111,11 @@ fn the_ca_is_replaced_and_every_node_stays_enrolled() {
     }
     assert_eq!(stage.trusted_by(AWAY), 1);
     let refused = stage.ca(&["switch"]).unwrap_err().to_string();
-    assert!(
-        refused.contains(&format!("{AWAY} has not confirmed")),
-        "{refused}"
-    );
-    assert!(refused.contains("anna has a file"), "{refused}");
+    expect![[r#"
+        refused, because these would lose access:
+          pve-03 has not confirmed that it trusts the new CA: bring it back, or `quorate-collector node revoke pve-03` if it is gone for good
+          anna has a file that lacks the new CA: `quorate-collector operator add anna --out FILE`, or `operator revoke anna`
+        To go on without them: `quorate-collector ca switch --force`"#]].assert_eq(error_of(&refused));
     stage.operator(SECOND_FILE);
     stage.wait_until_not_ready_are(&[AWAY]);
 
@@ -128,7 +131,11 @@ fn the_ca_is_replaced_and_every_node_stays_enrolled() {
     stage.collector.wait_for_agents(&stage.rack, NODES).unwrap();
 
     let said = stage.ca(&["switch"]).unwrap();
-    assert!(said.contains("tokens are good for nothing"), "{said}");
+    let (_fingerprint, rest) = said.split_once(' ').unwrap();
+    expect![[r#"
+        signs from now on. Agents renew their certificates within a minute.
+        3 tokens of the old CA are no longer valid: make new ones with `quorate-collector token create`. Clusters renew their join files automatically.
+        Next: wait until `quorate-collector ca show` lists nobody as not ready. Make a backup, because older ones lack the new certificates. Then run `quorate-collector ca retire`."#]].assert_eq(rest.trim_end());
     let old_file = stage.exchange_operators_file();
     let joined = stage.agents[0].join_also(&stage.rack, &token.enrolment, &token.token);
     assert!(joined.is_ok(), "it is enrolled already, and asks nobody");

@@ -7,11 +7,14 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use expect_test::expect;
 use quorate_tests::chats::{Services, alert_test};
 use quorate_tests::collector_binary;
 use serde_json::Value;
 
 use super::text;
+
+use crate::error_of;
 
 const KINDS: [&str; 7] = [
     "opened", "changed", "worse", "again", "reminder", "over", "joined",
@@ -81,7 +84,7 @@ fn every_service_takes_every_kind_of_message_and_no_secret_is_shown() {
             let said = text(&output);
             assert!(!said.contains("5ecre7"), "{said}");
             let seen = stage.services.seen();
-            if said.contains("cannot edit what was said") {
+            if said.contains("cannot edit a sent message") {
                 assert!(
                     receipt.is_empty() && ["changed", "joined"].contains(&kind),
                     "{said}"
@@ -125,11 +128,8 @@ fn a_command_is_told_the_same_as_a_webhook_and_gets_its_arguments_as_they_are() 
     .unwrap();
     let output = stage.test(&["command"]);
     assert_eq!(output.status.code(), Some(3));
-    assert!(
-        text(&output).contains("not delivered; it would be tried again: answered 7: no pager"),
-        "{}",
-        text(&output)
-    );
+    expect!["not delivered; it would be tried again: answered 7: no pager"]
+        .assert_eq(error_of(&text(&output)));
 }
 
 #[test]
@@ -144,11 +144,7 @@ fn what_is_wrong_is_said_and_what_there_is_is_listed() {
     assert_eq!(said.lines().count(), 17);
     let unknown = stage.test(&["slak"]);
     assert_eq!(unknown.status.code(), Some(3));
-    assert!(
-        text(&unknown).contains("there is no receiver \"slak\"; there are: slack, slack-hook, "),
-        "{}",
-        text(&unknown)
-    );
+    expect![[r#"there is no receiver "slak"; there are: slack, slack-hook, mattermost, mattermost-hook, rocketchat, rocketchat-hook, discord, teams, telegram, matrix, ntfy, gotify, alertmanager, pagerduty, webhook, command"#]].assert_eq(error_of(&text(&unknown)));
     assert_eq!(
         stage.test(&["slack", "--incident", "x"]).status.code(),
         Some(64)
@@ -160,10 +156,7 @@ fn what_is_wrong_is_said_and_what_there_is_is_listed() {
     let output = alert_test(&dead, None, &["dead"]).unwrap();
     let said = text(&output);
     assert_eq!(output.status.code(), Some(3));
-    assert!(
-        said.contains("error: not delivered: no connection: "),
-        "{said}"
-    );
+    expect!["not delivered: no connection: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(error_of(&said));
     assert!(!said.contains("5ecre7"), "{said}");
 
     let unread = row.replace("'http://127.0.0.1:9/5ecre75ecre7'", "'file:/no/such'");
@@ -187,7 +180,7 @@ fn a_system_that_trusts_nobody_still_tells_a_server_without_tls() {
     let row = "[[receiver.webhook]]\nname = 'tls'\nurl = 'https://127.0.0.1:9/5ecre75ecre7'\n";
     fs::write(&with_tls, row).unwrap();
     let said = text(&alert_test(&with_tls, Some(&nobody), &["tls"]).unwrap());
-    assert!(said.contains("install ca-certificates"), "{said}");
+    expect!["not delivered: this system has no CA certificates, install ca-certificates: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(error_of(&said));
 }
 
 #[test]
@@ -202,7 +195,7 @@ fn check_config_reads_the_secrets_of_all_receivers_and_counts_them() {
         command.output().unwrap()
     };
     let good = text(&check());
-    assert!(good.ends_with("; 16 receivers of alerts\n"), "{good}");
+    expect!["16 receivers of alerts"].assert_eq(good.trim_end().rsplit("; ").next().unwrap());
     let rows = fs::read_to_string(stage.config()).unwrap();
     fs::write(
         stage.config(),
@@ -211,9 +204,7 @@ fn check_config_reads_the_secrets_of_all_receivers_and_counts_them() {
     .unwrap();
     let bad = check();
     assert_eq!(bad.status.code(), Some(3));
-    let expect =
-        "error: `topic` of receiver \"ntfy\" stands in the variable NO_SUCH, which is not set";
-    assert!(text(&bad).starts_with(expect), "{}", text(&bad));
+    expect![[r#"error: `topic` of receiver "ntfy" refers to the variable NO_SUCH, which is not set in the collector's environment"#]].assert_eq(text(&bad).trim_end());
 
     let template = stage.dir.path().join("sms.json");
     let row = format!(

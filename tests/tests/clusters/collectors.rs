@@ -73,7 +73,7 @@ fn two_collectors_get_everything_and_exactly_one_decides() {
     let invitation = second.token(&rack, &[]).unwrap();
     let refused = agent.join_also(&rack, &invitation.enrolment, &invitation.token);
     let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains("would be a second one"), "{refused}");
+    assert!(refused.contains("init --observer"), "{refused}");
     assert_eq!(
         second.status(&rack).unwrap()["clusters"],
         Value::Array(vec![])
@@ -107,7 +107,7 @@ fn two_collectors_get_everything_and_exactly_one_decides() {
     observer.kill().unwrap();
     let said = &agent.program().unwrap().stderr;
     let broke = said.expect("what happened", TIMEOUT, |line| {
-        line.text.contains("the connection broke off")
+        line.text.contains("the connection was lost")
     });
     let broke = broke.unwrap().text;
     assert!(!broke.contains("h2"), "{broke}");

@@ -8,12 +8,15 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use expect_test::expect;
 use quorate_tests::chats::alert_test;
 use quorate_tests::{TIMEOUT, python, wait_until};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::{Value, json};
 
 use super::text;
+
+use crate::error_of;
 
 /// A program that ends with the test.
 struct Running(Child);
@@ -273,16 +276,11 @@ fn check_mail(security: &str) {
 
     let wrong = server.config(security, "another one", "'ops@example.com'");
     let said = text(&alert_test(&wrong, roots, &["ops"]).unwrap());
-    assert!(
-        said.contains("it would be tried again: answered 535"),
-        "{said}"
-    );
+    expect!["not delivered; it would be tried again: answered 535: 5.7.8 Authentication credentials invalid"].assert_eq(error_of(&said));
     let nobody = server.config(security, PASSWORD, "'nobody@example.com'");
     let said = text(&alert_test(&nobody, roots, &["ops"]).unwrap());
-    assert!(
-        said.contains("would not be tried again: answered 550: no such user here"),
-        "{said}"
-    );
+    expect!["not delivered, and would not be tried again: answered 550: no such user here"]
+        .assert_eq(error_of(&said));
     // Its certificate is of nobody whom the system trusts.
     let said = text(
         &alert_test(
@@ -349,10 +347,7 @@ fn a_service_that_speaks_no_newer_tls_than_1_2_is_told_if_it_is_trusted() {
     );
     delivered(&config, Some(&roots), &[]);
     let said = text(&alert_test(&config, None, &["ops"]).unwrap());
-    assert!(
-        said.contains("error: not delivered: no connection: ") && said.contains("certificate"),
-        "{said}"
-    );
+    expect!["not delivered: no connection: client error (Connect): invalid peer certificate: UnknownIssuer"].assert_eq(error_of(&said));
 }
 
 /// A homeserver, with an account that is in a room.
@@ -503,10 +498,7 @@ fn a_message_in_a_room_is_seen_replied_to_and_edited() {
         )
         .unwrap(),
     );
-    assert!(
-        gone.contains("the first message is not there any more"),
-        "{gone}"
-    );
+    expect!["not delivered: the first message no longer exists; a real alert would be sent as a new message"].assert_eq(error_of(&gone));
 
     let wrong = keys.replace(&matrix.token, "syt_no_token");
     let said = text(

@@ -148,7 +148,7 @@ fn whoever_follows_gets_every_event_once_while_the_collector_is_killed() {
         let before = followed.lines.len();
         followed.wait("more events", |lines| lines.len() > before);
         stage.collector.kill().unwrap();
-        followed.wait_for_notice("the collector is gone");
+        followed.wait_for_notice("lost the connection");
         stage.collector.run(&stage.rack).unwrap();
         followed.wait_for_notice("answers again");
     }

@@ -64,6 +64,15 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned()
 }
 
+/// The error message that ends a program's output.
+#[track_caller]
+fn error_of(output: &str) -> &str {
+    let Some((_, error)) = output.split_once("error: ") else {
+        panic!("no error in: {output}")
+    };
+    error.trim_end()
+}
+
 /// How much is played, or which seed, where the environment says so.
 fn wanted(variable: &str) -> Option<u64> {
     Some(std::env::var(variable).ok()?.parse().unwrap())

@@ -5,6 +5,7 @@ use std::process::Output;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use expect_test::expect;
 use quorate_tests::truth::Stage;
 use quorate_tests::{Plan, agent_binary, terminal_binary};
 use serde_json::Value;
@@ -56,11 +57,11 @@ fn root_on_a_node_asks_over_its_agent_for_any_node_and_takes_the_lease_of_his_ow
 
     let foreign = ask(&stage, "pve-02", &begin("pve-01", "not mine"));
     assert_eq!(foreign.status.code(), Some(3), "{}", text(&foreign));
-    assert!(
-        text(&foreign).contains("for itself alone"),
-        "{}",
-        text(&foreign)
-    );
+    let answer = crate::json(&foreign);
+    assert_eq!(answer["is_done"], false);
+    let sentence = answer["verdict"]["sentence"].as_str().unwrap();
+    expect!["pve-02 can do this only for itself, not for pve-01"]
+        .assert_eq(sentence.rsplit(": ").next().unwrap());
     let own = ask(&stage, "pve-02", &begin("pve-02", "new kernel"));
     let answer: Value = serde_json::from_slice(&own.stdout).unwrap();
     assert_eq!(answer["is_done"], true, "{answer:#}");
@@ -105,7 +106,7 @@ fn whoever_is_not_root_is_told_so_and_gets_nothing() {
     command.env("HOME", "/run").env_remove("QUORATE_IDENTITY");
     let said = command.args([&binary, "status"]).output().unwrap();
     assert_eq!(said.status.code(), Some(3), "{}", text(&said));
-    assert!(text(&said).contains("only root"), "{}", text(&said));
+    expect!["error: there is no /run/.config/quorate/identity.json and no /etc/quorate/identity.json, and only root can ask the agent at /run/quorate/agent.sock"].assert_eq(text(&said).trim_end());
 }
 
 /// Whether it may be enabled on this machine (its systemd, its UPS) is for the command; what that leaves is enough here. A
@@ -119,9 +120,9 @@ fn an_agent_that_guards_reboots_asks_by_itself_and_is_answered() {
         text(&command.args(args).output().unwrap())
     };
     let status = || run(&agent.to_string_lossy(), &["guard-reboot", "status"]);
-    assert!(status().starts_with("It is off"), "{}", status());
+    expect!["The reboot guard is off."].assert_eq(status().trim_end());
     run("touch", &["/var/lib/quorate/agent/guard-reboot"]);
-    let asked = "No lock is held now: a reboot would be UNKNOWN";
+    let asked = "Reboots are not blocked now: a reboot would be UNKNOWN";
     let began = Instant::now();
     while !status().contains(asked) {
         assert!(began.elapsed() < TIMEOUT, "{}", status());

@@ -50,12 +50,15 @@ fn one_agent_says_that_nobody_is_watching_and_that_it_is_over() {
         .recv_timeout(Duration::from_secs(120) + TIMEOUT)
         .unwrap();
     eprintln!("{mail}");
-    assert!(from == "pve-02" && mail.contains("nobody"));
+    assert!(from == "pve-02" && mail.contains("systemctl status quorate-collector"));
     assert!(
         mails.recv_timeout(Duration::from_secs(12)).is_err(),
         "one is enough"
     );
     stage.collector.run(&stage.rack).unwrap();
     let (from, mail) = mails.recv_timeout(TIMEOUT).unwrap();
-    assert!(from == "pve-02" && !mail.contains("nobody"), "{mail}");
+    assert!(
+        from == "pve-02" && !mail.contains("systemctl status quorate-collector"),
+        "{mail}"
+    );
 }

@@ -124,8 +124,9 @@ fn half_of_eight_behind_each_of_two_switches_is_one_incident_of_the_switch_that_
     let mut stage = of_plan(Plan::new(8, 1).halves());
     stage.rack.cut_uplink(0).unwrap();
     expect_one_cause(&stage, "switch-down", "switch sw-1");
-    let told = lines(&stage).into_iter();
-    let quorum = told.filter(|line| line.contains("corosync-quorum-lost the cluster"));
+    let quorum = incidents(&stage)
+        .into_iter()
+        .filter(|it| it.rule == "corosync-quorum-lost" && it.subject == "the cluster");
     assert_eq!(quorum.count(), 1);
 }
 

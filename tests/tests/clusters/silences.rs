@@ -41,12 +41,12 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     let number = open["number"].to_string();
 
     let known = ask(&stage, &["ack", &number, "--reason", "on it"]);
-    check(&known, 0, &format!("DONE - #{number} is known to "));
+    check(&known, 0, &format!("DONE - #{number} was acknowledged by "));
     let add = ["silence", "add", "--incident", &number, "--until", "8h"];
     let made = ask(&stage, &[&add[..], &["--reason", "sold"]].concat());
     check(&made, 0, &format!("DONE - silence 1: incident #{number}: "));
     let refused = ask(&stage, &["ack", "4711", "--reason", "on it"]);
-    check(&refused, 2, "REFUSED - there is no incident #4711");
+    check(&refused, 2, "REFUSED - there is no open incident #4711");
 
     stage.collector.kill().unwrap();
     stage.collector.run(&stage.rack).unwrap();
@@ -64,7 +64,7 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     let ended = ask(&stage, &["silence", "expire", "1"]);
     check(&ended, 0, "DONE - silence 1: ");
     let again = ask(&stage, &["silence", "expire", "1"]);
-    check(&again, 2, "REFUSED - there is no silence 1 that holds");
+    check(&again, 2, "REFUSED - there is no active silence 1");
     let list = json(&ask(&stage, &["silence", "list", "--json"]));
     assert_eq!(list["silences"][0]["holds"], false, "{list:#}");
     assert_eq!(list["acknowledgements"][0]["reason"], "on it", "{list:#}");

@@ -2,6 +2,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
+use expect_test::expect;
 use jiff::SignedDuration;
 use proto::v1;
 use tonic::Status;
@@ -9,7 +10,7 @@ use tonic::Status;
 use super::*;
 use crate::host::{Host, Timeouts, error_chain};
 use crate::identity::membership::NodeClaim;
-use crate::identity::testing::{COLLECTOR, FakeCollector, node};
+use crate::identity::testing::{COLLECTOR, FakeCollector, masked, node};
 
 /// A node of a cluster and a collector.
 struct Stage {
@@ -245,11 +246,7 @@ async fn a_collector_that_the_token_is_not_for_gets_nothing() {
         token: other.token(),
     };
     let why = stage.join(&invitation, false).await.unwrap_err();
-    let begin = format!(
-        "the collector at {} is not the one this token is for",
-        stage.collector.address()
-    );
-    assert!(why.starts_with(&begin), "{why}");
+    expect!["the token does not match the collector at ADDRESS, and was not sent. Check the address; if the collector has a new CA, create a new token"].assert_eq(&masked(&why));
     assert_eq!(stage.collector.asked(|asked| asked.enrol.len()), 0);
     assert_eq!(NodeEnrolment::all(&stage.state_dir()).unwrap(), []);
 }
@@ -311,8 +308,7 @@ async fn where_nobody_answers_it_is_said_when_a_collector_listens() {
         token: stage.collector.token(),
     };
     let why = stage.join(&invitation, false).await.unwrap_err();
-    assert!(why.contains("only while a token is valid"), "{why}");
-    assert!(why.contains("refused"), "{why}");
+    expect!["cannot reach the collector at ADDRESS. Check that it runs, and that no firewall blocks the port. The port is open only while a token is valid (`quorate-collector token create`): no connection to ADDRESS: transport error: Connection refused (os error 111): Connection refused (os error 111)"].assert_eq(&masked(&why));
 }
 
 #[tokio::test]
@@ -328,14 +324,14 @@ async fn an_answer_that_makes_no_sense_is_not_kept() {
         .await;
     spoil(|answer| answer.collector = "../../etc".to_owned());
     stage
-        .check_refused(&["the collector's id", "makes no sense"])
+        .check_refused(&["the collector's id", "\" is invalid"])
         .await;
     spoil(|answer| {
         answer.collector.clear();
         answer.is_authority = false;
     });
     stage
-        .check_refused(&["the collector's id", "makes no sense"])
+        .check_refused(&["the collector's id", "\" is invalid"])
         .await;
     spoil(|answer| answer.authority = None);
     stage.check_refused(&["the authority is missing"]).await;
@@ -381,7 +377,5 @@ async fn a_clock_that_is_wrong_is_named() {
         token: late.token(),
     };
     let why = stage.join(&invitation, false).await.unwrap_err();
-    let begin = "by the clock of this node (20";
-    assert!(why.starts_with(begin), "{why}");
-    assert!(why.contains("set the clock"), "{why}");
+    expect!["the certificate of the collector at ADDRESS is not valid at this node's time (TIME): check the clocks of both machines"].assert_eq(&masked(&why));
 }

@@ -2,6 +2,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use expect_test::expect;
 use facts::corosync::Member;
 use jiff::SignedDuration;
 
@@ -175,6 +176,7 @@ fn where_etc_pve_is_not_mounted_nothing_is_written_in_its_place() {
     };
     let cluster = ClusterId::new(CLUSTER).unwrap();
     let refused = put(&host, &cluster, standing).unwrap_err();
-    assert!(refused.to_string().contains("quorate"), "{refused}");
+    expect!["cannot change the join file: writing to /etc/pve needs quorum"]
+        .assert_eq(&refused.to_string());
     assert!(!root.path().join("etc/pve/priv").exists());
 }

@@ -19,9 +19,13 @@ fn tree(files: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 fn read(root: &Path, said: &NodeClaim) -> Result<ClusterMembership, String> {
+    try_read(root, said).map_err(|error| error.to_string())
+}
+
+fn try_read(root: &Path, said: &NodeClaim) -> Result<ClusterMembership, MembershipError> {
     let host = Host::live_below(root, &Timeouts::new(Timeouts::OF_A_REPORT));
     let state_dir = root.join("var/lib/quorate/agent");
-    ClusterMembership::read(&host, &state_dir, said).map_err(|error| error.to_string())
+    ClusterMembership::read(&host, &state_dir, said)
 }
 
 /// A CA as Proxmox VE makes it, with this unit in its subject.
@@ -86,8 +90,8 @@ fn without_proxmox_an_id_is_minted_once_and_handed_to_the_other_nodes() {
         read(third.path(), &NodeClaim::default()).unwrap().cluster,
         first.cluster
     );
-    let why = read(third.path(), &said).unwrap_err();
-    assert!(why.contains("already has the id"), "{why}");
+    let why = try_read(third.path(), &said).unwrap_err();
+    assert!(matches!(why, MembershipError::OtherId { .. }), "{why}");
 }
 
 #[test]
@@ -97,7 +101,8 @@ fn where_etc_pve_is_not_mounted_no_second_identity_is_made() {
         ("proc/sys/kernel/hostname", "pve-01\n"),
     ]);
     let why = read(dir.path(), &NodeClaim::default()).unwrap_err();
-    assert!(why.contains("start pve-cluster"), "{why}");
+    expect!["/etc/pve/pve-root-ca.pem is missing: run `systemctl start pve-cluster` and try again"]
+        .assert_eq(&why);
     assert!(!dir.path().join("var/lib/quorate/agent").exists());
 }
 
@@ -107,8 +112,8 @@ fn a_ca_that_cannot_be_read_is_no_reason_to_mint_an_id() {
         ("etc/pve/pve-root-ca.pem", "-----BEGIN"),
         ("proc/sys/kernel/hostname", "pve-01\n"),
     ]);
-    let why = read(dir.path(), &NodeClaim::default()).unwrap_err();
-    assert!(why.contains("cannot be read as a certificate"), "{why}");
+    let why = try_read(dir.path(), &NodeClaim::default()).unwrap_err();
+    assert!(matches!(why, MembershipError::Authority), "{why}");
 }
 
 #[test]
@@ -121,7 +126,7 @@ fn a_name_that_the_cluster_does_not_know_is_not_guessed() {
         node: Some(NodeName::new(name).unwrap()),
         cluster: None,
     };
-    expect!["corosync.conf lists pve-01, pve-02, and this machine is called web: say which of them it is with --node NAME"].assert_eq(&read(dir.path(), &NodeClaim::default()).unwrap_err());
+    expect!["corosync.conf does not list this machine's host name web: use --node with one of pve-01, pve-02"].assert_eq(&read(dir.path(), &NodeClaim::default()).unwrap_err());
     expect!["corosync.conf has no node pve-03: it lists pve-01, pve-02"]
         .assert_eq(&read(dir.path(), &said("pve-03")).unwrap_err());
     assert_eq!(

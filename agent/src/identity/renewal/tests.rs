@@ -150,8 +150,8 @@ async fn trust_is_replaced_only_by_what_can_be_trusted() {
     };
     let other = FakeCollector::start().await;
     check(&[], "sent no CA");
-    check(&[vec![1, 2, 3]], "the trusted CA cannot be used");
-    check(&[other.ca()], "none signed the certificate that it shows");
+    check(&[vec![1, 2, 3]], "cannot use the trusted CA");
+    check(&[other.ca()], "did not sign its own certificate");
     check(&vec![collector.ca(); MAX_CAS + 1], "sent 9 CAs");
     // Nothing was shown, so that nothing is known of who says it.
     let nothing = enrolled.store_trust(&[collector.ca()], &PeerCertificates::default());

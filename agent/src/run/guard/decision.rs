@@ -10,7 +10,7 @@ use proto::v1;
 const VALID: Duration = Duration::from_secs(30);
 /// Of the sentence that says why: `systemd-inhibit --list` and the shell show it in one line.
 const MAX_WHY_CHARS: usize = 160;
-const WAY_ROUND: &str = "go round it with: systemctl reboot -i";
+const WAY_ROUND: &str = "to reboot anyway: systemctl reboot -i";
 /// Where the votes are unknown, nobody knows that it would be wrong.
 const VOTES_UNKNOWN: [ReasonKind; 2] = [ReasonKind::VotesUnknown, ReasonKind::VotesUnconfirmed];
 
@@ -47,7 +47,7 @@ pub(super) fn decide(said: Result<&LastVerdict, &str>, now: Instant) -> GuardDec
         return let_go("the last verdict is too old");
     }
     if said.has_lease {
-        return let_go("the lease for this node is held");
+        return let_go("this node is in maintenance");
     }
     match said.verdict.answer() {
         v1::Answer::NoGo => {}
@@ -121,7 +121,7 @@ mod tests {
     fn it_holds_while_a_young_verdict_says_no_go_and_why() {
         let note = ("guests-stop", v1::Weight::Note);
         let no_go = said(v1::Answer::NoGo, &[note, DOWN]);
-        let why = "this is node-down; go round it with: systemctl reboot -i";
+        let why = "this is node-down; to reboot anyway: systemctl reboot -i";
         check(&no_go, 29, Ok(why));
     }
 
@@ -134,7 +134,7 @@ mod tests {
         check(&short, 5, Err("the last verdict is too old"));
         let mut leased = no_go.clone();
         leased.has_lease = true;
-        check(&leased, 0, Err("the lease for this node is held"));
+        check(&leased, 0, Err("this node is in maintenance"));
         let go = said(v1::Answer::Go, &[]);
         check(&go, 0, Err("a reboot would be GO"));
         let warn = said(v1::Answer::Warn, &[]);
@@ -158,7 +158,7 @@ mod tests {
     fn a_reason_that_would_turn_the_screen_around_is_blanked() {
         let mut hostile = said(v1::Answer::NoGo, &[DOWN]);
         hostile.verdict.reasons[0].sentence = "sw-1\u{202e}\u{1b}is down".to_owned();
-        let why = "sw-1  is down; go round it with: systemctl reboot -i";
+        let why = "sw-1  is down; to reboot anyway: systemctl reboot -i";
         check(&hostile, 0, Ok(why));
     }
 

@@ -69,14 +69,14 @@ impl RebootGuard {
                 .unwrap_or(false);
             let decision = if is_on {
                 let asked = timeout(TIMEOUT, ask(&state_dir, &mut line)).await;
-                let said = asked.unwrap_or_else(|_| Err("it is too slow".to_owned()));
+                let said = asked.unwrap_or_else(|_| Err("timed out".to_owned()));
                 if said.is_err() {
                     line = None;
                 }
                 decide(said.as_ref().map_err(String::as_str), Instant::now())
             } else {
                 line = None;
-                GuardDecision::LetGo("it was not enabled when the agent looked last".to_owned())
+                GuardDecision::LetGo("the guard was off when the agent last checked".to_owned())
             };
             let (is_held, why) = held.follow(decision, SYSTEM_BUS).await;
             self.note(is_on, is_held, why);
@@ -148,7 +148,7 @@ async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
     // One that is damaged holds up no other.
     let mut usable = each.into_iter().filter_map(|(_, one)| one.ok());
     let deciding = usable.find(|one| one.is_authority);
-    let deciding = deciding.ok_or("none decides for the cluster, as far as this node was told")?;
+    let deciding = deciding.ok_or("this node knows no collector that decides for the cluster")?;
     if line.as_ref().is_none_or(|(of, _)| *of != deciding) {
         *line = Some((deciding.clone(), reach(&deciding).await?));
     }
@@ -218,6 +218,8 @@ fn of_root<T>(message: T) -> Request<T> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
     use crate::logind::testing::{FakeBus, FakeLogind};
 
@@ -267,6 +269,7 @@ mod tests {
             sleep(Duration::from_millis(5)).await;
         }
         let (_, why) = held.follow(hold("no"), &address).await;
-        assert!(why.starts_with("the system bus cannot be reached"), "{why}");
+        let (news, _cause) = why.split_once(address.as_str()).unwrap();
+        expect!["cannot reach the system bus at "].assert_eq(news);
     }
 }

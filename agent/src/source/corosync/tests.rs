@@ -120,7 +120,7 @@ fn a_corosync_that_does_not_run_has_failed() {
         &[("pvecm_status", missing)],
         "is this node part of a cluster",
     );
-    check_failed(&[("corosync-quorumtool_-s", "")], "nothing in it");
+    check_failed(&[("corosync-quorumtool_-s", "")], "it is empty");
     assert_eq!(reading(&[]), Reading::Absent);
 }
 
@@ -151,7 +151,7 @@ fn a_table_that_lacks_a_row_is_said() {
         .unwrap();
     let (corosync, problems) = known(&[("corosync-quorumtool_-s", cut)]);
     assert_eq!(corosync.members.unwrap().len(), 3);
-    expect!["it counts 4 nodes, and names others"].assert_eq(&problems[0].why);
+    expect!["it counts 4 nodes, which does not match its list"].assert_eq(&problems[0].why);
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
         return None;
     };
     let Some(mut text) = builder.found(&socket, host.call(&socket, ASK_BONDS)) else {
-        builder.remark(&socket, "ovs-vswitchd cannot be asked: bonds stay unknown");
+        builder.remark(&socket, "cannot query ovs-vswitchd: bonds stay unknown");
         return None;
     };
     match result_of(&text.text) {

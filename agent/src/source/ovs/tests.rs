@@ -165,7 +165,7 @@ fn the_real_one_is_read_and_captured() {
     let pid = nix::unistd::Pid::from_raw(switch.daemons[0].id().try_into().unwrap());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGSTOP).unwrap();
     let late = collect(&switch.host(Duration::from_millis(200)));
-    assert!(matches!(&late, Reading::Failed { why } if why.contains("did not answer")));
+    assert!(matches!(&late, Reading::Failed { why } if why.contains(facts::reading::NO_ANSWER)));
     drop(switch);
 }
 

@@ -5,6 +5,7 @@ mod lossy;
 
 use std::sync::Arc;
 
+use expect_test::expect;
 use facts::host::{HostLoad, Memory};
 use facts::lldp::Neighbour;
 use facts::members::Members;
@@ -415,7 +416,8 @@ fn a_fact_that_is_too_large_is_not_sent_but_told() {
     neighbour.chassis.name = Some("x".repeat(4 << 20));
     session.update_fact(read(Fact::Lldp(known(vec![neighbour])), at(0.0)));
     let report = report(&mut session, 0.0);
-    assert!(
-        matches!(&report.facts[0].state, Some(v1::fact::State::Failed(why)) if why.contains("too large"))
-    );
+    let Some(v1::fact::State::Failed(why)) = &report.facts[0].state else {
+        panic!("the fact was sent")
+    };
+    expect!["too large to send: 4194420 bytes, and the limit is 3145728"].assert_eq(why);
 }

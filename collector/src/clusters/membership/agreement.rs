@@ -51,7 +51,7 @@ impl fmt::Display for TooFew {
         };
         write!(
             f,
-            "the nodelist of {} {changes}: only {} of {voters} enrolled nodes report it now, and {} must before it counts",
+            "the nodelist of {} {changes}: only {} of {voters} enrolled nodes report this list, {} needed",
             list(saying),
             saying.len(),
             voters / 2 + 1
@@ -59,10 +59,10 @@ impl fmt::Display for TooFew {
         match missing.first() {
             Some(one) => write!(
                 f,
-                ". If {one} has left, `quorate-collector node revoke {one}` sends it away; if not, look at \
+                ". If {one} has left, run `quorate-collector node revoke {one}`; if not, check \
                  /etc/pve/corosync.conf and the agent there"
             ),
-            None => write!(f, ". Look at the agents of the other nodes"),
+            None => write!(f, ". Check the agents of the other nodes"),
         }
     }
 }

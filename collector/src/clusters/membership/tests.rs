@@ -214,7 +214,7 @@ fn what_is_old_or_from_a_node_that_is_silent_does_not_count() {
 fn nodes_that_do_not_agree_change_nothing_and_it_is_said() {
     says_too_few(
         &after(says(4, &LEFT), says(3, &ALL)),
-        "the nodelist of pve-01 has no pve-03: only 1 of 3 enrolled nodes report it now, and 2 must before it counts",
+        "the nodelist of pve-01 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed",
     );
     says_too_few(
         &after(says(3, &ALL), says(4, &LEFT)),

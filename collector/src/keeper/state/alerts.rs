@@ -116,10 +116,10 @@ impl KeeperState {
             return not_now("it is not settled which collector decides for the cluster");
         }
         if let Some(why) = self.events.trouble(now) {
-            return not_now(&format!("the ledger cannot be written: {why}"));
+            return not_now(&format!("cannot write the ledger: {why}"));
         }
         if self.alerts_asked.len() >= MOST_ASKED {
-            return not_now("too many others wait for the ledger already");
+            return not_now("too many requests are waiting for the ledger");
         }
         let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
         else {
@@ -152,7 +152,7 @@ impl KeeperState {
                 let answer = if is_kept {
                     AlertAnswer::Done(Box::new(step.step))
                 } else {
-                    let why = "somebody else wrote at the same moment: ask again";
+                    let why = "another change came at the same moment: try again";
                     AlertAnswer::NotNow(why.to_owned())
                 };
                 self.outputs.push_back(Output::Alerted { question, answer });

@@ -192,15 +192,15 @@ impl KeeperState {
         }
         if let Some(why) = self.events.trouble(now) {
             let sentence =
-                format!("the ledger cannot be written ({why}): no lease is promised or ended");
+                format!("cannot write the ledger ({why}): maintenance cannot begin or end");
             return Err(not_now(ReasonKind::NotRecorded, sentence));
         }
         if self.leases_asked.len() >= MOST_ASKED {
-            let sentence = format!("{MOST_ASKED} others wait for the ledger already");
+            let sentence = format!("{MOST_ASKED} other requests are waiting for the ledger");
             return Err(not_now(ReasonKind::NotRecorded, sentence));
         }
         self.events.leases().cloned().ok_or_else(|| {
-            let sentence = "which leases are held cannot be read".to_owned();
+            let sentence = "cannot read what is in maintenance".to_owned();
             not_now(ReasonKind::LeasesUnknown, sentence)
         })
     }
@@ -357,7 +357,9 @@ impl KeeperState {
                     basis: asked.basis,
                 }
             } else {
-                let sentence = "it was not written down, because somebody else wrote at the same moment: ask again".to_owned();
+                let sentence =
+                    "not saved, because another change came at the same moment: try again"
+                        .to_owned();
                 LeaseAnswer {
                     verdict: Verdict::unknown(ReasonKind::NotRecorded, sentence, String::new()),
                     lease: None,

@@ -44,7 +44,8 @@ fn huge_facts_under_many_names_fill_neither_the_collector_nor_the_place_of_other
     });
     assert!(kept.sum::<usize>() <= MAX_CLUSTER_BYTES + MAX_NODE_BYTES);
     assert!(view.too_large.facts >= 10, "{:?}", view.too_large);
-    expect!["it is not kept: with it, the facts of this node would take 43 MiB of memory, and the limit is 32 MiB"].assert_eq(&failed(&view.nodes[&name("pve-02")], Family::Ovs));
+    expect!["dropped: the facts of this node would take 43 MiB of memory, and the limit is 32 MiB"]
+        .assert_eq(&failed(&view.nodes[&name("pve-02")], Family::Ovs));
     let own = &view.nodes[&name("pve-01")];
     assert!(
         matches!(&*own.facts[&Family::Lldp].fact.fact, Fact::Lldp(said) if said.known().is_some())
@@ -61,9 +62,8 @@ fn a_short_text_that_takes_much_memory_is_not_read() {
     let good = known(v1::Family::Lldp, "[]", UP_MS);
     world.say(stream, report(1, vec![links, good]));
     let node = world.node("pve-01");
-    expect![[r#"
-        it is not kept: with it, this family would take 20 MiB of memory, and the limit is 16 MiB"#]]
-    .assert_eq(&failed(&node, Family::Links));
+    expect!["dropped: this family would take 20 MiB of memory, and the limit is 16 MiB"]
+        .assert_eq(&failed(&node, Family::Links));
     assert!(node.facts[&Family::Lldp].fact.fact.standing().known);
 
     let many = vec![v1::Fact::default(); MANY];

@@ -20,7 +20,7 @@ const TIMEOUT_OVER_ALL: Duration = Duration::from_secs(60);
 
 pub(super) async fn carry(mail: &Mail) -> Result<ChatAnswer, String> {
     let envelope = Envelope::new(Some(mail.from.clone()), mail.to.clone());
-    let envelope = envelope.map_err(|error| words("the mail goes to nobody", &error))?;
+    let envelope = envelope.map_err(|error| words("the mail has no recipient", &error))?;
     let transport = transport(&mail.server)?;
     let sending = transport.send_raw(&envelope, &mail.formatted);
     match tokio::time::timeout(TIMEOUT_OVER_ALL, sending).await {
@@ -33,7 +33,7 @@ pub(super) async fn carry(mail: &Mail) -> Result<ChatAnswer, String> {
 fn transport(server: &MailServer) -> Result<AsyncSmtpTransport<Tokio1Executor>, String> {
     let parameters = || {
         TlsParameters::new(server.host.clone())
-            .map_err(|error| words("TLS cannot be spoken with this host name", &error))
+            .map_err(|error| words("cannot set up TLS for this host name", &error))
     };
     let tls = match server.security {
         MailSecurity::StartTls => Tls::Required(parameters()?),
@@ -65,9 +65,9 @@ fn refused(error: &SmtpError) -> Result<ChatAnswer, String> {
         let why = if error.is_timeout() {
             "the mail server took longer than 20 s"
         } else if error.is_tls() {
-            "no TLS with the mail server"
+            "TLS to the mail server failed"
         } else {
-            "no mail was taken"
+            "cannot send the mail"
         };
         return Err(words(why, error));
     };

@@ -32,7 +32,7 @@ pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<C
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
-        .map_err(|error| format!("the program cannot be started: {error}"))?;
+        .map_err(|error| format!("cannot start the program: {error}"))?;
     let group = ProcessGroup::new(&child);
     let (mut output, mut errors) = (Vec::new(), Vec::new());
     let (out, err) = (child.stdout.take(), child.stderr.take());
@@ -48,7 +48,7 @@ pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<C
     let ended = timeout(patience, with_last_words(ending, reading)).await;
     let status = match ended {
         Ok(Ok(status)) => status,
-        Ok(Err(error)) => return Err(format!("the program was lost: {error}")),
+        Ok(Err(error)) => return Err(format!("cannot wait for the program: {error}")),
         Err(_) => {
             return Err(format!(
                 "the program ran longer than {} s",

@@ -81,8 +81,7 @@ async fn an_error_says_what_is_wrong_and_not_the_address() {
         .carry(&post(url))
         .await
         .unwrap_err();
-    assert!(error.starts_with("no connection: "), "{error}");
-    assert!(error.contains("refused"), "{error}");
+    expect!["no connection: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(&error);
     assert!(!error.contains("s3cret"), "{error}");
 }
 
@@ -147,8 +146,5 @@ async fn a_program_that_is_not_there_is_an_error_in_words() {
     let error = program::carry(&command, program::TIMEOUT)
         .await
         .unwrap_err();
-    assert!(
-        error.starts_with("the program cannot be started: No such file"),
-        "{error}"
-    );
+    expect!["cannot start the program: No such file or directory (os error 2)"].assert_eq(&error);
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use expect_test::expect;
 use facts::report::Family;
 use model::finding::{Severity, Thing};
 use model::incident::{CloseReason, IncidentDetails, IncidentTransition};
@@ -233,8 +234,6 @@ async fn a_place_that_the_ledger_does_not_reach_is_refused() {
         panic!("begun");
     };
     assert_eq!(status.code(), tonic::Code::OutOfRange);
-    assert!(
-        status.message().contains("put back from a copy"),
-        "{status}"
-    );
+    expect!["the ledger was restored or replaced: it has 3 events, but you already read up to 9"]
+        .assert_eq(status.message());
 }

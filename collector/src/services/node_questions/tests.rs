@@ -1,5 +1,6 @@
 //! Agents that answer whether their `/etc/pve` does, with a clock that goes on when all wait.
 
+use expect_test::expect;
 use facts::report::Family::Members;
 use model::gate::ReasonKind;
 use proto::v1::agent_message::Message as FromAgent;
@@ -72,17 +73,11 @@ async fn a_pmxcfs_that_began_to_hang_a_moment_ago_is_known_before_the_verdict() 
     .await;
     agent(&keeper, "pve-04", None).await;
     let found = hanging(&keeper).await;
-    let sentences: Vec<&str> = found.iter().map(|one| one.sentence.as_str()).collect();
-    assert!(
-        sentences
-            .iter()
-            .any(|it| it.starts_with("pmxcfs on pve-03 hangs"))
-    );
-    assert!(
-        sentences
-            .iter()
-            .any(|it| it.starts_with("pve-04 does not answer"))
-    );
+    let mut sentences: Vec<&str> = found.iter().map(|one| one.sentence.as_str()).collect();
+    sentences.sort_unstable();
+    expect![[r#"
+        pmxcfs on pve-03 hangs: if any node leaves or joins now, /etc/pve blocks everywhere and HA nodes reset themselves
+        pve-04 does not answer at this moment: it may just have gone down"#]].assert_eq(&sentences.join("\n"));
     let mut subjects: Vec<String> = found.iter().map(|one| one.subject.to_string()).collect();
     subjects.sort();
     assert_eq!(subjects, ["pve-03", "pve-04"]);

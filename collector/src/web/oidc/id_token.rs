@@ -18,17 +18,17 @@ const LEEWAY_S: i64 = 60;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum IdTokenError {
-    #[error("the ID token cannot be read")]
+    #[error("cannot read the ID token")]
     Unreadable,
     #[error("none of the provider's keys signed the ID token ({0})")]
     Signature(String),
-    #[error("the ID token is of another issuer, {0:?}")]
+    #[error("the ID token is from another issuer, {0:?}")]
     Issuer(String),
     #[error("the ID token is for another client")]
     Audience,
     #[error("the ID token has expired: compare the clocks")]
     Expired,
-    #[error("the ID token answers another login")]
+    #[error("the ID token belongs to another login")]
     Nonce,
 }
 
@@ -248,7 +248,7 @@ mod tests {
             ("exp", json!(NOW - 61), "expired"),
             ("nonce", json!("m"), "another login"),
             ("nonce", Value::Null, "another login"),
-            ("sub", Value::Null, "cannot be read"),
+            ("sub", Value::Null, "cannot read"),
         ] {
             let mut claims = good();
             claims[claim] = value;

@@ -29,7 +29,7 @@ pub(super) enum OidcError {
         status: u16,
         said: String,
     },
-    #[error("the answer of {address} cannot be read")]
+    #[error("cannot read the answer of {address}")]
     Unreadable {
         address: String,
         source: serde_json::Error,

@@ -31,7 +31,7 @@ pub fn parse(text: &str) -> Parsed<CephNetworks> {
                 Ok(network) if named.contains(&network.trunc()) => {}
                 Ok(network) if named.len() < MAX_NETWORKS => named.push(network.trunc()),
                 Ok(_) => bad_lines.push(BadLine::new(line, "there are too many networks")),
-                Err(_) => bad_lines.push(BadLine::new(line, format!("{word:?} is no network"))),
+                Err(_) => bad_lines.push(BadLine::new(line, format!("{word:?} is not a network"))),
             }
         }
     }

@@ -153,7 +153,7 @@ impl InterfacesParser<'_> {
     /// A line that ends the stanza above it.
     fn head(&mut self, line: Line<'_>, keyword: &Keyword, rest: &str) -> Result<(), BadLine> {
         if rest.is_empty() && !matches!(keyword, Keyword::Other) {
-            return Err(BadLine::new(line, "what it speaks of is missing"));
+            return Err(BadLine::new(line, "the keyword has no argument"));
         }
         match keyword {
             Keyword::Iface => return self.iface(line, rest),
@@ -186,7 +186,7 @@ impl InterfacesParser<'_> {
         let (name, _) = split_word(rest);
         if name.contains('/') {
             // ifupdown alone knows patterns with '/'; the kernel takes no such name.
-            return Err(BadLine::new(line, "an interface name holds no '/'"));
+            return Err(BadLine::new(line, "an interface name cannot contain '/'"));
         }
         let (at, interface) = self.interface(name);
         interface.has_stanza = true;
@@ -196,7 +196,7 @@ impl InterfacesParser<'_> {
         }
         self.stanza = Some(at);
         if vlan.is_some_and(|vlan| vlan.id.is_none()) {
-            let why = "the number behind the dot is no VLAN id: 1 to 4094";
+            let why = "the number after the dot is not a VLAN id: 1 to 4094";
             return Err(BadLine::new(line, why));
         }
         Ok(())

@@ -22,7 +22,7 @@ pub(super) fn read(
     }
     let value = match value.split_once(" #") {
         Some((value, _)) => {
-            let why = "a comment cannot stand behind a value: ifupdown takes it for a part of it";
+            let why = "a comment cannot follow a value: ifupdown reads it as part of the value";
             bad_lines.push(BadLine::new(line, why));
             value.trim_end()
         }

@@ -244,13 +244,13 @@ fn a_bad_value_costs_itself_and_nothing_else() {
     check_bad("iface b\n gateway\n", 2, "no value");
     check_bad("iface b\n address ten\n", 2, "not an IP address");
     check_bad("iface b.5000\n mtu 9000\n", 1, "VLAN id");
-    check_bad("auto\niface b\n", 1, "missing");
+    check_bad("auto\niface b\n", 1, "no argument");
     check_bad("iface b\n%for i in range(9):\n", 2, "template");
 }
 
 #[test]
 fn options_behind_an_unreadable_head_are_given_to_nobody() {
-    let configuration = check_bad("iface a\n mtu 1500\niface\n mtu 9000\n", 3, "missing");
+    let configuration = check_bad("iface a\n mtu 1500\niface\n mtu 9000\n", 3, "no argument");
     assert_eq!(configuration.interface("a").unwrap().mtu_bytes, Some(1500));
     assert_eq!(configuration.interfaces.len(), 1);
 }

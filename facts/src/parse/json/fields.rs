@@ -74,7 +74,7 @@ impl<'a> Fields<'a> {
     }
 
     pub(in crate::parse) fn number<N: TryFrom<i64>>(&mut self, key: &str) -> Option<N> {
-        self.read(key, "it is not a number that fits here", |value| {
+        self.read(key, "it is not a number in the allowed range", |value| {
             N::try_from(number_of(value)?).ok()
         })
     }

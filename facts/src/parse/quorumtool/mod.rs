@@ -56,7 +56,7 @@ struct QuorumtoolParser {
 }
 
 /// Why a value is not believed that stands at the very end of a text.
-const CUT: &str = "the text ends within this line, so that more may have stood in it";
+const CUT: &str = "the text ends within this line, which might be cut off";
 
 impl QuorumtoolParser {
     fn line(&mut self, line: Line<'_>) -> Result<(), BadLine> {
@@ -95,7 +95,7 @@ impl QuorumtoolParser {
             "Config Version" => corosync.config_version = Some(line.number(value, "the version")?),
             "Nodes" => {
                 let count = line.number(value, "the node count")?;
-                let why = format!("it counts {count} nodes, and names others");
+                let why = format!("it counts {count} nodes, which does not match its list");
                 self.node_count = Some((BadLine::new(line, why), count));
             }
             "Node ID" => corosync.node_id = Some(table::node_id(line, value)?),

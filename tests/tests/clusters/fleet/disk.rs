@@ -16,7 +16,7 @@ const DISK_MIB: u32 = 256;
 /// In a few seconds more than what waits for a ledger.
 const TELL: [&str; 3] = ["--events-per-second", "400", "--print-acks"];
 const NOT_WRITTEN: &str = "the ledger cannot be written";
-const NOT_TAKEN: &str = "were not taken";
+const NOT_TAKEN: &str = "are not saved yet";
 
 /// It is known what the disk has when it takes no more.
 fn is_told_while_nothing_can_be_kept(stage: &Stage) {
@@ -193,7 +193,7 @@ fn with_a_damaged_ledger_the_collector_says_what_to_do_watches_and_acknowledges_
     stage.collector.run(&stage.rack).unwrap();
     let fleet = stage.start(AGENTS, &TELL);
     stage.wait_for_finding("is damaged", true);
-    stage.wait_for_finding("put back a copy of the file", true);
+    stage.wait_for_finding("restore a copy", true);
     stage.wait_for_finding(NOT_TAKEN, true);
     assert!(stage.are_connected(AGENTS));
     assert!(!stage.collector.is_serving(&stage.rack, "").unwrap());

@@ -189,13 +189,16 @@ fn the_agent_is_ready_when_it_answers_gives_signs_of_life_and_says_that_it_ends(
     systemd.runs(&mut command);
     let running = Running::start(command);
     let before = systemd.expect("READY=1");
-    assert!(before[0].starts_with("READY=1\nSTATUS=Reads"), "{before:?}");
+    assert!(
+        before[0].starts_with("READY=1\nSTATUS=Reading"),
+        "{before:?}"
+    );
     let mut socket = UnixStream::connect(dir.path().join("agent.sock")).unwrap();
     socket.write_all(b"report\n").unwrap();
     let mut report = String::new();
     socket.read_to_string(&mut report).unwrap();
     assert!(report.contains("\"corosync\""), "{report}");
-    systemd.expect("STATUS=Watches this node; it has joined no collector");
+    systemd.expect("STATUS=Watching this node; not enrolled with any collector");
     systemd.expect_signs(WATCHDOG);
 
     // A second one on the same spool is never ready.
@@ -222,7 +225,7 @@ fn an_agent_whose_loop_stands_still_gives_no_sign_of_life() {
     let mut command = agent(dir.path());
     systemd.runs(&mut command);
     let mut running = Running::start(command);
-    systemd.expect("STATUS=Watches this node");
+    systemd.expect("STATUS=Watching this node");
     let mut line = String::new();
     while !line.contains("ready in") {
         line.clear();
@@ -245,9 +248,12 @@ fn the_collector_is_ready_reloads_and_says_that_it_ends() {
     systemd.runs(&mut command);
     let mut running = Running::start(command);
     let before = systemd.expect("READY=1");
-    assert_eq!(before[0], "STATUS=Reads its ledger\n");
+    assert_eq!(before[0], "STATUS=Reading the ledger\n");
     let ready = before.last().unwrap();
-    assert!(ready.contains("STATUS=Waits for the first node"), "{ready}");
+    assert!(
+        ready.contains("STATUS=Waiting for the first node"),
+        "{ready}"
+    );
     let mut line = String::new();
     while !line.contains("listening for agents") {
         line.clear();
@@ -260,11 +266,11 @@ fn the_collector_is_ready_reloads_and_says_that_it_ends() {
     running.signal(Signal::SIGHUP);
     let reloading = systemd.expect("RELOADING=1");
     assert!(reloading.last().unwrap().contains("MONOTONIC_USEC="));
-    systemd.expect("READY=1\nSTATUS=Has read its configuration again");
+    systemd.expect("READY=1\nSTATUS=Reloaded the configuration");
     write(&dir.path().join("collector.toml"), "nonsense = 1\n");
     running.signal(Signal::SIGHUP);
     systemd.expect("RELOADING=1");
-    systemd.expect("READY=1\nSTATUS=Did not take its configuration");
+    systemd.expect("READY=1\nSTATUS=Reload failed");
 
     running.signal(Signal::SIGTERM);
     systemd.expect("STOPPING=1");

@@ -8,9 +8,11 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
 
+use expect_test::expect;
 use facts::journal::Meaning;
 
 use super::*;
+use crate::identity::testing::masked;
 use crate::spool::{MIN_MAX_BYTES, SpoolItem};
 use journald::{Journald, send};
 
@@ -208,10 +210,8 @@ fn a_vacuumed_journal_is_a_gap_and_what_is_left_of_it_is_read() {
     let Reading::Known { problems, .. } = following.until(is_known) else {
         panic!("not known")
     };
-    assert!(
-        problems[0].why.contains("was gone before it was read"),
-        "{problems:?}"
-    );
+    expect!["the journal from TIME to TIME was deleted before the agent read it"]
+        .assert_eq(&masked(&problems[0].why));
     following.stop();
     let kept = kept(&store);
     assert_eq!(kept.len(), 10);
@@ -242,7 +242,7 @@ fn on_a_full_disk_following_goes_on_and_later_all_of_it_is_kept_once() {
             let is_told = |reading: &Reading<Journal>| match reading {
                 Reading::Known { problems, .. } => problems
                     .iter()
-                    .any(|problem| problem.why.contains("not kept")),
+                    .any(|problem| problem.why.contains("No space left")),
                 _ => false,
             };
             following.until(is_told);

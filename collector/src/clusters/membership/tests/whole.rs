@@ -1,5 +1,6 @@
 //! The whole way, in virtual time: reports over streams, identity.db on disk, and the stream of whoever has left.
 
+use expect_test::expect;
 use facts::identity::Identity;
 use proto::token::JoinToken;
 use proto::v1;
@@ -254,8 +255,7 @@ async fn a_node_that_was_removed_is_not_heard_and_a_day_later_revoked_whatever_o
             Err(why) => break why,
         }
     };
-    let expect_why = "pve-05 is not in the nodelist of its cluster any more";
-    assert!(why.message().starts_with(expect_why), "{why}");
+    expect!["most nodes of the cluster no longer have pve-05 in their nodelist: if this is a mistake, put it back into /etc/pve/corosync.conf"].assert_eq(why.message());
     pass(10, &house.keeper, &mut agents).await;
     assert_eq!(house.keeper.view().nodes.len(), 4);
     assert_eq!(house.keeper.view().findings, []);
@@ -301,8 +301,8 @@ async fn a_stolen_key_neither_enrols_invented_nodes_nor_gets_the_name_of_another
     let token = ask(&INVENTED);
     for node in &INVENTED[1..] {
         let why = refused(&token, node);
-        let expect = format!("{node} is not in the nodelist of its cluster");
-        assert!(why.starts_with(&expect), "{why}");
+        expect!["NODE is not in the nodelist that most nodes of its cluster report"]
+            .assert_eq(why.replace(node, "NODE").split(':').next().unwrap());
     }
 
     // Even with the token of an operator they have no vote.
@@ -323,5 +323,6 @@ async fn a_stolen_key_neither_enrols_invented_nodes_nor_gets_the_name_of_another
     assert_eq!(house.standings(), expect);
 
     let why = refused(&ask(&["pve-01", "pve-02"]), "pve-02");
-    assert!(why.contains("signed with no key of Proxmox VE"), "{why}");
+    let (reason, _key) = why.split_once(" --key ").unwrap();
+    expect!["cannot verify that this machine is pve-02: it did not sign with a Proxmox VE node key. If you know this machine, run `quorate-collector node approve pve-02"].assert_eq(reason);
 }
