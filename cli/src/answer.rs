@@ -41,7 +41,7 @@ fn printed(text: &str) -> bool {
     if let Err(error) = &printed {
         // Whoever closed the pipe knows; everything else is worth a word.
         if error.kind() != ErrorKind::BrokenPipe {
-            terminal::print_error(&format!("the answer cannot be written: {error}"));
+            terminal::print_error(&format!("cannot write the output: {error}"));
         }
     }
     printed.is_ok()

@@ -75,33 +75,32 @@ fn host_port(text: &str) -> Result<String, &'static str> {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClientError {
     #[error(
-        "no operator's file, and no agent runs here. On a node, start it: `systemctl start quorate-agent`. Elsewhere, make a \
-         file on the collector with `quorate-collector operator add NAME --out FILE`, and put it here with mode 0600; looked \
-         for {}",
+        "cannot ask a collector: no agent runs here, and there is no operator's file. On a node, run `systemctl \
+         start quorate-agent`. Elsewhere, run `quorate-collector operator add NAME --out FILE` on the collector, \
+         and copy FILE here with mode 0600; looked for {}",
         listed(tried)
     )]
     NoIdentity { tried: Vec<PathBuf> },
     #[error(
-        "there is no {}: on the collector, `quorate-collector operator add NAME --out FILE` makes an operator's file, which \
-         --identity names",
+        "there is no {}: create it on the collector with `quorate-collector operator add NAME --out FILE`, then \
+         pass it with --identity",
         path.display()
     )]
     NotThere { path: PathBuf },
     #[error("{} cannot be read", path.display())]
     Read { path: PathBuf, source: io::Error },
     #[error(
-        "others may read {} (mode {mode:04o}), and it holds a key: run `chmod 600 {}`; if somebody may have read it, make \
-         a new one",
+        "others can read {} (mode {mode:04o}), and it holds a key: run `chmod 600 {}`; if somebody could have read it, make a new one",
         path.display(),
         path.display()
     )]
     OthersMayRead { path: PathBuf, mode: u32 },
-    #[error("{} is no operator's file", path.display())]
+    #[error("{} is not an operator's file", path.display())]
     NoOperatorsFile {
         path: PathBuf,
         source: serde_json::Error,
     },
-    #[error("{} has more than {MOST_BYTES} bytes: it is no operator's file", path.display())]
+    #[error("{} has more than {MOST_BYTES} bytes: it is not an operator's file", path.display())]
     TooLong { path: PathBuf },
     #[error("{}: {field} cannot be used", path.display())]
     Pem {
@@ -112,12 +111,12 @@ pub(crate) enum ClientError {
     #[error("{} cannot be used", path.display())]
     Tls { path: PathBuf, source: TlsError },
     #[error(
-        "there is no {}, and only root may ask the agent at {SOCKET}",
+        "there is no {}, and only root can ask the agent at {SOCKET}",
         listed(tried)
     )]
     NotRoot { tried: Vec<PathBuf> },
     #[error(
-        "--collector names another address for an operator's file, and there is no {}",
+        "--collector needs an operator's file, and there is no {}",
         listed(tried)
     )]
     NoIdentityFor { tried: Vec<PathBuf> },
@@ -125,7 +124,10 @@ pub(crate) enum ClientError {
     NoAddress { path: PathBuf },
     #[error("this machine cannot open connections")]
     Runtime(#[source] io::Error),
-    #[error("no collector answers: {}", because(tried))]
+    #[error(
+        "no collector answers: {}; check the address, and `systemctl status quorate-collector` on that machine",
+        because(tried)
+    )]
     Unreachable { tried: Vec<AddressError> },
     #[error("the collector at {address} says: {}", terminal::foreign(status.message()))]
     Refused { address: String, status: Status },
@@ -159,11 +161,11 @@ pub(crate) enum AddressError {
     Dial(#[from] DialError),
     #[error("{address} did not answer within {} s", DEADLINE.as_secs())]
     Late { address: String },
-    #[error("{address} broke off")]
+    #[error("the connection to {address} broke")]
     Broken { address: String, source: Status },
-    #[error("{address} ended the answer")]
+    #[error("{address} closed the stream")]
     Ended { address: String },
-    #[error("the agent of this node ({}) cannot pass it on: {why}", socket.display())]
+    #[error("the agent of this node ({}) cannot forward the request: {why}", socket.display())]
     Agent { socket: PathBuf, why: String },
 }
 

@@ -12,7 +12,7 @@ pub(crate) fn until(text: &str) -> Result<Timestamp, String> {
     // Days and weeks are as long as a clock makes them, whatever a calendar says.
     let later = || Timestamp::now().checked_add(duration(text)?).ok();
     at().or_else(day).or_else(later).ok_or_else(|| {
-        "it is a day (2027-03-01), a time (2027-03-01T12:00:00Z), or how long from now (90m, 8h, 90d, 2w)".to_owned()
+        "give a day (2027-03-01), a time (2027-03-01T12:00:00Z), or how long from now (90m, 8h, 90d, 2w)".to_owned()
     })
 }
 

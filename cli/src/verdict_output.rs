@@ -42,8 +42,14 @@ pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
     let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     for reason in &verdict.reasons {
-        // The first line has said it already; and beside a no, what would be well sounds like a yes.
-        let is_news = may && !verdict.sentence.contains(&reason.sentence);
+        // Another line has said it already; and beside a no, what would be well sounds like a yes.
+        let says_more = |other: &v1::Reason| {
+            let rest = other.sentence.strip_prefix(&reason.sentence);
+            rest.is_some_and(|rest| rest.starts_with(':'))
+        };
+        let is_news = may
+            && !verdict.sentence.contains(&reason.sentence)
+            && !verdict.reasons.iter().any(says_more);
         if reason.weight() != v1::Weight::Note || is_news {
             text.push_str(&told_of(reason, width));
         }
@@ -81,7 +87,7 @@ fn told_of(reason: &v1::Reason, width: Option<usize>) -> String {
         let line = format!("    {}: {} ({age} ago)", seen.node, seen.words);
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
     }
-    let remedies = [("", &reason.remedy), ("Way back: ", &reason.way_back)];
+    let remedies = [("", &reason.remedy), ("To undo: ", &reason.way_back)];
     for (before, words) in remedies.iter().filter(|(_, words)| !words.is_empty()) {
         let line = format!("    {before}{}", terminal::foreign(words));
         text.push_str(&terminal::wrap(&line, 6, width));

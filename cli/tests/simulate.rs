@@ -107,8 +107,19 @@ fn the_table_says_why_a_partition_is_not_quorate() {
     let output = quorate(&["simulate", "--config", EIGHT, "--split", "1,2,3,4/5,6,7,8"]);
     assert_eq!(output.status.code(), Some(0));
     let table = out(&output);
-    assert!(table.contains("4 of 8 votes, 5 needed"), "{table}");
-    assert!(table.contains("1 pve-01"), "{table}");
+    expect_test::expect![[r#"
+        lab: 8 nodes (1 pve-01, 2 pve-02, 3 pve-03, 4 pve-04, 5 pve-05, 6 pve-06, 7 pve-07, 8 pve-08); 8 votes in all
+
+        start
+          NODES  VOTES  EXPECTED  NEEDED  QUORATE  WHY
+          1-8        8         8       5  yes      8 of 8 votes, 5 needed
+
+        split 1,2,3,4/5,6,7,8
+          NODES  VOTES  EXPECTED  NEEDED  QUORATE  WHY
+          1-4        4         8       5  no       4 of 8 votes, 5 needed
+          5-8        4         8       5  no       4 of 8 votes, 5 needed
+    "#]].assert_eq(&table);
+
     assert!(
         !table.contains('\u{1b}'),
         "colours only on a terminal: {table}"
@@ -197,14 +208,14 @@ fn exit_3_when_there_is_no_answer() {
     check_refused(
         &["simulate", "--config", &empty.display().to_string()],
         3,
-        &["nothing in it"],
+        &["it is empty"],
     );
     // Bytes that are no text at all.
     std::fs::write(&empty, [0u8, 159, 146, 150, b'\n', 255]).unwrap();
     check_refused(
         &["simulate", "--config", &empty.display().to_string()],
         3,
-        &["no corosync.conf"],
+        &["not a valid corosync.conf"],
     );
 }
 
@@ -264,7 +275,7 @@ fn exit_64_for_wrong_usage() {
     check_refused(
         &["simulate", "--config", "/no/such/file", "--split", "1"],
         64,
-        &["no split"],
+        &["not a split"],
     );
 }
 

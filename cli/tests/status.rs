@@ -372,7 +372,7 @@ fn the_collector_is_asked_with_the_file_in_the_home_directory() {
           NODE    HEARD     QUORATE  1 2     BONDS
           pve-01  0 s ago   yes      . +     unknown
           pve-02  no agent  unknown  ? .     unknown
-          + connected; ? unknown
+          corosync links: + connected; ? unknown
     "#]]
     .assert_eq(&shown);
     assert!(!shown.contains('\x1b'), "colours in a pipe: {shown:?}");
@@ -463,7 +463,10 @@ fn a_file_that_is_none_is_named() {
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
     check_no_answer(
         &output,
-        &["identity.json is no operator's file", "line 1 column 15"],
+        &[
+            "identity.json is not an operator's file",
+            "line 1 column 15",
+        ],
     );
     let whole =
         json!({"addresses": ["x:1"], "certificate_pem": "", "key_pem": "", "trust_pem": ""});
@@ -552,12 +555,12 @@ fn incidents_show_each_cause_once_and_count_what_it_hides() {
     check_answer(
         &["incidents"],
         &expect![[r#"
-        pve: 1 open incident
-          #7 critical: what is wrong in 7
-            since 1970-01-01 00:00:00; quorate explain bond-degraded
-            1 more is only its effect: quorate incidents 7 shows it
-            Look at the cable.
-    "#]],
+            pve: 1 open incident
+              #7 critical: what is wrong in 7
+                since 1970-01-01 00:00:00; quorate explain bond-degraded
+                it causes 1 more incident: see quorate incidents 7
+                Look at the cable.
+        "#]],
     );
 }
 
@@ -585,7 +588,7 @@ fn an_incident_is_opened_up_by_its_number_and_one_that_is_not_there_is_no_answer
         answer["clusters"][0]["incidents"].as_array().unwrap().len(),
         2
     );
-    check_no_answer(&asked(&["9"]), &["no incident #9", "open are #7, #8"]);
+    check_no_answer(&asked(&["9"]), &["no incident #9", "#7, #8"]);
     assert_eq!(asked(&["seven"]).status.code(), Some(64));
 }
 
@@ -636,12 +639,13 @@ fn whoever_follows_is_told_that_the_collector_went_and_gets_each_event_once() {
     let sentences: Vec<&str> = shown.lines().map(|line| &line[42..]).collect();
     assert_eq!(sentences, ["first", "second"]);
     let said = text(&output.stderr);
-    assert!(said.contains("the collector is gone: "), "{said}");
-    assert!(
-        said.contains(&format!("the collector at {address} answers again")),
-        "{said}"
-    );
-    assert!(said.contains("nobody follows for so long"), "{said}");
+
+    expect![[r#"
+        waiting for events; Ctrl-C ends it
+        lost the connection to the collector: the connection to ADDRESS broke: code: 'The service is currently unavailable', message: "it is told to end"; retrying, no event will be skipped
+        the collector at ADDRESS answers again; continuing
+        error: the collector at ADDRESS says: nobody follows for so long
+    "#]].assert_eq(&said.replace(&address.to_string(), "ADDRESS"));
     assert_eq!(output.status.code(), Some(3));
 }
 
@@ -681,7 +685,7 @@ fn risks_show_the_edge_and_what_costs_more_than_redundancy() {
             Failures until quorum is lost: 1: node pve-01
             quorum lost everywhere
               - the worst
-            3 failures played; 1 cost redundancy at most: --all shows them
+            3 failures simulated; 1 cost redundancy at most: --all shows them
         "#]],
     );
 }

@@ -92,7 +92,7 @@ impl fmt::Display for Thing {
             Self::Knet { from, to, link } => write!(f, "{from} to {to} over link {link}"),
             Self::Switch(name) => write!(f, "switch {name}"),
             Self::Qdevice => f.write_str("qdevice"),
-            Self::Margin => f.write_str("the margin of votes"),
+            Self::Margin => f.write_str("spare votes"),
             Self::Service(service) => f.write_str(service),
             Self::Guest(number) => write!(f, "guest {number}"),
             Self::Ceph(daemon) => f.write_str(daemon),

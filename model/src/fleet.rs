@@ -118,8 +118,8 @@ impl fmt::Display for FleetFinding {
         match self {
             Self::ClonedIdentity { node, times } => write!(
                 f,
-                "two agents speak with the certificate of {node}: they took the stream from each other {times} times \
-                 within a minute; stop the wrong one, or run `quorate-collector node revoke {node}`"
+                "two agents use the certificate of {node}: they disconnected each other {times} times within a minute; \
+                 stop the wrong one, or run `quorate-collector node revoke {node}`"
             ),
             Self::SpoolWentBack {
                 node,
@@ -127,8 +127,8 @@ impl fmt::Display for FleetFinding {
                 kept_up_to,
             } => write!(
                 f,
-                "the spool of {node} was put back or copied: its next event would be number {next}, but events up to \
-                 {kept_up_to} are kept already, and new ones cannot be told from them; remove the spool on {node}"
+                "the spool of {node} was restored or copied: its next event would be number {next}, but events up to \
+                 {kept_up_to} are kept already, and new ones would look like duplicates; remove the spool on {node}"
             ),
             Self::OtherAuthority {
                 node,
@@ -142,9 +142,9 @@ impl fmt::Display for FleetFinding {
                 "{node} was told that collector {collector} (epoch {epoch}) decides for this cluster, but this \
                  collector is {own_collector} (epoch {own_epoch}): {}",
                 if *is_alone {
-                    "no other node says so, and this one decides; see to the agent of that node"
+                    "no other node says so, and this collector still decides; check the agent on that node"
                 } else {
-                    "it does not decide until that is settled"
+                    "it gives no verdicts until that is settled"
                 }
             ),
             Self::Superseded { epoch, own_epoch } => write!(
@@ -154,28 +154,28 @@ impl fmt::Display for FleetFinding {
             ),
             Self::OtherClusterName { node, said, name } => write!(
                 f,
-                "{node} calls its cluster {said:?}, but the name stays {name:?}: if the cluster was renamed, so does \
-                 `quorate-collector node rename-cluster`; if not, look at the agent there"
+                "{node} calls its cluster {said:?}, but the name stays {name:?}: if the cluster was renamed, run \
+                 `quorate-collector node rename-cluster`; if not, check the agent there"
             ),
             Self::Left { node } => write!(
                 f,
-                "{node} is not in the nodelist any more, but its agent still reports: it counts for nothing. If the node was \
+                "{node} is not in the nodelist any more, but its agent still reports: Quorate ignores it. If the node was \
                  removed, stop the agent; if not, put it back into /etc/pve/corosync.conf"
             ),
             Self::HearsNothing { node, for_s } => write!(
                 f,
-                "{node} is heard, but has not heard this collector for {for_s} s"
+                "{node} reports, but has had no answer from this collector for {for_s} s"
             ),
             Self::Silent { node } => write!(f, "the agent on {node} stopped reporting"),
             Self::NotHeardSinceStart { node, before: None } => {
-                write!(f, "{node} was not heard since the collector started")
+                write!(f, "{node} has not reported since the collector started")
             }
             Self::NotHeardSinceStart {
                 node,
                 before: Some(before),
             } => write!(
                 f,
-                "{node} was not heard since the collector started; before that it was, at about {before:.0}"
+                "{node} has not reported since the collector started; its last report was at about {before:.0}"
             ),
             Self::Skewed { node, skew_ms } => write!(
                 f,
@@ -190,7 +190,7 @@ impl fmt::Display for FleetFinding {
                 families,
             } => write!(
                 f,
-                "what the agent of {node} (version {version}) says of {} is not understood",
+                "the agent on {node} (version {version}) sends data on {} that this collector cannot read",
                 families.join(", ")
             ),
             Self::UnknownFamilies {
@@ -199,8 +199,7 @@ impl fmt::Display for FleetFinding {
                 count,
             } => write!(
                 f,
-                "the agent of {node} (version {version}) tells of {count} families of facts that this collector does \
-                 not know"
+                "the agent on {node} (version {version}) sends {count} kinds of data that this collector does not know: upgrade the collector"
             ),
             Self::Dropped {
                 node,
@@ -211,18 +210,16 @@ impl fmt::Display for FleetFinding {
                 "since its agent started, {node} lost {events} events and merged {announcements} announcements"
             ),
             Self::NotWritten { sentence } => {
-                write!(f, "{sentence} (seen now, and not written down)")
+                write!(f, "{sentence} (not saved yet)")
             }
             Self::EndsSoon { sentence } => f.write_str(sentence),
             Self::LedgerNotWritten { why, waiting } => write!(
                 f,
-                "the ledger cannot be written ({why}): {waiting} events wait, and the agents keep theirs; see to the \
-                 collector's disk"
+                "the ledger cannot be written ({why}): {waiting} events wait, and the agents keep theirs; check the collector's disk"
             ),
             Self::EventsNotTaken { node, count } => write!(
                 f,
-                "{count} events of {node} were not taken because the ledger could not be written; they are asked for \
-                 again once it can"
+                "{count} events of {node} are not saved yet because the ledger could not be written; the agent will send them again"
             ),
         }
     }
@@ -311,23 +308,23 @@ mod tests {
     fn every_finding_is_a_sentence_with_its_numbers() {
         let lines: Vec<String> = one_of_each().iter().map(FleetFinding::to_string).collect();
         expect![[r#"
-            two agents speak with the certificate of pve-03: they took the stream from each other 3 times within a minute; stop the wrong one, or run `quorate-collector node revoke pve-03`
-            the spool of pve-03 was put back or copied: its next event would be number 5, but events up to 9 are kept already, and new ones cannot be told from them; remove the spool on pve-03
-            pve-03 was told that collector 2222 (epoch 9) decides for this cluster, but this collector is 1111 (epoch 3): it does not decide until that is settled
-            pve-03 was told that collector 2222 (epoch 9) decides for this cluster, but this collector is 1111 (epoch 3): no other node says so, and this one decides; see to the agent of that node
+            two agents use the certificate of pve-03: they disconnected each other 3 times within a minute; stop the wrong one, or run `quorate-collector node revoke pve-03`
+            the spool of pve-03 was restored or copied: its next event would be number 5, but events up to 9 are kept already, and new ones would look like duplicates; remove the spool on pve-03
+            pve-03 was told that collector 2222 (epoch 9) decides for this cluster, but this collector is 1111 (epoch 3): it gives no verdicts until that is settled
+            pve-03 was told that collector 2222 (epoch 9) decides for this cluster, but this collector is 1111 (epoch 3): no other node says so, and this collector still decides; check the agent on that node
             another collector wrote to this cluster's ledger with epoch 4, and this collector has epoch 3: it does not decide, and keeps no events
-            pve-03 calls its cluster "lab", but the name stays "pve": if the cluster was renamed, so does `quorate-collector node rename-cluster`; if not, look at the agent there
-            pve-03 is not in the nodelist any more, but its agent still reports: it counts for nothing. If the node was removed, stop the agent; if not, put it back into /etc/pve/corosync.conf
-            pve-03 is heard, but has not heard this collector for 34 s
+            pve-03 calls its cluster "lab", but the name stays "pve": if the cluster was renamed, run `quorate-collector node rename-cluster`; if not, check the agent there
+            pve-03 is not in the nodelist any more, but its agent still reports: Quorate ignores it. If the node was removed, stop the agent; if not, put it back into /etc/pve/corosync.conf
+            pve-03 reports, but has had no answer from this collector for 34 s
             the agent on pve-03 stopped reporting
-            pve-03 was not heard since the collector started
-            pve-03 was not heard since the collector started; before that it was, at about 2023-11-14T22:13:20Z
+            pve-03 has not reported since the collector started
+            pve-03 has not reported since the collector started; its last report was at about 2023-11-14T22:13:20Z
             the clock of pve-03 is 2.5 s ahead of that of the collector
             the clock of pve-03 is 5.2 s behind that of the collector
-            what the agent of pve-03 (version 0.2.0) says of links, bonds is not understood
-            the agent of pve-03 (version 0.2.0) tells of 1 families of facts that this collector does not know
+            the agent on pve-03 (version 0.2.0) sends data on links, bonds that this collector cannot read
+            the agent on pve-03 (version 0.2.0) sends 1 kinds of data that this collector does not know: upgrade the collector
             since its agent started, pve-03 lost 12 events and merged 3 announcements
-            the ledger cannot be written (the disk is full): 7 events wait, and the agents keep theirs; see to the collector's disk
-            5 events of pve-03 were not taken because the ledger could not be written; they are asked for again once it can"#]].assert_eq(&lines.join("\n"));
+            the ledger cannot be written (the disk is full): 7 events wait, and the agents keep theirs; check the collector's disk
+            5 events of pve-03 are not saved yet because the ledger could not be written; the agent will send them again"#]].assert_eq(&lines.join("\n"));
     }
 }

@@ -140,7 +140,9 @@ fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetail
         IncidentStep::Under { cause: Some(cause) } => {
             format!("#{number} is an effect of #{cause}{about}")
         }
-        IncidentStep::Under { cause: None } => format!("#{number} stands for itself now{about}"),
+        IncidentStep::Under { cause: None } => {
+            format!("#{number} is now a separate incident{about}")
+        }
         IncidentStep::Closed {
             why: CloseReason::NotFoundAnyMore,
         } => format!("#{number} is over{about}"),
@@ -153,9 +155,9 @@ fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetail
         }
         IncidentStep::Closed {
             why: CloseReason::AllTold,
-        } => format!("#{number} is told to its end{about}"),
+        } => format!("#{number} is complete{about}"),
         IncidentStep::Told { node, words, .. } => {
-            format!("#{number} tells of the past: {node}: {words}")
+            format!("#{number} reported late: {node}: {words}")
         }
     }
 }
@@ -221,11 +223,7 @@ mod tests {
     #[test]
     fn what_a_newer_agent_says_is_not_passed_over() {
         let happened = HistoryLine::of_change("{}");
-        assert!(
-            happened
-                .sentence
-                .starts_with("an event that this version does not understand: ")
-        );
+        expect!["an event that this version does not understand: missing field `family` at line 1 column 2"].assert_eq(&happened.sentence);
     }
 
     #[test]

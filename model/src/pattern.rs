@@ -10,10 +10,10 @@ pub const MAX_CHARS: usize = 200;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadPattern {
     #[error(
-        "{text:?} is no pattern; write * for any text, ? for any letter, [1-8] for one of these"
+        "{text:?} is not a valid pattern; write * for any text, ? for any letter, [1-8] for one of these"
     )]
     Syntax { text: String },
-    #[error("a pattern of more than {MAX_CHARS} letters is not taken")]
+    #[error("a pattern can have {MAX_CHARS} characters at most")]
     TooLong,
 }
 

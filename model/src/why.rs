@@ -153,8 +153,8 @@ fn sentence(together: &[Restart]) -> Option<(Timestamp, String)> {
             "restarted: their kernels crashed",
         ),
         Cause::Power => either(
-            "lost power or was reset: its journal ends without a word",
-            "lost power or were reset: their journals end without a word",
+            "lost power or was reset: its journal ends abruptly",
+            "lost power or were reset: their journals end abruptly",
         ),
     };
     Some((first.down_at, format!("{who} {what}")))

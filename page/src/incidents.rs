@@ -73,10 +73,10 @@ impl IncidentsPage<'_> {
         if causes::is_weak_point(one) {
             remarks.push("weak point".to_owned());
         } else if one.closed_unix_ms.is_none() && !one.is_found {
-            remarks.push("not found now".to_owned());
+            remarks.push("unconfirmed".to_owned());
         }
         if let Some(known) = &one.acknowledgement {
-            remarks.push(format!("{} knows of it", known.by));
+            remarks.push(format!("acknowledged by {}", known.by));
         }
         if one.silence.is_some() {
             remarks.push("silenced".to_owned());

@@ -110,8 +110,8 @@ impl MaintenancePage<'_> {
             "granted" => "It has not gone down yet",
             "withdrawn" => "Withdrawn, do not take it down now",
             "departed" => "It is down",
-            "back" => "It is back, and not yet as it was before",
-            "settled" => "It is back, and all is as it was before",
+            "back" => "It is back, but not healthy yet",
+            "settled" => "It is back and healthy",
             other => other,
         }
     }

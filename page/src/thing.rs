@@ -91,8 +91,8 @@ impl ThingPage<'_> {
 
     fn heard(node: &NodeStatus) -> String {
         match node.heard_ago_ms {
-            Some(ago) => format!("heard {}", text::ago(ago)),
-            None => "not heard since the collector started".to_owned(),
+            Some(ago) => format!("reported {}", text::ago(ago)),
+            None => "no report since the collector started".to_owned(),
         }
     }
 

@@ -124,8 +124,8 @@ fn fate_of_resets(resets: &[OutcomeReset]) -> Option<Fate> {
     let (symbol, verb) = match (first.is_certain, nodes.len()) {
         (true, 1) => (Symbol::Bad, "resets itself"),
         (true, _) => (Symbol::Bad, "reset themselves"),
-        (false, 1) => (Symbol::Unknown, "may reset itself"),
-        (false, _) => (Symbol::Unknown, "may reset themselves"),
+        (false, 1) => (Symbol::Unknown, "might reset itself"),
+        (false, _) => (Symbol::Unknown, "might reset themselves"),
     };
     let after_s = first.after_s;
     Some(Fate {

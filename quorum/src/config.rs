@@ -92,13 +92,13 @@ pub enum Note {
     )]
     TestAlgorithm,
     #[error(
-        "the qdevice's algorithm is none that corosync-qdevice knows: it does not start, and nobody gets its \
-         votes; set algorithm to ffsplit or lms"
+        "the qdevice's algorithm is unknown to corosync-qdevice: it does not start, and nobody gets its votes; set \
+         algorithm to ffsplit or lms"
     )]
     UnknownAlgorithm,
     #[error(
-        "there are so many votes that the needed ones do not fit into the eight bits that votequorum has \
-         for them: it will go on with far too few; give every node one vote"
+        "there are too many votes: the number needed overflows votequorum's eight bits, so far too few give \
+         quorum; give every node one vote"
     )]
     TooManyVotes,
     #[error(
@@ -111,9 +111,7 @@ pub enum Note {
 /// corosync would not start with this, or what it would start with is not in the file ([`BadQuorumConfig::is_corosyncs`]).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadQuorumConfig {
-    #[error(
-        "it has no nodelist, so that it does not say which nodes there are; list every node with its nodeid"
-    )]
+    #[error("it has no nodelist; list every node with its nodeid")]
     NoNodes,
     #[error("node {name:?} has no nodeid, and corosync's knet transport needs one for each node")]
     NoNodeId { name: String },
@@ -122,7 +120,7 @@ pub enum BadQuorumConfig {
          for every node"
     )]
     NodeIdMadeAtStart { name: String },
-    #[error("node id {id} stands twice in the nodelist")]
+    #[error("node id {id} appears twice in the nodelist")]
     NodeIdTwice { id: NodeId },
     #[error("two_node and quorum.device cannot be set at the same time; remove one of them")]
     TwoNodeWithDevice,

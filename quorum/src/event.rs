@@ -49,7 +49,7 @@ pub enum QdeviceState {
 pub enum ImpossibleEvent {
     #[error("there is no node {id} in the nodelist; it has {}", list(known))]
     UnknownNode { id: NodeId, known: Vec<NodeId> },
-    #[error("node {id} stands in two groups of the split")]
+    #[error("node {id} appears in two groups of the split")]
     InTwoGroups { id: NodeId },
     #[error("there is no qdevice in the configuration")]
     NoQdevice,

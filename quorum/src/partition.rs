@@ -83,7 +83,7 @@ impl fmt::Display for QuorumReason {
             } => {
                 write!(
                     f,
-                    "{votes} of {of} votes; auto_tie_breaker lets this half go on"
+                    "{votes} of {of} votes; auto_tie_breaker lets this half keep quorum"
                 )
             }
             Self::Tie {
@@ -93,7 +93,7 @@ impl fmt::Display for QuorumReason {
             } => {
                 write!(
                     f,
-                    "{votes} of {of} votes; auto_tie_breaker does not let this half go on"
+                    "{votes} of {of} votes; auto_tie_breaker does not let this half keep quorum"
                 )
             }
         }

@@ -17,17 +17,19 @@ pub enum BadEvent {
     NodeId(#[from] BadNodeId),
     #[error("{words:?} names no node: write ids with commas between them, as in 1,2,3")]
     NoNodes { words: String },
-    #[error("{words:?} is no split: write groups of node ids with '/' between them, as in 1,2/3,4")]
+    #[error(
+        "{words:?} is not a split: write groups of node ids with '/' between them, as in 1,2/3,4"
+    )]
     NotASplit { words: String },
     #[error("{words:?} is neither on nor off")]
     NotOnOrOff { words: String },
-    #[error("{words:?} is no node with its votes: write ID=VOTES, as in 1=4")]
+    #[error("{words:?} is not a node with its votes: write ID=VOTES, as in 1=4")]
     NotIdAndVotes { words: String },
     #[error("{words:?} is not a number of votes")]
     NotVotes { words: String },
     #[error(
-        "{words:?} is no event: down IDS, leave IDS, up IDS, split IDS/IDS, join, reform ID, qdevice on|off|IDS, \
-         expected ID VOTES, cancel-wait-for-all ID, window"
+        "{words:?} is not an event: down IDS, leave IDS, up IDS, split IDS/IDS, join, reform ID, qdevice \
+         on|off|IDS, expected ID VOTES, cancel-wait-for-all ID, window"
     )]
     Unknown { words: String },
 }
@@ -179,11 +181,11 @@ mod tests {
             ("down", "names no node"),
             ("down 0", "\"0\" is not a node id"),
             ("down x", "\"x\" is not a node id"),
-            ("split 1,2", "is no split"),
+            ("split 1,2", "is not a split"),
             ("split 1,2/", "names no node"),
             ("expected 1 many", "is not a number of votes"),
-            ("explode", "is no event"),
-            ("join 1", "is no event"),
+            ("explode", "is not an event"),
+            ("join 1", "is not an event"),
         ] {
             let error = words.parse::<Event>().unwrap_err().to_string();
             assert!(error.contains(says), "{words}: {error}");

@@ -154,10 +154,10 @@ pub(crate) fn notice(told: &HistoryUpdate<'_>) -> Option<String> {
     match told {
         HistoryUpdate::Entry { .. } => None,
         HistoryUpdate::Lost { why } => Some(format!(
-            "the collector is gone: {why}; it is asked again until it answers, and nothing that it keeps is left out"
+            "lost the connection to the collector: {why}; retrying, no event will be skipped"
         )),
         HistoryUpdate::Back { address } => Some(format!(
-            "the collector at {} answers again, and goes on where it was",
+            "the collector at {} answers again; continuing",
             terminal::foreign(address)
         )),
     }

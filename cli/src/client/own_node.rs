@@ -24,11 +24,13 @@ const MONO_MS: u64 = 1 << 52;
 /// The reason why this node's agent did not answer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OwnNodeError {
-    #[error("the agent of this node cannot be asked at {SOCKET}{}", hint(source))]
+    #[error("cannot reach the agent of this node at {SOCKET}{}", hint(source))]
     Ask { source: io::Error },
     #[error("the agent of this node says: {why}")]
     Refused { why: String },
-    #[error("what the agent of this node says makes no sense; is it of this version?")]
+    #[error(
+        "cannot understand the agent of this node: check that quorate and quorate-agent have the same version"
+    )]
     Nonsense { source: serde_json::Error },
     #[error("the name of this node cannot be read")]
     NoName { source: io::Error },
@@ -41,7 +43,7 @@ fn hint(error: &io::Error) -> &'static str {
         io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
             " (`systemctl status quorate-agent`)"
         }
-        io::ErrorKind::PermissionDenied => ", which only root may",
+        io::ErrorKind::PermissionDenied => " (only root can use it)",
         _ => "",
     }
 }

@@ -105,8 +105,8 @@ async fn through(socket: &PathBuf) -> Result<(String, UnixStream), AddressError>
             return Err(missed(why));
         }
     };
-    let answer: ConnectAnswer = serde_json::from_slice(&line)
-        .map_err(|_| missed("its answer makes no sense".to_owned()))?;
+    let answer: ConnectAnswer =
+        serde_json::from_slice(&line).map_err(|_| missed("its answer is not valid".to_owned()))?;
     match answer {
         ConnectAnswer {
             connected_to: Some(address),
@@ -125,5 +125,5 @@ async fn line(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
             byte => line.push(byte),
         }
     }
-    Err(io::Error::other("its answer has no end"))
+    Err(io::Error::other("its answer is too long"))
 }

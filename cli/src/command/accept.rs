@@ -9,11 +9,11 @@ use crate::client::{Client, ClientArgs, ClientError};
 use crate::until::until;
 use crate::{answer, exit, terminal, verdict_output};
 
-/// Accept a warning until a day: `check` says GO all the same
+/// Accept a known warning until a date, so that `check` says GO
 ///
-/// Without arguments: what is accepted. Only what is there now can be accepted, and only a loss that is seen: a node that is off for good (node-down), a path that is gone
-/// (redundancy), a guest without a backup (no-backup-seen). Never votes, another one's lease, a node that would not come back, or what
-/// cannot be seen.
+/// Without arguments, lists what is accepted. You can accept three kinds of current problem: a node that stays
+/// off (node-down), a lost network path (redundancy), a guest without a backup (no-backup-seen). You cannot
+/// accept missing votes, another maintenance, a node that would not boot, or missing data.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -23,31 +23,31 @@ Examples:
   quorate accept node-down pve-08 --take-back
   quorate accept
 
-KIND and SUBJECT stand in `quorate check --json` with every reason. A path is accepted as it is told now: one more port that is gone
-is news. It is over with its time, as soon as the node is there again, or when the path has been well for ten minutes.
+`quorate check --json` shows KIND and SUBJECT of each reason. If one more port fails, the warning comes back.
+An acceptance ends at --until, when the node is back, or when the path has worked for ten minutes.
 
-Exit codes, as of monitoring plugins:
+Exit codes (like Nagios plugins):
    0  it is done, or listed
    2  it cannot be accepted; the first line says why
    3  UNKNOWN: no collector that answers
   64  wrong usage")]
 pub(crate) struct Args {
-    /// As `quorate check --json` has it: node-down, redundancy, no-backup-seen
+    /// The kind of warning: node-down, redundancy or no-backup-seen
     #[arg(requires = "subject", value_name = "KIND")]
     kind: Option<String>,
-    /// As `quorate check --json` has it: pve-08, pve-02/bond0, 104
+    /// The node, interface or guest: pve-08, pve-02/bond0, 104
     #[arg(requires = "what", value_name = "SUBJECT")]
     subject: Option<String>,
     /// A day or a time (2027-03-01, 2027-03-01T12:00:00Z; a day begins at midnight UTC), or how long from now (90d, 2w, 12h)
     #[arg(long, value_name = "DATE", group = "what", requires = "reason", value_parser = until)]
     until: Option<Timestamp>,
-    /// Why, for those who read it later
+    /// The reason, shown to your colleagues
     #[arg(long, requires = "until")]
     reason: Option<String>,
-    /// It weighs again what it weighs
+    /// End the acceptance, so that the warning counts again
     #[arg(long, group = "what", requires = "kind", conflicts_with = "reason")]
     take_back: bool,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",

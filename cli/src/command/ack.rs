@@ -10,29 +10,29 @@ use crate::outcome;
 
 /// Stop the reminders of an incident that somebody works on
 ///
-/// Nobody is told again that it lasts, or that it came back after a blip. That it became worse is told, and that it is over.
-/// `quorate incidents` and `quorate silence list` say who knows of it since when, and why it waits.
+/// You still get an alert if the incident gets worse or ends. `quorate incidents` and `quorate silence list` show
+/// who acknowledged it, when and why.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   quorate ack 12 --reason 'the new switch comes tomorrow'
   quorate ack '#12' --reason 'on it' --json
 
-It is over with the incident, and nothing takes it back before that.
+An acknowledgement lasts until the incident ends. It cannot be undone.
 
 Exit codes:
    0  it is done
    2  refused; the first line says why: no such incident is open
-   3  UNKNOWN: no collector that answers, or it cannot write it down
+   3  UNKNOWN: no collector that answers, or it cannot save it
   64  wrong usage")]
 pub(crate) struct Args {
-    /// Its number, as `quorate incidents` and the alert have it
+    /// The incident's number, from `quorate incidents` or the alert
     #[arg(value_name = "INCIDENT", value_parser = number)]
     incident: u64,
-    /// Why it waits, for those who see it too
+    /// A note for your colleagues
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",

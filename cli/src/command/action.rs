@@ -6,7 +6,7 @@ use proto::v1;
 pub(crate) enum ActionArg {
     Reboot,
     Shutdown,
-    /// Judged like a reboot, and guests want a backup
+    /// Like reboot, and warns of guests without a recent backup
     Upgrade,
     /// A change of the node's network
     Network,

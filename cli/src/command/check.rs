@@ -26,7 +26,7 @@ Examples:
 
 The first line is the answer. Below it are the reasons, the most serious first.
 
-Exit codes, as of monitoring plugins:
+Exit codes (like Nagios plugins):
    0  GO
    1  WARN
    2  NO-GO
@@ -36,20 +36,19 @@ pub(crate) struct Args {
     /// The nodes; on a node it can be left out, and means this one
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
-    /// Ask the agent of this node about itself, when no collector answers: votes, links, and what it knows of itself. Never
-    /// better than WARN
+    /// Ask only this node's agent, for when the collector is down. The answer is WARN at best
     #[arg(long, conflicts_with_all = ["nodes", "switch", "network", "cluster", "identity", "collector"])]
     local: bool,
-    /// What is to be done with the nodes
+    /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
-    /// A switch that is to be taken down, by its name or its chassis id
+    /// A switch to take down, by name or chassis id
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     switch: Vec<String>,
-    /// A corosync network that is to be taken down: link N of all nodes
+    /// A corosync network to take down: link N of all nodes
     #[arg(long, value_name = "LINK", value_delimiter = ',')]
     network: Vec<u32>,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -70,7 +69,7 @@ pub(crate) fn run(mut args: Args) -> ExitCode {
             Some(node) => args.nodes.push(node.as_str().to_owned()),
             None => {
                 terminal::print_error(
-                    "this machine is no node: say which one, as in `quorate check pve-03`",
+                    "this machine is not a node: name one, as in `quorate check pve-03`",
                 );
                 return ExitCode::from(exit::USAGE);
             }

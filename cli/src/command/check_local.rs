@@ -39,6 +39,6 @@ fn judged(action: ActionArg) -> Result<v1::Verdict, LocalCheckError> {
 enum LocalCheckError {
     #[error(transparent)]
     NoWord(#[from] OwnNodeError),
-    #[error("the verdict is no JSON")]
+    #[error("cannot write the verdict as JSON")]
     NoJson(#[from] serde_json::Error),
 }

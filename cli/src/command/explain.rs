@@ -8,9 +8,9 @@ use model::rule::{self, Rule};
 use crate::terminal::HEAD;
 use crate::{answer, terminal};
 
-/// Explain a rule: what it means, what to do, and the way back
+/// Explain a rule: what it means, what to do, how to undo that
 ///
-/// Without a rule, the names of all.
+/// Without a rule, lists all rules.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -18,7 +18,7 @@ Examples:
   quorate explain bond-degraded
 
 Exit codes:
-   0  here it is
+   0  the rule was shown
    3  there is no rule of this name
   64  wrong usage")]
 pub(crate) struct Args {
@@ -38,8 +38,8 @@ enum NoPage {
 
 fn similar(near: &[&str]) -> String {
     match near {
-        [] => "; `quorate explain` names all".to_owned(),
-        near => format!("; near it: {}", near.join(", ")),
+        [] => "; `quorate explain` lists all rules".to_owned(),
+        near => format!("; similar: {}", near.join(", ")),
     }
 }
 
@@ -153,12 +153,13 @@ mod tests {
     #[test]
     fn a_rule_that_is_not_there_names_those_near_it() {
         let error = page("bond-degradd").unwrap_err().to_string();
-        assert!(
-            error.starts_with("there is no rule \"bond-degradd\"; near it: bond-degraded, "),
-            "{error}"
-        );
+        expect_test::expect![[
+            r#"there is no rule "bond-degradd"; similar: bond-degraded, bond-aggregators-differ"#
+        ]]
+        .assert_eq(&error);
         let error = page("xyz").unwrap_err().to_string();
-        assert!(error.ends_with("`quorate explain` names all"), "{error}");
+        expect_test::expect![[r#"there is no rule "xyz"; `quorate explain` lists all rules"#]]
+            .assert_eq(&error);
     }
 
     #[test]

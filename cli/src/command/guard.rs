@@ -36,8 +36,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// Run a command as maintenance, and wait until the node is back
 ///
-/// For rolling restarts: one node after the other, each only when the last is back. Where it runs on the node itself, it ends with
-/// the node, and the lease ends by itself.
+/// For rolling restarts: each node starts only when the last one is back. If guard runs on the node itself, the
+/// reboot stops it, and the maintenance ends by itself.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -49,11 +49,11 @@ Examples:
 
 (ssh itself exits with 255 when the node goes down under it.)
 
-Whatever the command exits with, the node is waited for. If it does not come back in time, or --verify fails, or this is
-interrupted, the lease stays and keeps everybody else back: `quorate maintenance end` or `break` frees it.
+Guard waits for the node even if the command fails. If the node is not back in time, --verify fails or guard is
+interrupted, the maintenance stays open and blocks others. Close it with `quorate maintenance end` or `break`.
 
 Exit codes:
-  that of the command, if it ran, the node is back and healthy and --verify said yes
+  that of the command, if it ran, the node is back and healthy and --verify succeeded
    3  for --help
   64  wrong usage
   67  NO-GO, 68 UNKNOWN: the command was not run
@@ -65,22 +65,22 @@ pub(crate) struct Args {
     /// The node
     #[arg(value_name = "NODE")]
     node: String,
-    /// Why, for those who find the lease in their way [default: the command]
+    /// The reason, shown to your colleagues [default: the command]
     #[arg(long)]
     reason: Option<String>,
-    /// How long it is planned to take: so long the node is waited for
+    /// How long to wait for the node
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]
     planned_s: u32,
     /// What the command does with the node
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
-    /// Run against NO-GO or UNKNOWN: the name of the node, typed again
+    /// Run despite NO-GO or UNKNOWN: type the node's name again
     #[arg(long = "override", value_name = "NODE")]
     overrides: Option<String>,
-    /// A shell command that must succeed before the lease is given back
+    /// A shell command that must succeed before the maintenance ends
     #[arg(long, value_name = "COMMAND")]
     verify: Option<String>,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -93,7 +93,7 @@ pub(crate) struct Args {
     /// Print one JSON object at the end
     #[arg(long)]
     json: bool,
-    /// What is run
+    /// The command to run
     #[arg(value_name = "COMMAND", required = true, last = true)]
     command: Vec<String>,
 }
@@ -119,7 +119,7 @@ struct GuardOutcome {
 pub(crate) fn run(args: &Args) -> ExitCode {
     if args.verify.is_some() && is_here(&args.node) {
         terminal::print_error(&format!(
-            "this is {}, and whatever takes it away takes --verify with it: run this elsewhere, or without --verify",
+            "--verify cannot run on {} itself, because that node goes down: run this elsewhere, or without --verify",
             args.node
         ));
         return ExitCode::from(exit::USAGE);
@@ -141,7 +141,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     };
     guard.progress.is("its command ran");
     guard.run(&mut outcome);
-    guard.progress.is("its node was waited for");
+    guard.progress.is("it waited for the node");
     if guard.wait(&held, &mut outcome) && guard.verify(&mut outcome) {
         guard.give_back(&mut outcome);
     }
@@ -152,7 +152,7 @@ fn refused(args: &Args, mut outcome: GuardOutcome, error: &ClientError) -> ExitC
     outcome.code = NOT_KNOWN;
     outcome.is_lease_held = None;
     outcome.sentence = format!(
-        "the command was not run: {}; whether the lease was taken, `quorate maintenance list` says",
+        "the command was not run: {}; `quorate maintenance list` shows if the maintenance began",
         verdict_output::unknown(error, false).trim_end()
     );
     end(args, &outcome)
@@ -239,7 +239,7 @@ impl Guard<'_> {
         self.end_lease(true, outcome);
         let stays = match outcome.is_lease_held {
             Some(false) => "",
-            _ => "; the lease stays: `quorate maintenance end --not-rebooted`",
+            _ => "; the maintenance stays open: `quorate maintenance end --not-rebooted`",
         };
         outcome.sentence = format!("the command was not run: {}{stays}", sentence.trim_end());
         false
@@ -268,8 +268,8 @@ impl Guard<'_> {
         outcome.code = code;
         if code != 0 {
             print_status(&format!(
-                "the command exited with {code}; {} is waited for all the same, because it may be on its way. If nothing \
-                 was done: `quorate maintenance end {} --not-rebooted`",
+                "the command exited with {code}; still waiting for {}, because it could be going down. If nothing was \
+                 done: `quorate maintenance end {} --not-rebooted`",
                 self.args.node, self.args.node
             ));
         }
@@ -288,10 +288,7 @@ impl Guard<'_> {
                     }
                 }
                 Err(error) => {
-                    let why = format!(
-                        "no answer, and asked again: {}",
-                        terminal::with_causes(&error)
-                    );
+                    let why = format!("no answer, retrying: {}", terminal::with_causes(&error));
                     if said != BTreeSet::from([why.clone()]) {
                         print_status(&why);
                         said = BTreeSet::from([why]);
@@ -316,7 +313,7 @@ impl Guard<'_> {
     ) -> Option<bool> {
         let Some(lease) = lease.filter(is_held) else {
             outcome.is_lease_held = Some(false);
-            self.not_back(outcome, "the lease is not held any more");
+            self.not_back(outcome, "the maintenance has already ended");
             return Some(false);
         };
         let missing: BTreeSet<String> = lease.missing.iter().cloned().collect();
@@ -326,7 +323,7 @@ impl Guard<'_> {
             if missing.is_empty() {
                 let settles_s = lease.settles_ms / 1_000;
                 print_status(&format!(
-                    "{} is back; all must be well for {settles_s} s",
+                    "{} is back; it must stay healthy for {settles_s} s",
                     self.args.node
                 ));
             }
@@ -344,7 +341,7 @@ impl Guard<'_> {
         outcome.sentence = format!("{node}: {why}");
         if outcome.is_lease_held == Some(true) {
             outcome.sentence.push_str(&format!(
-                "; the lease stays and keeps everybody else back. `quorate maintenance list` says what {node} lacks"
+                "; the maintenance stays open and blocks other maintenance. `quorate maintenance list` shows why {node} is not ready"
             ));
         }
     }
@@ -361,8 +358,7 @@ impl Guard<'_> {
         if code != 0 {
             outcome.code = NOT_VERIFIED;
             outcome.sentence = format!(
-                "{} is back and healthy, and `{verify}` exited with {code}; the lease stays. `quorate maintenance end {}` \
-                 gives it back",
+                "{} is back and healthy, and `{verify}` exited with {code}; the maintenance stays open. `quorate maintenance end {}` ends it",
                 self.args.node, self.args.node
             );
         }
@@ -374,12 +370,12 @@ impl Guard<'_> {
         outcome.sentence = if outcome.is_lease_held == Some(true) {
             outcome.code = NOT_BACK;
             format!(
-                "{} is back and healthy, and the lease could not be given back: `quorate maintenance end {}`",
+                "{} is back and healthy, but the maintenance is still open: run `quorate maintenance end {}`",
                 self.args.node, self.args.node
             )
         } else {
             format!(
-                "{} is back and healthy, and the lease is given back",
+                "{} is back and healthy, and the maintenance has ended",
                 self.args.node
             )
         };

@@ -8,14 +8,14 @@ use serde::Serialize;
 use crate::client::{Client, ClientArgs};
 use crate::{answer, terminal};
 
-/// Print a link that opens the page as you, once
+/// Print a one-time login link for the web page
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   quorate login
   xdg-open \"$(quorate login --json | jq -r .url)\"
 
-Whoever opens the link is you on the page: do not pass it on.
+Whoever opens the link is logged in as you: do not pass it on.
 
 Exit codes:
    0  there is a link
@@ -53,13 +53,13 @@ fn json(link: &v1::LoginLink) -> String {
 
 fn text(link: &v1::LoginLink) -> String {
     let mut text = format!(
-        "{}\n\nIt is good once, for {} minutes.\n",
+        "{}\n\nThe link works once, within {} minutes.\n",
         terminal::foreign(&link.url),
         link.valid_s / 60
     );
     if !link.fingerprint.is_empty() {
         text.push_str(
-            "The browser will warn: the certificate is the collector's own. It is the right one if its SHA-256 is\n",
+            "The browser will warn about the collector's own certificate. Accept it if its SHA-256 is\n",
         );
         text.push_str(&terminal::foreign(&link.fingerprint));
         text.push('\n');

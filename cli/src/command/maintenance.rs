@@ -27,16 +27,16 @@ Its owner can end it. Otherwise it ends by itself:
   upgrade, network   the same; without a reboot only `end` ends it
   switch             when it was down, and its ports are back for 60 s
 
-Exit codes, as of monitoring plugins:
+Exit codes (like Nagios plugins):
    0  GO: it is done
-   1  WARN: it is done, and something is worse than usual
-   2  NO-GO: it is not done; with --override it is, and the verdict was NO-GO
-   3  UNKNOWN: it is not done, or might not be; with --override it is
+   1  WARN: it is done, but read the warnings
+   2  NO-GO: refused (with --override: done anyway)
+   3  UNKNOWN: refused, or no answer (with --override: done anyway)
   64  wrong usage")]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: MaintenanceCommand,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -54,17 +54,17 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum MaintenanceCommand {
-    /// Judge, and take the lease if nothing stands against it, in one step
+    /// Check, and reserve the node if it is safe; moves and reboots nothing
     Begin(BeginArgs),
-    /// Give it back: refused until the node is back and healthy
+    /// End your maintenance; refused until the node is back and healthy
     End {
         #[command(flatten)]
         of: LeaseArgs,
-        /// Nothing was done: the kernel is that of before
+        /// End it although the node was not rebooted
         #[arg(long)]
         not_rebooted: bool,
     },
-    /// Take it from whoever holds it; the collector's log and `maintenance list` say who did and why
+    /// End somebody's maintenance by force; your name and reason are logged
     Break {
         #[command(flatten)]
         of: LeaseArgs,
@@ -72,7 +72,7 @@ enum MaintenanceCommand {
         #[arg(long)]
         reason: String,
     },
-    /// Who holds it, what its nodes still lack, and which nodes are away without one
+    /// Show who works on which node, and what is not healthy yet
     List,
 }
 
@@ -80,7 +80,7 @@ enum MaintenanceCommand {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 struct LeaseArgs {
-    /// The node, or one of its nodes
+    /// A node that is in maintenance
     node: Option<String>,
     /// The switch, by its name or its chassis id
     #[arg(long, value_name = "ID")]
@@ -92,19 +92,19 @@ struct BeginArgs {
     /// The nodes
     #[arg(value_name = "NODE", required_unless_present = "switch")]
     nodes: Vec<String>,
-    /// A switch that is to be taken down, by its name or its chassis id
+    /// A switch to take down, by name or chassis id
     #[arg(long, value_name = "ID", conflicts_with_all = ["nodes", "action"])]
     switch: Option<String>,
-    /// Why, for those who find the lease in their way
+    /// The reason, shown to your colleagues
     #[arg(long)]
     reason: String,
-    /// How long it is planned to take; it is told when it takes longer, and goes on blocking
+    /// The planned duration; after it an alert goes out, and the maintenance stays open
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]
     planned_s: u32,
-    /// What is to be done with them
+    /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
-    /// Take it against NO-GO or UNKNOWN: the names, typed again, with commas between them
+    /// Begin despite NO-GO or UNKNOWN: type the names again, with commas between them
     #[arg(long = "override", value_name = "NODE")]
     overrides: Option<String>,
 }
@@ -116,9 +116,9 @@ pub(crate) fn seconds(text: &str) -> Result<u32, String> {
         .map_err(|_| "a time is a number with its unit, as in 90s, 45m, 2h".to_owned())?;
     let seconds = u32::try_from(time.as_secs()).unwrap_or_default();
     match seconds {
-        0 => Err("it takes a second at least".to_owned()),
+        0 => Err("the minimum is 1 second".to_owned()),
         1..=model::lease::MAX_PLANNED_S => Ok(seconds),
-        _ => Err("it takes a week at most".to_owned()),
+        _ => Err("the maximum is 1 week".to_owned()),
     }
 }
 
@@ -188,6 +188,11 @@ fn one(args: &Args, answer: &v1::LeaseAnswer) -> (u8, String) {
     let mut text = verdict_output::render(&given, width);
     if let Some(lease) = answer.lease.as_ref().filter(|_| answer.is_done) {
         text.push_str(&render(lease, width));
+        if matches!(args.what, MaintenanceCommand::Begin(_)) {
+            let next = "Start your work now: Quorate has moved no guests and reboots nothing. Others get NO-GO until \
+                        the maintenance ends; `quorate maintenance list` shows its state.";
+            text.push_str(&terminal::wrap(next, 0, width));
+        }
     }
     (code, text)
 }
@@ -200,7 +205,7 @@ fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
     let width = terminal::width();
     let mut text = String::new();
     if !list.leases.iter().any(is_held) {
-        text.push_str("no lease is held\n");
+        text.push_str("nothing is in maintenance\n");
     }
     for unleased in &list.unleased {
         let sentence = terminal::wrap(&terminal::foreign(&unleased.sentence), 2, width);
@@ -237,7 +242,7 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
         return text;
     }
     for missing in &lease.missing {
-        let line = format!("  still to come: {}", terminal::foreign(missing));
+        let line = format!("  still open: {}", terminal::foreign(missing));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
     if let Some(well_ms) = lease.well_for_ms {
@@ -245,7 +250,7 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
         // Writing to a String cannot fail.
         let _ = writeln!(
             text,
-            "  all is as it was before, for {} of {settles_s} s",
+            "  healthy again for {} of {settles_s} s",
             well_s.min(settles_s)
         );
     }

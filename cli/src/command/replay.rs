@@ -18,10 +18,10 @@ use crate::{answer, exit, terminal, verdict_output};
 /// This version says something else than was said then.
 const OTHERWISE: u8 = 2;
 
-/// Judge an earlier verdict again: how it came to be
+/// Show an earlier verdict, and check it again from the saved data
 ///
-/// Without arguments: the verdicts that were given last. The collector keeps every verdict for 30 days with the readings, the lease and the declarations that it was judged by. Here they
-/// are judged by this version, on this machine.
+/// Without arguments, lists the latest verdicts. The collector keeps each verdict and its data for 30 days. This
+/// version of quorate judges that data again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -30,8 +30,7 @@ Examples:
   quorate replay 019aa8e5c40f3a2b --save verdict.json
   quorate replay ./verdict.json
 
-A saved verdict holds what the nodes told of themselves: guests, addresses, lines of the journal. It can be attached to a report of a
-wrong verdict once that is known.
+A saved verdict holds guest names, addresses and journal lines. Read it before you attach it to a bug report.
 
 Exit codes:
    0  this version says the same, or they are listed
@@ -42,10 +41,10 @@ pub(crate) struct Args {
     /// The id that `quorate check` printed, or a file that --save wrote (with a / in its name)
     #[arg(value_name = "ID")]
     id: Option<String>,
-    /// Write all of it to a new FILE too
+    /// Also save the verdict and its data to a new FILE
     #[arg(long, value_name = "FILE", requires = "id")]
     save: Option<PathBuf>,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -68,7 +67,7 @@ enum ReplayError {
     Read { path: PathBuf, source: io::Error },
     #[error("{} cannot be written", path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error("it is no verdict that this version can judge")]
+    #[error("this version cannot read the verdict")]
     NoVerdict(#[source] serde_json::Error),
 }
 
@@ -102,7 +101,7 @@ fn list(args: &Args) -> Result<(u8, String), ReplayError> {
         return Ok((0, list.json + "\n"));
     }
     if list.verdicts.is_empty() {
-        return Ok((0, "no verdict is kept\n".to_owned()));
+        return Ok((0, "no verdicts are saved\n".to_owned()));
     }
     let line = |given: &v1::GivenVerdict| {
         let at = at(given.at_unix_ms);

@@ -9,10 +9,10 @@ use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::rank;
 use crate::{answer, terminal};
 
-/// Play every single failure, the worst first
+/// Simulate every single failure, the worst first
 ///
-/// Says how many failures it takes to cost quorum. It judges nothing: the exit code says only whether it could be
-/// played.
+/// Shows how many failures it takes to lose quorum. Nothing is touched. The exit code says only if the simulation
+/// ran.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -21,18 +21,18 @@ Examples:
   quorate risks --json | jq .edge
 
 Exit codes:
-   0  all were played
+   0  the failures were simulated
    3  no answer: no operator's file, no collector that answers, an unknown
       cluster, or facts are missing
   64  wrong usage")]
 pub(crate) struct Args {
-    /// 2: pairs too, those that are worse than either failure alone
+    /// With 2, also show pairs that are worse than either failure alone
     #[arg(long, value_name = "1|2", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
     depth: u8,
-    /// Those that cost only redundancy, or nothing, too; and more than the first of each kind
+    /// Show all failures, also harmless and similar ones
     #[arg(long)]
     all: bool,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -42,7 +42,7 @@ pub(crate) struct Args {
     cluster: String,
     #[command(flatten)]
     whom: ClientArgs,
-    /// Print one JSON object; it holds all that were played
+    /// Print one JSON object with all simulated failures
     #[arg(long)]
     json: bool,
 }
@@ -100,7 +100,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
     }
     let rest = found.risks.len() - shown.len();
     let line = format!(
-        "{} failures played; {rest} cost redundancy at most{}",
+        "{} failures simulated; {rest} cost redundancy at most{}",
         found.played,
         if rest > 0 && !all {
             ": --all shows them"

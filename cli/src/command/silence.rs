@@ -14,8 +14,8 @@ use crate::{answer, outcome, terminal};
 
 /// Hold back alerts for a while
 ///
-/// The incidents are found and listed all the same, and `quorate check` judges as before: only chats are not told. What still stands
-/// when the silence is over is told then.
+/// Only alerts stop: incidents are still listed, and `quorate check` still counts them. If an incident is open
+/// when the silence ends, its alert goes out then.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -26,17 +26,17 @@ Examples:
   quorate silence expire 3
 
 In patterns `*` is any text, `?` one letter, `[a-c]` one letter of these. A subject is what `quorate incidents --json` calls it; the
-name of a node is everything of that node. What is named must all fit.
+name of a node matches everything on that node. All given options must match.
 
 Exit codes:
    0  it is done, or listed
    2  refused; the first line says why
-   3  UNKNOWN: no collector that answers, or it cannot write it down
+   3  UNKNOWN: no collector that answers, or it cannot save it
   64  wrong usage")]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: SilenceCommand,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -54,13 +54,13 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum SilenceCommand {
-    /// Be quiet about a rule, a subject or an incident, or about what fits several of these
+    /// Silence the alerts of a rule, a subject or an incident
     Add(SilenceArgs),
-    /// Silences that hold or were over within a day, and what was acknowledged
+    /// List active silences, those of the last day, and acknowledgements
     List,
-    /// End a silence before its time
+    /// End a silence early
     Expire {
-        /// As `quorate silence list` has it
+        /// The id from `quorate silence list`
         id: u64,
     },
 }
@@ -68,10 +68,10 @@ enum SilenceCommand {
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("of").args(["rule", "subject", "incident"]).required(true).multiple(true))]
 struct SilenceArgs {
-    /// Incidents of rules whose names fit
+    /// Incidents whose rule matches
     #[arg(long, value_name = "PATTERN", value_parser = pattern)]
     rule: Option<Pattern>,
-    /// Incidents of subjects that fit: pve-03, pve-02/bond0
+    /// Incidents whose subject matches: pve-03, pve-02/bond0
     #[arg(long, value_name = "PATTERN", value_parser = pattern)]
     subject: Option<Pattern>,
     /// One incident that is open, by its number
@@ -80,14 +80,14 @@ struct SilenceArgs {
     /// How long from now (90m, 8h, 2w), or a day or a time (2027-03-01, 2027-03-01T12:00:00Z; a day begins at midnight UTC)
     #[arg(long, value_name = "WHEN", value_parser = until)]
     until: Timestamp,
-    /// Why, for those who wonder at the quiet
+    /// The reason, shown to your colleagues
     #[arg(long, value_name = "TEXT")]
     reason: String,
 }
 
 fn pattern(text: &str) -> Result<Pattern, String> {
     if text.trim().is_empty() {
-        return Err("a pattern of nothing fits nothing; leave it out for everything".to_owned());
+        return Err("the pattern is empty; leave the option out to match everything".to_owned());
     }
     Pattern::new(text).map_err(|error| error.to_string())
 }
@@ -148,7 +148,7 @@ fn render(list: &v1::ListSilencesResponse, width: Option<usize>) -> String {
         .map(|line| terminal::wrap(&terminal::foreign(&line), 2, width))
         .collect();
     if lines.is_empty() {
-        return "no silence holds, and nothing is acknowledged\n".to_owned();
+        return "nothing is silenced or acknowledged\n".to_owned();
     }
     lines
 }
@@ -180,8 +180,10 @@ over: silence 1: rule bond-*: until then, by anna: new\\u{1b}cables
 #12 is known to anna since then: on it
 ";
         assert_eq!(render(&list, None), expected);
-        expect!["no silence holds, and nothing is acknowledged\n"]
-            .assert_eq(&render(&v1::ListSilencesResponse::default(), None));
+        expect![[r#"
+            nothing is silenced or acknowledged
+        "#]]
+        .assert_eq(&render(&v1::ListSilencesResponse::default(), None));
     }
 
     #[test]

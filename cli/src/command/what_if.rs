@@ -10,10 +10,10 @@ use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::rank;
 use crate::{answer, terminal};
 
-/// Play failures that you choose: who has quorum, who resets itself
+/// Simulate a failure: who keeps quorum, who resets itself
 ///
-/// They are played on the cluster as it is now. All that is named fails at once. With nothing named, the present. It judges nothing: the exit code says only
-/// whether it could be played.
+/// Starts from the cluster as it is now, and touches nothing. Everything you name fails at once. Without options,
+/// shows the current state. The exit code says only if the simulation ran.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -21,15 +21,15 @@ Examples:
   quorate what-if --switch sw-a --mute
   quorate what-if --nic pve-03/eno1,pve-04/eno1 --json
 
-Below the outcome, `-` is why and `?` is what would have to be known.
+Below the outcome, `-` marks a reason and `?` marks missing information.
 
 Exit codes:
-   0  it was played
+   0  the failure was simulated
    3  no answer: no operator's file, no collector that answers, an unknown
       cluster or thing, or facts are missing
   64  wrong usage")]
 pub(crate) struct Args {
-    /// Nodes that die without a word
+    /// Nodes that crash or lose power
     #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
     down: Vec<String>,
     /// A switch, by its name or its chassis id
@@ -47,13 +47,13 @@ pub(crate) struct Args {
     /// The qdevice
     #[arg(long)]
     qdevice: bool,
-    /// All switches behind ports of which no switch is known, as if they were one
+    /// All unknown switches at once
     #[arg(long)]
     unknown_switches: bool,
-    /// Switches and interfaces keep their carrier, and nothing passes
+    /// The switches and interfaces hang: links stay up, but no traffic passes
     #[arg(long)]
     mute: bool,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",

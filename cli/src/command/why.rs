@@ -31,10 +31,10 @@ const MAKE_IT_WORSE: &[&str] = &[
     "corosync-margin",
 ];
 
-/// Explain a night: what failed first, which nodes restarted and why
+/// Explain an outage: what failed first, which nodes restarted and why
 ///
-/// A few plain sentences, fit to forward. Without a collector that answers, root on a node gets what the node's own journal
-/// knows, also of the time before Quorate was installed.
+/// Prints a short summary that you can forward. If no collector answers, root on a node gets it from the node's
+/// journal, even for the time before Quorate was installed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -43,7 +43,7 @@ Examples:
   quorate why --since '2026-11-21 02:00'
 
 Exit codes:
-   0  it is told, also if nothing happened
+   0  answered, even if nothing happened
    3  no answer: no collector and no journal
   64  wrong usage")]
 pub(crate) struct Args {
@@ -53,7 +53,7 @@ pub(crate) struct Args {
     /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00'
     #[arg(long, value_name = "WHEN", default_value = "24h", value_parser = since::parse)]
     since: Timestamp,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -85,7 +85,7 @@ enum NoJournal {
     NoNode(#[from] OwnNodeError),
     #[error("journalctl cannot be run")]
     NotRun(#[source] std::io::Error),
-    #[error("journalctl says nothing that can be read: {0}")]
+    #[error("cannot read the output of journalctl: {0}")]
     Unreadable(#[from] facts::text::Unreadable),
 }
 
@@ -123,9 +123,8 @@ fn story(args: &Args) -> Result<Story, WhyError> {
             let journal =
                 own_journal(args.since).map_err(|no| WhyError::Neither(why.clone(), no))?;
             let mut story = of_journals(&journal, args);
-            let remark = format!(
-                "no collector answers, so this is what the node's own journal knows ({why})"
-            );
+            let remark =
+                format!("no collector answers, so this comes from the node's own journal ({why})");
             story.remarks.push(remark);
             Ok(story)
         }

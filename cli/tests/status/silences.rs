@@ -200,7 +200,10 @@ fn without_a_collector_nothing_is_known_to_be_done() {
         let output = run(dir.path(), &words);
         assert_eq!(output.status.code(), Some(3), "{words:?}");
         let said = text(&output.stdout);
-        assert!(said.starts_with("UNKNOWN - there is no "), "{said}");
+        assert!(
+            said.starts_with("UNKNOWN - ") && said.contains("/nowhere.json"),
+            "{said}"
+        );
         let output = run(dir.path(), &[&words[..], &["--json"]].concat());
         assert_eq!(output.status.code(), Some(3), "{words:?}");
         let answer: Value = serde_json::from_slice(&output.stdout).unwrap();

@@ -342,7 +342,10 @@ impl ReceiverPlanner<'_> {
             return (!self.is_held_back(thread)).then(|| end(kind, self.resolved(&thread.last)));
         }
         if self.input.is_handed_back {
-            let sentence = format!("the collector tells on: {}", thread.last.sentence);
+            let sentence = format!(
+                "the collector is back and takes over this alert: {}",
+                thread.last.sentence
+            );
             return Some(end(MessageKind::Closed, sentence));
         }
         let cause = open.iter().find_map(|open| open.under)?;
@@ -365,6 +368,9 @@ impl ReceiverPlanner<'_> {
         let incident = self.input.incidents.get(last.incident);
         match incident.map(|incident| incident.said.recovery.as_str()) {
             Some(recovery) if !recovery.is_empty() => format!("{recovery} after {lasted}"),
+            // Late history is in the past tense already.
+            _ if last.rule == late::RULE => last.sentence.clone(),
+            // The incident is forgotten, or an older version wrote it without these words.
             _ => format!("ended after {lasted}; it was: {}", last.sentence),
         }
     }

@@ -57,7 +57,7 @@ pub(super) fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertSt
         owed.to.iter().map(|receiver| AlertStep::GivenUp {
             id: owed.id,
             receiver: receiver.clone(),
-            why: "it did not arrive within seven days".to_owned(),
+            why: "not delivered within 7 days".to_owned(),
         })
     })
 }

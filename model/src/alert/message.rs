@@ -210,7 +210,7 @@ fn counted(explained: usize) -> String {
 /// `2026-11-22 14:03:22 UTC`
 pub fn moment(unix_ms: i64) -> String {
     Timestamp::from_millisecond(unix_ms).map_or_else(
-        |_| "a time that no calendar has".to_owned(),
+        |_| "an invalid time".to_owned(),
         |at| at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
     )
 }

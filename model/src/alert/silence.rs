@@ -41,23 +41,17 @@ pub struct Acknowledgement {
 /// The reason why something that a person asked for is not done.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SilenceRefusal {
-    #[error(
-        "a silence of everything is none that anybody wants: name a rule, a subject or an incident"
-    )]
+    #[error("cannot silence everything: give --rule, --subject or --incident")]
     OfEverything,
-    #[error("the silence would be over before it begins: --until is in the past")]
+    #[error("--until is in the past")]
     Past,
-    #[error(
-        "a silence of more than a year is one that nobody remembers: the latest end is {latest}"
-    )]
+    #[error("a silence can last one year at most: the latest end is {latest}")]
     TooLong { latest: String },
-    #[error(
-        "{count} silences hold already, and that is the most: `quorate silence list`, and expire some"
-    )]
+    #[error("the limit of {count} silences is reached: end some with `quorate silence expire ID`")]
     TooMany { count: usize },
-    #[error("there is no incident #{number} that is open")]
+    #[error("there is no open incident #{number}")]
     NoIncident { number: Number },
-    #[error("there is no silence {id} that holds: `quorate silence list` has them all")]
+    #[error("there is no active silence {id}: see `quorate silence list`")]
     NoSilence { id: SilenceId },
 }
 
@@ -133,7 +127,7 @@ impl Acknowledgement {
     /// `#12 is known to anna since 2026-11-22 14:03:22 UTC: the new switch comes tomorrow`
     pub fn sentence(&self) -> String {
         format!(
-            "#{} is known to {} since {}: {}",
+            "#{} was acknowledged by {} at {}: {}",
             self.incident,
             self.by,
             super::moment(self.at_unix_ms),

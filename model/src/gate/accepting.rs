@@ -56,7 +56,7 @@ pub fn accept(
     let longest_ms = now_unix_ms.saturating_add(MAX_ACCEPTED_S * 1_000);
     if asked.until_unix_ms <= now_unix_ms || asked.until_unix_ms > longest_ms {
         return Err(refused(&format!(
-            "until {} nothing is accepted: it is a time from now on, and at most {} days away",
+            "cannot accept until {}: --until must be in the future, at most {} days away",
             clock(asked.until_unix_ms),
             MAX_ACCEPTED_S / 86_400
         )));
@@ -98,7 +98,7 @@ fn kind(named: &str) -> Result<ReasonKind, Verdict> {
     kinds.find(|kind| kind.name() == named).ok_or_else(|| {
         let names: Vec<&str> = KINDS.iter().map(|kind| kind.name()).collect();
         refused(&format!(
-            "{named:?} cannot be accepted; what can be is {}",
+            "{named:?} cannot be accepted; choose from {}",
             names.join(", ")
         ))
     })

@@ -50,7 +50,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         reasons.push(
             Reason::warning(ReasonKind::NoBackupSeen, Thing::Node(name.clone()), sentence)
                 .seen(case.evidence(node, Family::Tasks, "list of tasks"))
-                .remedy("`vzdump ID --mode snapshot --storage STORAGE`; one made from elsewhere is not seen here."),
+                .remedy("Back up first: `vzdump ID --mode snapshot --storage STORAGE`. Quorate does not see backups made by other tools."),
         );
     }
 }

@@ -18,34 +18,32 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     if let Some(name) = target_of(case, &claims) {
         let subject = Thing::Qdevice;
         let runs = if place.is_some() { "runs" } else { "may run" };
-        let sentence =
-            format!("the qdevice {runs} on {name}: its votes go too, and are not counted on");
+        let sentence = format!("the qdevice {runs} on {name}: its votes are lost too");
         reasons.push(Reason::warning(ReasonKind::QdeviceHere, subject, sentence));
     }
 }
 
 fn collector(case: &Case<'_>) -> Option<Reason> {
     let (place, claims) = locate(case, SharedService::Collector);
-    let declare = "Declare it in collector.toml: `[[dependency]]` with `service = \"collector\"`.";
+    let declare = "To have this checked, add to collector.toml: `[[dependency]]`, `service = \"collector\"`, and \
+                   `on = \"external\"` (or `\"guest ID\"`, or a node's name).";
     match (target_of(case, &claims), place) {
         (Some(name), Some(_)) => {
-            let sentence =
-                format!("this collector runs on {name}: nobody would see whether it comes back");
+            let sentence = format!("this collector runs on {name}: Quorate would go down with it");
             let subject = Thing::Node(name.clone());
             Some(Reason::blocker(ReasonKind::CollectorHere, subject, sentence).remedy(format!(
-                "Move the collector, or the guest that it is in, away from {name}; best to a machine outside the cluster."
+                "Move the collector or its guest off {name}, ideally to a machine outside the cluster."
             )))
         }
         (Some(name), None) => {
-            let sentence = format!(
-                "this collector may run on {name}: several nodes say to have it, or its guest"
-            );
+            let sentence =
+                format!("this collector might run on {name}: several nodes report it or its guest");
             let subject = Thing::Node(name.clone());
             Some(Reason::missing(ReasonKind::CollectorHere, subject, sentence).remedy(declare))
         }
         (None, Some(_)) => None,
         (None, None) => {
-            let sentence = "Quorate does not know where its collector runs: it could go down, too";
+            let sentence = "if Quorate's own server (the collector) depends on what you take down, monitoring pauses meanwhile";
             let sentence = sentence.to_owned();
             Some(
                 Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, sentence)

@@ -33,7 +33,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
                 reasons.push(
                     Reason::missing(ReasonKind::HaUnknown, Thing::Node(name.clone()), sentence)
                         .remedy(format!(
-                            "`quorate-agent snapshot` on {name} says what cannot be read, and why."
+                            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
                         )),
                 );
             }
@@ -110,12 +110,12 @@ fn services<'a>(
             && let Some(why) = ha_capacity::tied(case, node, id)
         {
             let sentence = format!(
-                "{id} cannot leave {name} ({why}), and with shutdown_policy migrate the shutdown waits for it for ever"
+                "{id} cannot leave {name} ({why}), and with shutdown_policy migrate the shutdown waits for it forever"
             );
             reasons.push(
                 Reason::blocker(ReasonKind::ServiceStuck, subject, sentence)
                     .seen(case.evidence(node, Family::Guests, why))
-                    .remedy(format!("Stop it first (`ha-manager set {id} --state stopped`), or free it of what ties it."))
+                    .remedy(format!("Stop it first (`ha-manager set {id} --state stopped`), or remove what ties it to this node."))
                     .way_back(format!("`ha-manager set {id} --state started`")),
             );
         } else {
@@ -165,7 +165,7 @@ fn in_maintenance<'a>(case: &'a Case<'_>) -> impl Iterator<Item = Reason> + 'a {
     let others =
         all.filter(|(_, node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
     others.map(|(reader, node, _)| {
-        let sentence = format!("{node} is in HA maintenance: whoever works there may take it down at any moment");
+        let sentence = format!("{node} is in HA maintenance: somebody could take it down at any moment");
         let seen = case.node(reader).and_then(|reader| case.evidence(reader, Family::Ha, format!("{node}: maintenance")));
         Reason::warning(ReasonKind::NodeGoing, Thing::Node(node.clone()), sentence)
             .seen(seen)
@@ -203,9 +203,9 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
     } else if has_master(&case.heard) == Some(false) {
         (
             "no HA manager leads the cluster",
-            "manager_status is not written any more",
-            "After a crash or a power cut a new master takes over within 2 minutes: `ha-manager status` shows it. Else \
-             `systemctl restart pve-ha-crm` on one node after the other.",
+            "manager_status is no longer updated",
+            "After a crash or a power cut a new master takes over within 2 minutes: `ha-manager status` shows it. If \
+             not, run `systemctl restart pve-ha-crm` on one node after the other.",
         )
     } else {
         return None;
@@ -241,7 +241,7 @@ fn not_taken_up(
             sentence,
         )
         .seen(case.evidence(node, Family::Ha, format!("crm_commands: {command}")))
-        .remedy("`ha-manager status` shows what becomes of it."),
+        .remedy("Watch `ha-manager status`."),
     )
 }
 
@@ -252,7 +252,7 @@ fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
         return None;
     }
     let sentence = format!(
-        "the watchdog of {name} is armed or may be: if the change cuts it off for a minute, it resets itself"
+        "the watchdog of {name} could be armed: if the change cuts it off for a minute, it resets itself"
     );
     Some(
         Reason::warning(

@@ -62,7 +62,7 @@ pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: 
 
 fn too_large(service: &str, bytes: u64, most: Option<(&NodeName, u64)>) -> Reason {
     let least = match most {
-        Some((name, free)) => format!("{name} has most, {}", gib(free)),
+        Some((name, free)) => format!("{name} has the most, {}", gib(free)),
         None => "no node that can run it reports its memory".to_owned(),
     };
     let sentence = format!(
@@ -75,7 +75,7 @@ fn too_large(service: &str, bytes: u64, most: Option<(&NodeName, u64)>) -> Reaso
 fn nowhere(service: &str, sentence: String) -> Reason {
     Reason::warning(ReasonKind::FitsNowhere, Thing::Service(service.to_owned()), sentence)
         .remedy(format!(
-            "Make room first, or let it stand still meanwhile: `ha-manager set {service} --state stopped`."
+            "Free memory or remove the restriction first, or stop it meanwhile: `ha-manager set {service} --state stopped`."
         ))
         .way_back(format!("`ha-manager set {service} --state started`"))
 }
@@ -176,14 +176,14 @@ pub(super) fn tied(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Opti
         .iter()
         .find(|device| device.mapping.is_none())
     {
-        return Some(format!("it holds {} of the host", device.slot));
+        return Some(format!("it uses {} of the host", device.slot));
     }
     let tied = config
         .disks
         .iter()
         .find(|disk| !disk.cdrom && is_local(node, guest, disk));
     if let Some(disk) = tied {
-        return Some(format!("its disk {} is on this node alone", disk.slot));
+        return Some(format!("its disk {} is on local storage", disk.slot));
     }
     strictly_here(case, node, service)
 }
@@ -219,7 +219,7 @@ fn beside_others(node: &FreshNode<'_>, service: &str) -> Option<String> {
         let is_about = rule.resources.iter().any(|of| of == service);
         !rule.disabled && rule.kind == HaRuleKind::ResourceAffinity && is_about
     })?;
-    Some(format!("the HA rule {} may forbid it", rule.id))
+    Some(format!("the HA rule {} might forbid it", rule.id))
 }
 
 /// Nodes outside which a service does not run.

@@ -32,13 +32,16 @@ pub fn end(scene: &Scene<'_>, leases: &Leases, part: &Part, ending: LeaseEnding<
     reasons.splice(0..0, not_its_owner(lease, ending.by));
     let names = lease.names();
     match reasons.first() {
-        None => Verdict::done(&format!("lease {} of {names} is over", lease.number)),
+        None => Verdict::done(&format!("maintenance {} of {names} is over", lease.number)),
         Some(first) => {
             let more = match reasons.len() {
                 1 => String::new(),
                 count => format!(" (and {} more)", count - 1),
             };
-            let sentence = format!("the lease of {names} is not over: {}{more}", first.sentence);
+            let sentence = format!(
+                "cannot end the maintenance of {names} yet: {}{more}",
+                first.sentence
+            );
             Verdict::refused(&sentence, reasons)
         }
     }
@@ -48,7 +51,11 @@ pub fn end(scene: &Scene<'_>, leases: &Leases, part: &Part, ending: LeaseEnding<
 pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> Verdict {
     match held_lease(scene, leases, part) {
         Ok(Some(lease)) => {
-            let sentence = format!("lease {} of {} is broken", lease.number, lease.names());
+            let sentence = format!(
+                "maintenance {} of {} was ended by force",
+                lease.number,
+                lease.names()
+            );
             Verdict::done(&sentence)
         }
         Ok(None) => {
@@ -63,11 +70,11 @@ pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> Verdict {
 pub fn judge_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -> Verdict {
     match held_lease(scene, leases, &Part::Node(node.clone())) {
         Ok(Some(lease)) if lease.times_said >= MAX_SAID => {
-            let sentence = format!("of a lease something is said {MAX_SAID} times at most");
+            let sentence = format!("a maintenance can have {MAX_SAID} notes at most");
             Verdict::refused(&sentence, Vec::new())
         }
         Ok(Some(lease)) => match not_its_owner(lease, by) {
-            None => Verdict::done(&format!("it stands with lease {}", lease.number)),
+            None => Verdict::done(&format!("note added to maintenance {}", lease.number)),
             Some(reason) => Verdict::refused(&reason.sentence.clone(), vec![reason]),
         },
         Ok(None) => {
@@ -96,7 +103,7 @@ fn held_lease<'a>(
         && !scene.cluster.nodes.contains_key(node)
         && leases.lease_of(node).is_none()
     {
-        let sentence = format!("the cluster has no node {node} that the collector knows of");
+        let sentence = format!("the collector knows no node {node} in this cluster");
         return Err(Verdict::unknown(
             ReasonKind::NoSuchNode,
             sentence,
@@ -106,7 +113,7 @@ fn held_lease<'a>(
     match leases.current() {
         Some(lease) if !lease.is_of(part) => {
             let sentence = format!(
-                "{} has no lease; held is {}",
+                "{} is not in maintenance; under way is {}",
                 called(part),
                 lease.sentence()
             );
@@ -123,9 +130,9 @@ fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
     if owner == by {
         return None;
     }
-    let sentence = format!("it is held by {owner}, who may still be at it");
+    let sentence = format!("it belongs to {owner}, who could still be working");
     let remedy = format!(
-        "Ask {owner}. An operator's `quorate maintenance break {}` takes it away.",
+        "Ask {owner}. An operator can end it by force: `quorate maintenance break {}`.",
         lease.word()
     );
     Some(Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(remedy))
@@ -154,8 +161,7 @@ fn against(
         Reboot::NotDone => {
             let rebooted = nodes.filter(|node| has_rebooted(scene, lease, node));
             reasons.extend(rebooted.map(|node| {
-                let sentence =
-                    format!("{node} was rebooted after all: it runs another kernel than before");
+                let sentence = format!("{node} has rebooted since the maintenance began");
                 not_back(node, sentence).remedy("Leave `--not-rebooted` out.")
             }));
         }
@@ -163,7 +169,7 @@ fn against(
             let well_ms = well_for_ms.unwrap_or_default();
             if well_ms < lease.settles_ms() {
                 let sentence = format!(
-                    "all is well since {} s, and must be so for {} s",
+                    "healthy for {} s so far, {} s needed",
                     well_ms / 1_000,
                     lease.settles_ms() / 1_000
                 );
@@ -176,7 +182,7 @@ fn against(
         }
         Reboot::AsPlanned => {
             let remedy =
-                "`quorate maintenance end --not-rebooted` gives it back if nothing was done.";
+                "If you did not reboot, end it with `quorate maintenance end --not-rebooted`.";
             if lease.state == LeaseState::Granted
                 && let Some(first) = reasons.first_mut()
             {

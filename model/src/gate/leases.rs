@@ -22,10 +22,10 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
         return Some(NobodyElse(()));
     }
     let Some(leases) = case.scene.leases else {
-        let sentence = "which leases are held cannot be read".to_owned();
+        let sentence = "cannot read who is in maintenance".to_owned();
         reasons.push(
             Reason::missing(ReasonKind::LeasesUnknown, Thing::Cluster, sentence)
-                .remedy("The collector's log says what is wrong with its ledger."),
+                .remedy("Check the collector's log: `journalctl -u quorate-collector`."),
         );
         return None;
     };
@@ -36,7 +36,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
             None
         }
         Some(lease) if case.is_holder && is_own(case, lease) => {
-            let sentence = format!("this is what is under way: {}", lease.sentence());
+            let sentence = format!("under way: {}", lease.sentence());
             reasons.push(Reason::note(ReasonKind::LeaseOwn, Thing::Cluster, sentence));
             Some(NobodyElse(()))
         }
@@ -53,17 +53,22 @@ fn is_own(case: &Case<'_>, lease: &Lease) -> bool {
 }
 
 fn held(lease: &Lease) -> Reason {
-    let sentence = format!("another maintenance is under way: {}", lease.sentence());
+    let sentence = format!("other work is under way: {}", lease.sentence());
     Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(format!(
-        "Wait until it is over: `quorate maintenance list` says what {} still lacks. An operator can break it, with a reason.",
+        "Wait until it is over: `quorate maintenance list` shows why {} is not ready. If it was abandoned, use \
+         `quorate maintenance break`.",
         lease.names()
     ))
 }
 
 fn withdrawn(lease: &Lease) -> Reason {
-    let sentence = format!("{} was withdrawn: {}", lease.sentence(), lease.words);
+    let sentence = format!(
+        "no longer safe, so withdrawn: {}; {}",
+        lease.words,
+        lease.sentence()
+    );
     Reason::blocker(ReasonKind::LeaseWithdrawn, lease.subject(), sentence).remedy(format!(
-        "`quorate maintenance end {}` gives it back; mend what is said, and begin again.",
+        "Run `quorate maintenance end {}`, fix the problem, and begin again.",
         lease.word()
     ))
 }

@@ -45,6 +45,6 @@ fn whose(node: &NodeName) -> Reason {
         "only {node} itself was asked, and it does not know if somebody works on another node"
     );
     Reason::warning(ReasonKind::OwnWordAlone, Thing::Node(node.clone()), sentence).remedy(
-        "Ask the people who may be at it too, and look at the other nodes; `quorate check` asks the collector once it answers.",
+        "Ask your colleagues, and check the other nodes. Run `quorate check` again when the collector is back.",
     )
 }

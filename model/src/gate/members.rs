@@ -63,16 +63,15 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     match silent.as_slice() {
         [] => {}
         [one] => {
-            let sentence = format!(
-                "the agent of {one} is silent; all who are heard have it in the membership"
-            );
+            let sentence =
+                format!("the agent on {one} does not report; the node is still in the cluster");
             reasons.push(
                 Reason::warning(
                     ReasonKind::AgentSilent,
                     Thing::Node((*one).clone()),
                     sentence,
                 )
-                .remedy(format!("`systemctl status quorate-agent` on {one}.")),
+                .remedy(format!("Run `systemctl status quorate-agent` on {one}.")),
             );
         }
         several => {
@@ -81,7 +80,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             let sentence = format!("{} agents are silent: {}", several.len(), names.join(", "));
             reasons.push(
                 Reason::missing(ReasonKind::AgentsSilent, Thing::Cluster, sentence)
-                    .remedy("`systemctl status quorate-agent` on each of them."),
+                    .remedy("Run `systemctl status quorate-agent` on each of them."),
             );
         }
     }
@@ -106,13 +105,13 @@ fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
 fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
     let sentence = match case.node(name) {
         Some(_) => format!(
-            "no node reaches {name} over corosync's links: it is about to leave the membership"
+            "no node reaches {name} over corosync's links: it is about to drop out of the cluster"
         ),
         None => format!("{name} is down: no node reaches it, and its agent is silent"),
     };
     // Not yet `node-down`: what somebody accepts is that it stays out of the membership.
     Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), sentence).remedy(format!(
-        "Bring {name} back first: its console, `systemctl status corosync` there."
+        "Bring {name} back first: check its console, and `systemctl status corosync` there."
     ))
 }
 
@@ -123,9 +122,8 @@ fn has_gone(case: &Case<'_>, name: &NodeName) -> bool {
 }
 
 fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence = format!(
-        "{name} was shutting down when it was heard last, and is not back yet: never two nodes at once"
-    );
+    let sentence =
+        format!("{name} shut down and is not back yet; this would be the second node down");
     let power = case.scene.cluster.nodes.get(name);
     let held = power.and_then(|node| node.held(Family::Power));
     let seen = held.map(|held| ReasonEvidence {
@@ -140,13 +138,13 @@ fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
 }
 
 fn uncertain(name: &NodeName) -> Reason {
-    let sentence = format!("{name} is a member for some nodes only, or no node reports it");
+    let sentence = format!("the nodes do not confirm that {name} is in the cluster");
     Reason::missing(ReasonKind::NodeDown, Thing::Node(name.clone()), sentence)
-        .remedy("Wait until the membership has settled, and ask again.")
+        .remedy("Wait a few seconds for corosync to settle, and try again.")
 }
 
 fn down(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence = format!("{name} is already down or cut off; this would be the second node");
+    let sentence = format!("{name} is already down or cut off; this would be the second node down");
     let told = case.heard.iter().filter_map(|node| {
         let words = format!("{name} is not among the members");
         node.corosync()?;
@@ -155,7 +153,7 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
     Reason::blocker(ReasonKind::NodeDown, Thing::Node(name.clone()), sentence)
         .seen(told.take(2))
         .remedy(format!(
-            "Bring {name} back first: its console, `systemctl status corosync` there."
+            "Bring {name} back first: check its console, and `systemctl status corosync` there."
         ))
 }
 
@@ -172,15 +170,15 @@ fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         PowerState::ShuttingDown => Reason::blocker(
             ReasonKind::NodeGoing,
             subject,
-            format!("{name} is shutting down: never two nodes at once"),
+            format!("{name} is shutting down; this would be the second node down"),
         )
         .remedy(format!("Wait until {name} is back and healthy.")),
         PowerState::ShutdownScheduled => Reason::blocker(
             ReasonKind::NodeGoing,
             subject,
-            format!("a shutdown of {name} is scheduled: never two nodes at once"),
+            format!("a shutdown of {name} is scheduled; this would be the second node down"),
         )
-        .remedy(format!("`shutdown -c` on {name} takes it back.")),
+        .remedy(format!("`shutdown -c` on {name} cancels it.")),
         PowerState::Booting => Reason::blocker(
             ReasonKind::NodeComing,
             subject,

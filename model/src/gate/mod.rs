@@ -85,7 +85,7 @@ fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
         .filter(|name| !scene.cluster.nodes.contains_key(*name));
     let known: Vec<&str> = scene.cluster.nodes.keys().map(NodeName::as_str).collect();
     let reason = |name: &NodeName| {
-        let sentence = format!("the cluster has no node {name} that the collector knows of");
+        let sentence = format!("the collector knows no node {name} in this cluster");
         Reason::missing(ReasonKind::NoSuchNode, Thing::Node(name.clone()), sentence)
             .remedy(format!("Its nodes are {}.", known.join(", ")))
     };

@@ -48,7 +48,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
                 Thing::Node(name.clone()),
                 sentence,
             )
-            .remedy(format!("`systemctl status quorate-agent` on {name}.")),
+            .remedy(format!("Run `systemctl status quorate-agent` on {name}.")),
         );
     }
     for node in case.targets() {
@@ -75,7 +75,7 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
         sentence,
     )
     .remedy(format!(
-        "`quorate-agent snapshot` on {name} says what cannot be read, and why."
+        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
 }
 
@@ -128,14 +128,15 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let reason = reason.seen(case.evidence(node, Family::Interfaces, "interfaces.new"));
     if case.request.action != Action::Network {
         return Some(reason.remedy(format!(
-            "`rm /etc/network/interfaces.new` on {name} drops it."
+            "`rm /etc/network/interfaces.new` on {name} discards them."
         )));
     }
     Some(
         reason
             .remedy(format!(
-                "Start the way back on {name} first: `cp /etc/network/interfaces /root/interfaces.old`, then `systemd-run \
-                 --unit=network-back --on-active=3min sh -c 'cp /root/interfaces.old /etc/network/interfaces; ifreload -a'`."
+                "Set up an automatic rollback on {name} first: `cp /etc/network/interfaces /root/interfaces.old`, then \
+                 `systemd-run --unit=network-back --on-active=3min sh -c 'cp /root/interfaces.old /etc/network/interfaces; \
+                 ifreload -a'`."
             ))
             .way_back("`systemctl stop network-back.timer` keeps the new network."),
     )

@@ -101,7 +101,7 @@ fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let subject = Thing::Node(name.clone());
     Some(
         Reason::warning(ReasonKind::ReadingMissing, subject, sentence).remedy(format!(
-            "`quorate-agent snapshot` on {name} says what cannot be read, and why."
+            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
         )),
     )
 }

@@ -43,7 +43,7 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
         sentence,
     )
     .remedy(format!(
-        "`quorate-agent snapshot` on {name} says what cannot be read, and why."
+        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
 }
 
@@ -83,13 +83,12 @@ fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let name = node.name();
     let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
     for (id, lock) in guests.filter_map(lock) {
-        let sentence =
-            format!("guest {id} on {name} is held ({lock}): something is being done to it");
+        let sentence = format!("guest {id} on {name} is locked ({lock})");
         reasons.push(
             Reason::blocker(ReasonKind::GuestHeld, Thing::Guest(id), sentence)
                 .seen(case.evidence(node, Family::Guests, format!("lock: {lock}")))
                 .remedy(format!(
-                    "Wait until it is done. If nothing runs any more, `qm unlock {id}` (`pct unlock {id}`) lets it go."
+                    "Wait until it is done. If nothing runs any more, `qm unlock {id}` (`pct unlock {id}`) unlocks it."
                 )),
         );
     }

@@ -59,7 +59,7 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
         return None;
     }
     let sentence = format!(
-        "{} may keep its carriers and pass nothing for a while, as while it starts; then: {}",
+        "{} can keep its links up and drop all traffic, for example while it boots; then: {}",
         enumerated(switches),
         outcome.sentence
     );

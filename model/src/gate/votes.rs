@@ -46,7 +46,7 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<E
     });
     if own.is_none() {
         let sentence = format!(
-            "{} does not say that it is quorate, and whether others are it cannot know",
+            "{} does not report quorum, and cannot tell if other nodes have it",
             case.request.names()
         );
         reasons.push(unknown(sentence));
@@ -58,7 +58,7 @@ fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
     let names = &case.names;
     let is_so = !names.is_empty() && names.iter().all(|(_, name)| case.is_target(name));
     if is_so {
-        let sentence = "no node of the cluster stays".to_owned();
+        let sentence = "no node would be left".to_owned();
         reasons.push(Reason::blocker(
             ReasonKind::VotesShort,
             Thing::Cluster,
@@ -119,8 +119,7 @@ fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
 
 fn unknown(why: String) -> Reason {
     Reason::missing(ReasonKind::VotesUnknown, Thing::Cluster, why).remedy(
-        "`quorate status` shows which nodes are heard and what they say of corosync; `pvecm status` on a node needs no \
-         collector.",
+        "`quorate status` shows which agents report. To count the votes yourself, run `pvecm status` on a node.",
     )
 }
 
@@ -156,30 +155,29 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         return None;
     };
     if let Some((other, otherwise)) = told.iter().find(|(_, other)| other != says) {
-        let sentence = format!("{first} and {other} do not say the same of votes and members");
+        let sentence = format!("{first} and {other} disagree about votes and members");
         let evidence = [seen(first, says), seen(other, otherwise)];
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, sentence)
                 .seen(evidence.into_iter().flatten())
-                .remedy("Wait until the membership has settled, and ask again."),
+                .remedy("Wait a few seconds for corosync to settle, and try again."),
         );
         return None;
     }
     if let Some(other) = denies(case, &says.2) {
         let name = other.name();
         let sentence =
-            format!("{name} says that it is not quorate, and {first} has it as a quorate member");
+            format!("{name} says that it is not quorate, but {first} lists it as a quorate member");
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, sentence)
                 .seen(seen(first, says).into_iter().chain(own))
-                .remedy("Wait until the membership has settled, and ask again."),
+                .remedy("Wait a few seconds for corosync to settle, and try again."),
         );
         return None;
     }
     if told.len() < 2 {
-        let sentence =
-            format!("{first} alone says what the votes are, and no second node confirms it");
+        let sentence = format!("only {first} reports the votes, and no second node confirms them");
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, sentence)
                 .seen(seen(first, says))
@@ -220,9 +218,7 @@ fn remaining_part<'a>(
         Certainty::Yes => {}
         Certainty::Unknown => {
             let why = outcome.unknown.first().unwrap_or(&largest.reason);
-            reasons.push(unknown(format!(
-                "whether quorum is kept is not certain: {why}"
-            )));
+            reasons.push(unknown(format!("quorum might be lost: {why}")));
             return None;
         }
         Certainty::No => {
@@ -262,10 +258,7 @@ fn remaining_part<'a>(
                 "Give {names} another path first: `quorate risks` shows what it depends on."
             ))
         } else {
-            unknown(format!(
-                "whether {names} keeps its quorum is not certain: {}",
-                camp.reason
-            ))
+            unknown(format!("{names} might lose quorum: {}", camp.reason))
         });
     }
     is_kept.then_some(*largest)
@@ -276,11 +269,12 @@ fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     if !are_all_there {
         "Bring back the nodes that are missing first: `pvecm status` shows who votes."
     } else if !case.request.things.is_empty() {
-        "All votes are there, and hang on this alone: give the nodes another path first. `quorate status` shows which links are down."
+        "Quorum depends on this one path: give the nodes another path first. `quorate status` shows which links are down."
     } else if case.request.nodes.len() > 1 {
-        "All votes are there: take fewer nodes at a time."
+        "Take down fewer nodes at a time."
     } else {
-        "All votes are there, and none can be spared: a qdevice, or one more node, gives the cluster one."
+        "This cluster needs every vote. Without quorum, guests cannot be started or changed, and nodes with HA \
+         guests reset themselves. Add a node, or a qdevice: `pvecm qdevice setup ADDRESS`."
     }
 }
 
@@ -299,8 +293,8 @@ fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
         }
     }
     let sentence = match lost.len() {
-        0 => "one more node can fail meanwhile, whichever it is".to_owned(),
-        all if all == others.len() => "if one more node fails meanwhile, quorum is lost".to_owned(),
+        0 => "quorum survives if any one other node fails meanwhile".to_owned(),
+        all if all == others.len() => "if another node fails meanwhile, quorum is lost".to_owned(),
         _ => format!(
             "if one of {} fails meanwhile, quorum is lost",
             lost.join(", ")
@@ -317,10 +311,10 @@ fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
     };
     let fencing: Vec<&str> = outcome.fencing.iter().map(|it| it.node.as_str()).collect();
     let who = if fencing.is_empty() {
-        "nobody's watchdog runs".to_owned()
+        "no HA watchdog is armed".to_owned()
     } else {
         format!(
-            "{} may reset themselves although quorum is kept",
+            "{} might reset themselves although quorum is kept",
             fencing.join(", ")
         )
     };
@@ -332,6 +326,6 @@ fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
         Reason::warning(ReasonKind::Reforming, Thing::Cluster, sentence).remedy(
             "`token_coefficient: 125` in the totem section of corosync.conf makes it shorter (Proxmox VE 9.1 writes it by \
              itself).",
-        ).way_back("Take the line out again, and raise config_version."),
+        ).way_back("Remove the line, and raise config_version."),
     );
 }

@@ -59,22 +59,22 @@ impl NodeBonds {
             why: why.to_owned(),
         };
         if node.seen.hearing != Hearing::Connected {
-            return unknown("the node is not heard");
+            return unknown("the node does not report");
         }
         let Some(held) = node.held(Family::Bonds) else {
-            return unknown("not told yet");
+            return unknown("not reported yet");
         };
         if held.age_ms(now) > limit_ms(Family::Bonds) {
-            return unknown("told too long ago");
+            return unknown("last report too old");
         }
         let Fact::Bonds(reading) = &*held.fact else {
-            return unknown("not told yet");
+            return unknown("not reported yet");
         };
         let mut states = match reading {
             facts::reading::Reading::Known { value, .. } => value.iter().map(of_kernel).collect(),
             facts::reading::Reading::Absent => Vec::new(),
             facts::reading::Reading::Failed { why } => return unknown(why),
-            facts::reading::Reading::NeverHeard => return unknown("not told yet"),
+            facts::reading::Reading::NeverHeard => return unknown("not reported yet"),
         };
         let fresh = FreshNode { node, now };
         let ovs = fresh.ovs().and_then(|ovs| ovs.bonds.as_ref());
@@ -219,9 +219,9 @@ mod tests {
         });
         check(&world, "pve-01", "unknown: permission denied");
         world.hearing("pve-02", Hearing::Silent);
-        check(&world, "pve-02", "unknown: the node is not heard");
+        check(&world, "pve-02", "unknown: the node does not report");
         world.now.mono_ms += limit_ms(Family::Bonds) + 1;
-        check(&world, "pve-03", "unknown: told too long ago");
+        check(&world, "pve-03", "unknown: last report too old");
         world.edit("pve-04", |report| report.bonds = Reading::Absent);
         check(&world, "pve-04", "");
     }

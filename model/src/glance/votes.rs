@@ -51,14 +51,14 @@ impl PartitionVotes {
     /// `all 8 nodes say so`, `pve-07, pve-08 say so`; `of` is how many nodes there are.
     pub fn whose(&self, of: usize) -> String {
         match self.nodes.as_slice() {
-            [node] if of == 1 => format!("{node} says so"),
-            nodes if nodes.len() >= of => format!("all {of} nodes say so"),
-            [node] => format!("{node} says so"),
+            [node] if of == 1 => format!("reported by {node}"),
+            nodes if nodes.len() >= of => format!("all {of} nodes agree"),
+            [node] => format!("reported by {node}"),
             nodes if nodes.len() <= MAX_NAMED => {
                 let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
-                format!("{} say so", names.join(", "))
+                format!("reported by {}", names.join(", "))
             }
-            nodes => format!("{} of {of} nodes say so", nodes.len()),
+            nodes => format!("reported by {} of {of} nodes", nodes.len()),
         }
     }
 }
@@ -90,8 +90,8 @@ impl fmt::Display for PartitionVotes {
             (true, Some(left)) => write!(f, ", can lose {left}"),
             (false, None) => write!(f, ", {} too few", needed - votes),
             // Either it waits for all nodes to come, or its numbers are older than its word.
-            (false, Some(_)) => f.write_str(", enough, but corosync is not quorate all the same"),
-            (true, None) => f.write_str(", fewer than that, but corosync says quorate"),
+            (false, Some(_)) => f.write_str(", but corosync still reports no quorum"),
+            (true, None) => f.write_str(", too few, but corosync reports quorum"),
         }
     }
 }
@@ -145,14 +145,14 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                quorate: 8 of 8 votes, 5 needed, can lose 3 (all 8 nodes say so)
+                quorate: 8 of 8 votes, 5 needed, can lose 3 (all 8 nodes agree)
             "#]],
         );
         world.hearing("pve-03", Hearing::Silent);
         check(
             &world,
             &expect![[r#"
-                quorate: 8 of 8 votes, 5 needed, can lose 3 (7 of 8 nodes say so)
+                quorate: 8 of 8 votes, 5 needed, can lose 3 (reported by 7 of 8 nodes)
             "#]],
         );
     }
@@ -165,8 +165,8 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-            quorate: 5 of 8 votes, 5 needed, can lose none (5 of 8 nodes say so)
-            not quorate: 3 of 8 votes, 5 needed, 2 too few (pve-06, pve-07, pve-08 say so)
+                quorate: 5 of 8 votes, 5 needed, can lose none (reported by 5 of 8 nodes)
+                not quorate: 3 of 8 votes, 5 needed, 2 too few (reported by pve-06, pve-07, pve-08)
             "#]],
         );
     }
@@ -190,7 +190,7 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                quorate: unknown how many votes, 1 needed (pve-01 says so)
+                quorate: unknown how many votes, 1 needed (reported by pve-01)
             "#]],
         );
         world.now.mono_ms += COROSYNC_AGE_MS;
@@ -206,7 +206,7 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                not quorate: 8 of 8 votes, 5 needed, enough, but corosync is not quorate all the same (all 8 nodes say so)
+                not quorate: 8 of 8 votes, 5 needed, but corosync still reports no quorum (all 8 nodes agree)
             "#]],
         );
     }

@@ -22,14 +22,14 @@ const MAX_NAMED: usize = 4;
 /// Behind the names of one node or many; `None` if it is not worth telling of the past.
 fn words(meaning: &Meaning) -> Option<&'static str> {
     Some(match meaning {
-        Meaning::WatchdogRanOut => "ran out of the watchdog's time",
-        Meaning::FencesItself => "gave up its lock, so that it is fenced",
+        Meaning::WatchdogRanOut => "let the HA watchdog expire",
+        Meaning::FencesItself => "gave up the HA lock to be fenced",
         Meaning::Fencing => "saw a node fenced",
         Meaning::QuorumLost => "lost quorum",
         Meaning::NoActivePort => "had a bond without any active port",
-        Meaning::Started => "started anew",
-        Meaning::WatchdogNear => "came near the end of the watchdog's time",
-        Meaning::HaLockLost => "lost the lock of HA",
+        Meaning::Started => "restarted",
+        Meaning::WatchdogNear => "nearly let the HA watchdog expire",
+        Meaning::HaLockLost => "lost the HA lock",
         Meaning::TokenLost => "lost corosync's token",
         Meaning::CorosyncPaused => "did not let corosync run in time",
         Meaning::PeerUnreachable => "lost all corosync links to a peer",
@@ -108,10 +108,7 @@ impl History {
         } else {
             format!("from {first} to {last} UTC")
         };
-        format!(
-            "{when}, while the collector did not hear of it: {}",
-            clauses.join("; ")
-        )
+        format!("{when}, reported late: {}", clauses.join("; "))
     }
 }
 
@@ -185,7 +182,7 @@ pub fn steps(
 fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
     let said = IncidentDetails {
         severity: Severity::Info,
-        sentence: "what happened while the collector did not hear of it is arriving".to_owned(),
+        sentence: "late events are arriving from the time without a connection".to_owned(),
         recovery: String::new(),
         rests_on: BTreeSet::new(),
         is_over_by_any: false,
@@ -239,7 +236,7 @@ mod tests {
         let open: Vec<_> = incidents.open().collect();
         assert_eq!(open.len(), 1);
         assert_eq!(open[0].said.severity, Severity::Critical);
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, while the collector did not hear of it: pve-01 and pve-02 lost quorum; pve-03 had a bond that lost a port"].assert_eq(&open[0].said.sentence);
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01 and pve-02 lost quorum; pve-03 had a bond that lost a port"].assert_eq(&open[0].said.sentence);
         let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
         assert!(lines.is_sorted(), "{lines:?}");
     }
@@ -275,10 +272,6 @@ mod tests {
         let mut incidents = Incidents::default();
         fold(&mut incidents, &steps);
         let open = incidents.open().next().unwrap();
-        assert!(
-            open.said
-                .sentence
-                .ends_with("pve-01 and pve-08 had a bond that lost a port")
-        );
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a bond that lost a port"].assert_eq(&open.said.sentence);
     }
 }

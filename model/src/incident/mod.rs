@@ -315,7 +315,7 @@ impl Incidents {
                 CloseReason::NodeGone => {
                     "over: the node is not part of the cluster any more".to_owned()
                 }
-                CloseReason::AllTold => "all of it is told".to_owned(),
+                CloseReason::AllTold => "all late events have arrived".to_owned(),
             },
         );
         for hidden in self.open.values_mut() {

@@ -301,7 +301,9 @@ impl Lease {
         match step {
             LeaseStep::Withdrawn { why } => self.words.clone_from(why),
             LeaseStep::Ended { words, .. } => self.words.clone_from(words),
-            LeaseStep::Broken { by, reason } => self.words = format!("broken by {by}: {reason}"),
+            LeaseStep::Broken { by, reason } => {
+                self.words = format!("ended by force by {by}: {reason}")
+            }
             _ => {}
         }
     }
@@ -342,16 +344,26 @@ impl Lease {
         }
     }
 
-    /// `lease 4 of pve-02 (reboot), taken by root@pve-02 at 14:02 UTC: kernel update; planned until 15:02 UTC`
+    /// `maintenance 4 of pve-02: ` and the [details](Self::details).
     pub fn sentence(&self) -> String {
+        format!(
+            "maintenance {} of {}: {}",
+            self.number,
+            self.names(),
+            self.details()
+        )
+    }
+
+    /// `reboot, begun by root@pve-02 at 14:02 UTC (kernel update), planned until 15:02 UTC`
+    ///
+    /// The wall hides people by cutting at `, begun` (`collector/src/web/anonymous.rs`).
+    pub(crate) fn details(&self) -> String {
         // The first word of a verdict is its answer.
         let overrode = self.grant.overrode.as_deref();
         let answer = overrode.and_then(|verdict| verdict.split(' ').next());
         let against = answer.map_or_else(String::new, |answer| format!(" against {answer}"));
         format!(
-            "lease {} of {} ({}), taken{against} by {} at {}: {}; planned until {}",
-            self.number,
-            self.names(),
+            "{}, begun{against} by {} at {} ({}), planned until {}",
             self.grant.action,
             self.grant.owner.rsplit('/').next().unwrap_or_default(),
             clock(self.began_unix_ms),

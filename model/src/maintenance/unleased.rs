@@ -59,7 +59,7 @@ impl UnleasedShutdown {
             node: node.clone(),
             kind: going.kind,
             sentence: format!(
-                "{node} is away or going down without a lease ({}), since {since}",
+                "{node} is down or going down outside maintenance ({}), since {since}",
                 what(going.kind)
             ),
             since,

@@ -255,9 +255,9 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
     }
     match is_member(scene, name) {
         Some(true) => {}
-        Some(false) => sentences.push(format!("{name} is not in the membership")),
+        Some(false) => sentences.push(format!("{name} has not rejoined the cluster")),
         None => sentences.push(format!(
-            "{name} is a member for some nodes only, or no node reports it"
+            "the nodes do not confirm that {name} is in the cluster"
         )),
     }
     match node.power().map(|power| &power.state) {
@@ -389,7 +389,7 @@ impl Sign {
     /// It was so before, and is not seen now.
     fn missing(&self, node: &NodeName, now: &BTreeSet<Self>) -> String {
         match self {
-            Self::Service(id) => format!("HA has given up {id}, which ran on {node}"),
+            Self::Service(id) => format!("HA has given up on {id}, which ran on {node}"),
             Self::CephMonitor(id) => format!("monitor {id} of {node} is not back in Ceph's quorum"),
             Self::CephOsds(before) => match osds_up(now) {
                 Some(up) => format!("{up} OSDs are up, of {before} before"),
@@ -402,35 +402,27 @@ impl Sign {
                 }
                 None => format!("{node} does not report Ceph's placement groups yet"),
             },
-            Self::Link(iface) => format!("{iface} of {node} is not seen to be up, and was before"),
+            Self::Link(iface) => format!("{iface} of {node} is not reported up yet"),
             Self::BondPort { bond, port } => {
-                format!("{port} is not seen to be up in {bond} of {node}, and was before")
+                format!("{port} is not reported up in {bond} of {node} yet")
             }
             Self::Vlans { port, first, last } if first == last => {
-                format!("{port} of {node} is not seen to carry VLAN {first}, and did before")
+                format!("{port} of {node} does not report VLAN {first} yet")
             }
             Self::Vlans { port, first, last } => {
-                format!(
-                    "{port} of {node} is not seen to carry the VLANs {first} to {last}, and did before"
-                )
+                format!("{port} of {node} does not report the VLANs {first} to {last} yet")
             }
             Self::To { link, peer } => {
-                format!(
-                    "{node} is not seen to be connected to {peer} over corosync link {link}, and was before"
-                )
+                format!("{node} does not report corosync link {link} to {peer} as connected yet")
             }
             Self::From { link, peer } => {
-                format!(
-                    "{peer} is not seen to be connected to {node} over corosync link {link}, and was before"
-                )
+                format!("{peer} does not report corosync link {link} to {node} as connected yet")
             }
             Self::LrmActive => {
-                format!(
-                    "the HA manager's local part on {node} is not seen to be active, and was before"
-                )
+                format!("pve-ha-lrm on {node} is not reported active yet")
             }
             Self::ClockSynchronised => {
-                format!("the clock of {node} is not seen to be synchronised, and was before")
+                format!("the clock of {node} is not reported synchronised yet")
             }
         }
     }
@@ -485,7 +477,7 @@ mod tests {
             let bonds = crate::cluster::testing::value(&mut report.bonds);
             bonds[0].slaves[1].mii_status = Some(MiiStatus::Down);
         });
-        expect!["eno2 is not seen to be up in bond0 of pve-02, and was before"]
+        expect!["eno2 is not reported up in bond0 of pve-02 yet"]
             .assert_eq(&sentences(&world, &lease).join("\n"));
     }
 
@@ -512,7 +504,7 @@ mod tests {
         world.reboot("pve-02");
         assert_eq!(sentences(&world, &lease), [""; 0]);
         world.edit_all(|_, report| report.ha = service(ServiceState::Error));
-        expect!["HA has given up vm:100, which ran on pve-02"]
+        expect!["HA has given up on vm:100, which ran on pve-02"]
             .assert_eq(&sentences(&world, &lease).join("\n"));
     }
 

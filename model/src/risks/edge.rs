@@ -29,7 +29,7 @@ pub struct FailureMargin {
 impl fmt::Display for FailureMargin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(failures) = self.failures else {
-            return f.write_str("no failure that can be played costs quorum");
+            return f.write_str("no simulated failure costs quorum");
         };
         if self.at_most {
             f.write_str("at most ")?;

@@ -31,10 +31,10 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let mut found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
         .is_loss_of(lacp::things(name, &outside))
         .remedy(format!(
-            "Look at the switch: the ports of {} must be in one and the same LACP group there, with the same key.",
+            "Check the switch: the ports of {} must be in the same LACP group there, with the same key.",
             bond.name
         ))
-        .way_back("Put the switch's ports back into the groups in which they were.");
+        .way_back("Put the switch ports back into their old groups.");
     for port in lacp::up(bond) {
         let id = port
             .aggregator_id

@@ -41,7 +41,7 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     )
     .is_loss_of(lost)
     .remedy(format!(
-        "Look at the cable and the switch port of {} on {name}; `ethtool {}` says whether there is a link.",
+        "Check the cable and the switch port of {} on {name}; `ethtool {}` says whether there is a link.",
         names.join(", "),
         names.first().unwrap_or(&""),
     ));

@@ -20,7 +20,7 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
     };
     let name = node.name();
     let sentence = format!(
-        "{} of {name} lost its link or found it again {times} within {} minutes: what stands on it is cut each time",
+        "{} of {name} flaps: its link changed {times} within {} minutes, cutting its traffic each time",
         bond.name,
         tuned.flap_window_s() / 60
     );
@@ -41,7 +41,7 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
         .takes(ports)
         .seen_in(name, Family::Links, format!("{}: carrier changed {times}", bond.name))
         .remedy(format!(
-            "All ports of {} go at once: look at the switch that they share, and at its log at these times. \
+            "All ports of {} fail together: check the switch that they share, and at its log at these times. \
              `journalctl -k | grep {}` on {name} has them.",
             bond.name, bond.name
         ));
@@ -67,7 +67,7 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         .map(|port| Thing::Iface(name.clone(), port.name.clone()))
         .collect();
     let sentence = format!(
-        "{} of {name} changed the port that it uses {times} times within {} minutes: packets are lost each time",
+        "{} of {name} changed its active port {times} times within {} minutes: packets are lost each time",
         bond.name,
         tuned.flap_window_s() / 60
     );
@@ -82,8 +82,8 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         .is_loss_of(symptoms)
         .seen_in(name, Family::Bonds, format!("{}: active slave changed {times} times", bond.name))
         .remedy(format!(
-            "Look at the ports of {} and at what it watches (`arp_ip_target` that does not always answer); \
-             `bond-primary-reselect failure` keeps it from going back each time.",
+            "Check the ports of {}, and that its `arp_ip_target` always answers. `bond-primary-reselect failure` stops \
+             it from switching back each time.",
             bond.name
         ));
     Some(found)
@@ -113,7 +113,7 @@ mod tests {
         bounce(&mut world, 3, 2);
         assert!(world.found(RULE).is_empty());
         bounce(&mut world, 3, 1);
-        expect!["critical pve-03/bond0: bond0 of pve-03 lost its link or found it again 6 times within 10 minutes: what stands on it is cut each time"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03/bond0: bond0 of pve-03 flaps: its link changed 6 times within 10 minutes, cutting its traffic each time"].assert_eq(&world.sentences(RULE));
         world.advance_s(700);
         assert!(world.found(RULE).is_empty());
     }
@@ -134,6 +134,6 @@ mod tests {
                 value(&mut report.bonds)[0].active_slave = Some(iface(port));
             });
         }
-        expect!["warning pve-03/bond0: bond0 of pve-03 changed the port that it uses 7 times within 10 minutes: packets are lost each time"].assert_eq(&world.sentences("bond-flapping"));
+        expect!["warning pve-03/bond0: bond0 of pve-03 changed its active port 7 times within 10 minutes: packets are lost each time"].assert_eq(&world.sentences("bond-flapping"));
     }
 }

@@ -25,13 +25,13 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let name = node.name();
     let subject = Thing::Iface(name.clone(), bond.name.clone());
     let sentence = match bond.slaves.len() {
-        0 => format!("{} of {name} has no port at all: nothing passes", bond.name),
+        0 => format!("{} of {name} has no port at all: no traffic passes", bond.name),
         1 => format!(
-            "the only port of {} of {name} is down: nothing passes",
+            "the only port of {} of {name} is down: no traffic passes",
             bond.name
         ),
         ports => format!(
-            "all {ports} ports of {} of {name} are down: nothing passes",
+            "all {ports} ports of {} of {name} are down: no traffic passes",
             bond.name
         ),
     };
@@ -47,8 +47,7 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         .is_loss_of(symptoms)
         .takes(stack::taken_with(node, &bond.name))
         .remedy(format!(
-            "Look at the cables and switch ports of {}: `ip -s link show master {}` on {name} says which ports have \
-             carrier.",
+            "Check the cables and switch ports of {}: `ip -s link show master {}` on {name} says which ports have carrier.",
             bond.name, bond.name
         ));
     let words = |found: Finding, port: &facts::bond::BondPort| {
@@ -77,7 +76,7 @@ mod tests {
                 port.mii_status = Some(MiiStatus::Down);
             }
         });
-        expect!["critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: nothing passes"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: no traffic passes"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -46,11 +46,11 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     let name = node.name();
     let sentence = match up {
         [_] => format!(
-            "nobody answers LACP on {} of {name}: its only port that is up stands alone",
+            "the switch does not answer LACP on {} of {name}: its one working port is not aggregated",
             bond.name
         ),
         _ => format!(
-            "nobody answers LACP on {} of {name}: of its {} ports that are up only one carries traffic",
+            "the switch does not answer LACP on {} of {name}: of its {} ports that are up only one carries traffic",
             bond.name,
             up.len()
         ),
@@ -64,12 +64,12 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     .is_loss_of(ports.clone())
     .takes(ports)
     .remedy(format!(
-        "On the switch, put the ports of {} into one LACP group; a static group does not answer. \
-             `cat /proc/net/bonding/{}` shows the partner as soon as it speaks.",
+        "On the switch, put the ports of {} into one LACP group; a static group does not answer. `cat \
+         /proc/net/bonding/{}` shows the partner as soon as the switch answers.",
         lacp::names(up),
         bond.name
     ))
-    .way_back("Take the switch's ports out of the group again.");
+    .way_back("Take the switch ports out of the group again.");
     found.seen_in(
         name,
         Family::Bonds,
@@ -80,8 +80,8 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
 fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
     let (name, port) = (node.name(), &port.name);
     let sentence = format!(
-        "nobody answers LACP on {port} of {name}, though its link is up; other ports of {} are answered, so {port} \
-         carries nothing",
+        "the switch does not answer LACP on {port} of {name}, though its link is up; other ports of {} are \
+         answered, so {port} carries nothing",
         bond.name
     );
     let thing = Thing::Iface(name.clone(), port.clone());
@@ -89,11 +89,10 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
         .takes([thing])
         .seen_in(name, Family::Bonds, format!("{port}: partner 00:00:00:00:00:00"))
         .remedy(format!(
-            "Look at the switch's port of {port}: it must be in the same LACP group as the other ports of {}, and the \
-             cable in the right port.",
+            "Check the switch port of {port}: it must be in the same LACP group as the other ports of {}, and the cable in the right port.",
             bond.name
         ))
-        .way_back("Take the switch's port out of the group again.")
+        .way_back("Take the switch port out of the group again.")
 }
 
 #[cfg(test)]
@@ -112,7 +111,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac(NOBODY));
         });
-        expect!["warning pve-03/eno2: nobody answers LACP on eno2 of pve-03, though its link is up; other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03, though its link is up; other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -123,7 +122,7 @@ mod tests {
                 port.partner_mac = Some(mac(NOBODY));
             }
         });
-        expect!["warning pve-03/bond0: nobody answers LACP on bond0 of pve-03: of its 2 ports that are up only one carries traffic"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: the switch does not answer LACP on bond0 of pve-03: of its 2 ports that are up only one carries traffic"].assert_eq(&world.sentences(RULE));
         world.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.partner_mac = Some(mac(NOBODY));

@@ -19,18 +19,18 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     }
     let name = node.name();
     let sentence = format!(
-        "{} of {name} does not watch its {} ports (miimon 0, no ARP targets): one that dies goes on being used",
+        "{} of {name} does not monitor its {} ports (miimon 0, no ARP targets): a dead port stays in use",
         bond.name,
         bond.slaves.len()
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
         .seen_in(name, Family::Bonds, format!("{}: MII Polling Interval (ms): 0", bond.name))
         .remedy(format!(
-            "Write `bond-miimon 100` below `iface {}` in /etc/network/interfaces, check with `ifreload -a -s` and apply \
-             it as one maintenance of its own.",
+            "Write `bond-miimon 100` below `iface {}` in /etc/network/interfaces, check with `ifreload -a -s` and \
+             apply it in a separate maintenance.",
             bond.name
         ))
-        .way_back("Take the line out again.");
+        .way_back("Remove the line.");
     Some(found)
 }
 
@@ -48,7 +48,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].mii_polling_ms = Some(0)
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 does not watch its 2 ports (miimon 0, no ARP targets): one that dies goes on being used"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 does not monitor its 2 ports (miimon 0, no ARP targets): a dead port stays in use"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -36,8 +36,8 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         .is_loss_of(idle.iter().cloned().chain([subject]))
         .takes(idle)
         .remedy(
-            "Look whether a cable is in the wrong switch. If the two are meant to be one MLAG pair, look at the link \
-             between them: each calls itself by its own name when it has lost the other.",
+            "Check if a cable is in the wrong switch. If the switches are an MLAG pair, check their peer link: without \
+             it each uses its own LACP id.",
         );
     for (partner, ports) in &partners {
         for port in ports {

@@ -36,7 +36,7 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
         .seen_in(name, Family::Bonds, format!("{port}: churned, {whose} port state {state}"))
         .remedy(format!(
-            "Look at the switch's port of {port} and its group: another key, a group that is full, or a port that is \
+            "Check the switch port of {port} and its group: another key, a group that is full, or a port that is \
              suspended there. `cat /proc/net/bonding/{}` shows what both sides say.",
             bond.name
         ));

@@ -63,7 +63,7 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
         (None, _) | (Some(_), _) => String::new(),
     };
     let sentence = format!(
-        "{} of {name} has {} of the {count} ports that its configuration names: {} {} missing{why}",
+        "{} of {name} has {} of the {count} configured ports: {} {} missing{why}",
         bond.name,
         count - missing.len(),
         names.join(", "),
@@ -107,7 +107,7 @@ fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     }
     let name = node.name();
     let sentence = format!(
-        "{} of {name} has {has} {}; it has had {had}",
+        "{} of {name} has {has} {}; it had {had} before",
         bond.name,
         if has == 1 { "port" } else { "ports" }
     );
@@ -124,8 +124,8 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, sentence: String) -> Finding {
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
         .seen_in(name, Family::Bonds, format!("{}: ports {}", bond.name, lacp::names(&ports)))
         .remedy(format!(
-            "`ip -br link` on {name}: is the port there, under another name perhaps? `journalctl -b -k` tells of cards \
-             that did not start. `ifquery -a -c` holds what runs against the configuration.",
+            "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \
+             `ifquery -a -c` compares the running network with the configuration.",
         ));
     // What stands on a bond without any port is lost for the same reason.
     if ports.is_empty() {
@@ -172,7 +172,7 @@ mod tests {
             value(&mut report.bonds)[0].slaves.pop();
             value(&mut report.links).remove(1);
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 of the 2 ports that its configuration names: eno2 is missing; no interface is called eno2"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 of the 2 configured ports: eno2 is missing; no interface is called eno2"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -195,6 +195,6 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves.pop();
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port; it has had 2"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port; it had 2 before"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -50,8 +50,8 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         .as_deref()
         .filter(|driver| TELLING.contains(driver));
     let why = match (was, driver) {
-        (Some(mbps), _) => format!("it has run at {mbps} Mbps"),
-        (None, Some(driver)) => format!("the driver {driver} normally tells it"),
+        (Some(mbps), _) => format!("it ran at {mbps} Mbps before"),
+        (None, Some(driver)) => format!("the driver {driver} normally reports it"),
         (None, None) => return None,
     };
     let (name, port) = (node.name(), &port.name);
@@ -63,8 +63,8 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         .seen_in(name, Family::Bonds, format!("{port}: Speed: Unknown"))
         .seen_in(name, Family::Links, format!("{port}: no speed"))
         .remedy(format!(
-            "`ethtool {port}` on {name}. Change the cable or the transceiver; if it stays, take the port out and put it \
-             in again while the other ports of {} are up: `ip link set {port} down`, then `up`.",
+            "Run `ethtool {port}` on {name}. Replace the cable or the transceiver; if it stays, take the port out and \
+             put it in again while the other ports of {} are up: `ip link set {port} down`, then `up`.",
             bond.name
         ))
         .way_back(format!("`ip link set {port} up` on {name}."));
@@ -93,7 +93,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| forget_speed(report, "ixgbe"));
-        expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 is up at unknown speed; it has run at 10000 Mbps"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 is up at unknown speed; it ran at 10000 Mbps before"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

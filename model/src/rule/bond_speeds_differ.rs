@@ -28,17 +28,17 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let result = if lacp::is_lacp(bond) {
         "LACP cannot use them together"
     } else {
-        "traffic that meets the slower one is slow"
+        "traffic on the slower port is slow"
     };
     let sentence = format!(
-        "the ports of {} of {name} are not alike: {}; {result}",
+        "the ports of {} of {name} differ in speed or duplex: {}; {result}",
         bond.name,
         ports.join(", ")
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
         .is_loss_of(lacp::things(name, &lesser))
         .remedy(format!(
-            "Change the cable of {}, then look at its switch port's settings; `ethtool` shows what both sides offer.",
+            "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",
             lacp::names(&lesser)
         ))
         .way_back("Put the old cable back, or restore the switch port's settings.");
@@ -62,13 +62,13 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].speed_mbps = Some(100);
         });
-        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 are not alike: eno1 at 10000 Mbps, eno2 at 100 Mbps; LACP cannot use them together"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 differ in speed or duplex: eno1 at 10000 Mbps, eno2 at 100 Mbps; LACP cannot use them together"].assert_eq(&world.sentences(RULE));
         world.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];
             bond.mode = Some(BondMode::ActiveBackup);
             bond.slaves[1].duplex = Some(Duplex::Half);
         });
-        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 are not alike: eno1 at 10000 Mbps, eno2 at 100 Mbps half duplex; traffic that meets the slower one is slow"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 differ in speed or duplex: eno1 at 10000 Mbps, eno2 at 100 Mbps half duplex; traffic on the slower port is slow"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

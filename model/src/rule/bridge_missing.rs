@@ -64,14 +64,14 @@ fn knows(node: &FreshNode<'_>, bridge: &str) -> bool {
 
 fn not_made(node: &NodeName, bridge: &IfaceName) -> Finding {
     let sentence = format!(
-        "{bridge} stands in the configuration of {node} and is not there: guests that need it cannot start"
+        "{bridge} is configured on {node} but missing: guests that need it cannot start"
     );
     Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
         .seen_in(node, Family::Interfaces, format!("iface {bridge}"))
         .seen_in(node, Family::Links, format!("no interface is called {bridge}"))
         .remedy(format!(
-            "`journalctl -b -u networking` on {node} says why {bridge} was not made; `ifquery -a -c` what else differs \
-             from the configuration."
+            "`journalctl -b -u networking` on {node} says why {bridge} was not created; `ifquery -a -c` shows what \
+             else differs from the configuration."
         ))
 }
 
@@ -84,8 +84,8 @@ fn elsewhere(node: &NodeName, bridge: &IfaceName, have: &[&NodeName], of: usize)
         .seen_in(node, Family::Interfaces, format!("no iface {bridge}"))
         .seen_in(node, Family::Links, format!("no interface is called {bridge}"))
         .remedy(format!(
-            "Compare /etc/network/interfaces of {node} with a peer's; of an SDN vnet, apply the SDN configuration and \
-             look at the nodes of its zone. Check with `ifreload -a -s`."
+            "Compare /etc/network/interfaces of {node} with a peer's. For an SDN vnet, apply the SDN configuration and \
+             check the nodes of its zone. Check with `ifreload -a -s`."
         ))
         .way_back(format!("Take `iface {bridge}` out again."));
     have.iter().fold(found, |found, peer| {
@@ -144,7 +144,7 @@ mod tests {
         });
         expect!["warning pve-03/vnet7: pve-03 has no vnet7, which 7 of 8 nodes have: guests that need it cannot move there"].assert_eq(&world.sentences(RULE));
         world.edit("pve-03", |report| configure(report, &["vmbr0", "vnet7"]));
-        expect!["warning pve-03/vnet7: vnet7 stands in the configuration of pve-03 and is not there: guests that need it cannot start"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/vnet7: vnet7 is configured on pve-03 but missing: guests that need it cannot start"].assert_eq(&world.sentences(RULE));
         world.edit("pve-03", |report| make(report, "vnet7"));
         assert!(world.found(RULE).is_empty());
     }

@@ -45,13 +45,13 @@ fn finding(
     nodes: &[(&NodeName, bool)],
 ) -> Finding {
     let sentence = format!(
-        "{bridge} of {node} is not VLAN-aware, as it is on {} of {} other nodes: guests' trunks do not work there",
+        "{bridge} of {node} is not VLAN-aware, unlike on {} of {} other nodes: guests' trunks do not work there",
         agreed.agree, agreed.of
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
         .remedy(format!(
-            "Write `bridge-vlan-aware yes` and `bridge-vids 2-4094` below `iface {bridge}` in /etc/network/interfaces of \
-             {node}; check with `ifreload -a -s` and apply it as one maintenance of its own."
+            "Write `bridge-vlan-aware yes` and `bridge-vids 2-4094` below `iface {bridge}` in /etc/network/interfaces \
+             of {node}; check with `ifreload -a -s` and apply it in a separate maintenance."
         ))
         .way_back("Take the two lines out again.");
     let words = |is_aware| {
@@ -85,7 +85,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         unaware(&mut world, &["pve-03"]);
-        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 is not VLAN-aware, as it is on 7 of 7 other nodes: guests' trunks do not work there"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 is not VLAN-aware, unlike on 7 of 7 other nodes: guests' trunks do not work there"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

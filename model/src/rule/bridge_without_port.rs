@@ -79,17 +79,17 @@ fn missing(
     let owner = node.name();
     let is_there = |named: &&str| configured::called(links, named).is_some();
     let why = if missing.iter().any(is_there) {
-        "not in it"
+        "not in the bridge"
     } else {
         "not there"
     };
     let result = if has_way_out {
         ""
     } else {
-        ": nothing leads out of it"
+        ": the bridge has no uplink"
     };
     let sentence = format!(
-        "{name} of {owner} has not the port that its configuration names, {} is {why}{result}",
+        "{name} of {owner} lacks a configured port, {} is {why}{result}",
         missing.join(", ")
     );
     let found = finding(node, name, sentence, has_way_out).seen_in(
@@ -102,13 +102,13 @@ fn missing(
 
 fn alone(node: &FreshNode<'_>, bridge: &IfaceName, have: &[&NodeName]) -> Finding {
     let sentence = format!(
-        "{bridge} of {} has no port that leads out of it, as it has on {} other nodes",
+        "{bridge} of {} has no uplink port, unlike on {} other nodes",
         node.name(),
         have.len()
     );
     let found = finding(node, bridge, sentence, false);
     have.iter().fold(found, |found, peer| {
-        found.seen_in(peer, Family::Bridges, format!("{bridge} has a way out"))
+        found.seen_in(peer, Family::Bridges, format!("{bridge} has an uplink"))
     })
 }
 
@@ -122,20 +122,21 @@ fn finding(node: &FreshNode<'_>, bridge: &IfaceName, sentence: String, has_way_o
     let state = if has_way_out {
         "a port is missing"
     } else {
-        "no port leads out"
+        "no uplink port"
     };
     let spare = spare(node);
     let spare = if spare.is_empty() {
         String::new()
     } else {
-        format!(" {spare} on {name} belongs to nothing: is it the port under a new name?")
+        format!(" {spare} on {name} is unused: is it the port under a new name?")
     };
     let found = Finding::new(severity, Thing::Iface(name.clone(), bridge.clone()), sentence)
         .seen_in(name, Family::Bridges, format!("{bridge}: {state}"))
         .seen_in(name, Family::Links, "the interfaces that are there")
         .remedy(format!(
-            "`ip -br link` and `dmesg | grep renamed` on {name}.{spare} Correct `bridge-ports` in \
-             /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."
+            "Run `ip -br link` and `dmesg | grep renamed` on {name}.{spare} Correct `bridge-ports` in \
+             /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a \
+             -s`."
         ))
         .way_back("Restore the old `bridge-ports` line.");
     if has_way_out {
@@ -203,15 +204,9 @@ mod tests {
         world.edit_all(|_, report| configure(report, &["bond0"]));
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", rename);
-        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 has not the port that its configuration names, eno3 is not there: nothing leads out of it"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port, eno3 is not there: the bridge has no uplink"].assert_eq(&world.sentences(RULE));
         let found = crate::rule::named(RULE).unwrap().evaluate(&world.scene());
-        assert!(
-            found[0]
-                .remedy
-                .contains("enp3s0 on pve-03 belongs to nothing"),
-            "{}",
-            found[0].remedy
-        );
+        expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy);
         assert!(
             found[0]
                 .takes
@@ -226,7 +221,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bridges)[0].ports.clear()
         });
-        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 has no port that leads out of it, as it has on 7 other nodes"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 has no uplink port, unlike on 7 other nodes"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

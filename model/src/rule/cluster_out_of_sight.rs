@@ -25,7 +25,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .recovers_as("the cluster is watched again")
         .takes(expected.iter().map(|node| Thing::Node(node.name.clone())))
         .remedy(
-            "Look at the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
+            "Check the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
              does not need the collector.",
         );
     let evidence = |found: Finding, node: &&Node| {

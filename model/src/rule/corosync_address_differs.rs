@@ -15,17 +15,17 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }
     let name = node.name();
     let sentence = format!(
-        "corosync of {name} runs on another address than its file has: {}",
+        "corosync on {name} uses a different address than corosync.conf: {}",
         listed(&differ)
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Corosync, listed(&differ))
         .seen_in(name, Family::CorosyncConf, "ringN_addr of its own node")
         .remedy(format!(
-            "Corosync does not change the address of a link that runs: with quorum to spare, `systemctl restart corosync` on \
-             {name}, one node at a time."
+            "Corosync needs a restart to change an address. When `quorate check {name}` says GO, move its HA guests \
+             away, then run `systemctl restart corosync` there. One node at a time."
         ))
-        .way_back("Put the address of before back into /etc/pve/corosync.conf and raise config_version.");
+        .way_back("Put the old address back into /etc/pve/corosync.conf and raise config_version.");
     vec![found]
 }
 
@@ -61,6 +61,6 @@ mod tests {
             value(&mut report.corosync).links.as_mut().unwrap()[1].address =
                 Some("10.9.0.2".to_owned());
         });
-        expect!["warning pve-02: corosync of pve-02 runs on another address than its file has: link 1 runs on 10.9.0.2, the file has 10.1.0.2"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-02: corosync on pve-02 uses a different address than corosync.conf: link 1 runs on 10.9.0.2, the file has 10.1.0.2"].assert_eq(&world.sentences(RULE));
     }
 }

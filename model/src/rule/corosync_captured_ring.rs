@@ -28,7 +28,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     paths.retain(|path| matches!(path, Thing::Knet { link, .. } if links.contains(link)));
     let name = node.name();
     let sentence = format!(
-        "on {name} another route captures corosync's network: {}",
+        "on {name} corosync traffic can take the wrong interface: {}",
         listed(&captured)
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
@@ -133,6 +133,6 @@ mod tests {
             assert!(world.found(RULE).is_empty(), "{address}/{length}");
         }
         vpn(&mut world, "10.1.0.200", 24);
-        expect!["warning pve-02: on pve-02 another route captures corosync's network: wg0 has 10.1.0.200/24, which covers peers of link 1 (its own 10.1.0.2/24 is on eno3)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-02: on pve-02 corosync traffic can take the wrong interface: wg0 has 10.1.0.200/24, which covers peers of link 1 (its own 10.1.0.2/24 is on eno3)"].assert_eq(&world.sentences(RULE));
     }
 }

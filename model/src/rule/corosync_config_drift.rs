@@ -45,13 +45,13 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
     let mut reasons = Vec::new();
     if let Some(cluster) = files.cluster.as_ref().filter(|cluster| *cluster != local) {
         reasons.push(format!(
-            "its own copy is not the cluster's ({})",
+            "the local copy differs from the cluster's ({})",
             differences(local, cluster)
         ));
     }
     if let Some(shared) = shared.filter(|shared| *shared != local) {
         reasons.push(format!(
-            "its own copy is not what most nodes have ({})",
+            "the local copy differs from most nodes' ({})",
             differences(local, shared)
         ));
     }
@@ -102,7 +102,7 @@ fn differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
         .into_iter()
         .filter(|(_, differ)| *differ)
         .map(|(part, _)| part);
-    format!("same version, another content: {}", listed(differ))
+    format!("same version, different content: {}", listed(differ))
 }
 
 #[cfg(test)]
@@ -120,7 +120,7 @@ mod tests {
             let local = value(&mut report.corosync_conf).local.as_mut().unwrap();
             local.nodes[2].addresses.insert(0, "10.0.0.99".to_owned());
         });
-        expect!["warning pve-06: corosync.conf of pve-06 has drifted: its own copy is not the cluster's (same version, another content: nodelist); its own copy is not what most nodes have (same version, another content: nodelist)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-06: corosync.conf of pve-06 has drifted: the local copy differs from the cluster's (same version, different content: nodelist); the local copy differs from most nodes' (same version, different content: nodelist)"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

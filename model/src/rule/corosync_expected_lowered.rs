@@ -35,8 +35,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let sentence = format!(
-        "{node} expects {expected} votes, and the nodelist has {listed}: the expected votes were lowered by hand, and two \
-         parts of the cluster could both be quorate"
+        "expected votes were lowered by hand: {node} expects {expected} of {listed}, so two parts of the cluster could both be quorate"
     );
     let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
         .seen_in(
@@ -45,7 +44,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             format!("Expected votes: {expected}"),
         )
         .remedy(format!(
-            "`pvecm expected {listed}` on a node, once the others are back or certainly stay off."
+            "Run `pvecm expected {listed}` on a node once the others are back. Earlier, it can cost quorum."
         ))
         .way_back(format!("`pvecm expected {expected}`"));
     vec![found]
@@ -65,7 +64,7 @@ mod tests {
         world.edit("pve-02", |report| {
             value(&mut report.corosync).expected_votes = Some(4)
         });
-        expect!["critical the cluster: pve-02 expects 4 votes, and the nodelist has 8: the expected votes were lowered by hand, and two parts of the cluster could both be quorate"].assert_eq(&world.sentences(RULE));
+        expect!["critical the cluster: expected votes were lowered by hand: pve-02 expects 4 of 8, so two parts of the cluster could both be quorate"].assert_eq(&world.sentences(RULE));
         world.edit_all(|_, report| {
             value(&mut report.corosync_conf)
                 .local

@@ -51,7 +51,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             .is_loss_of(pairs.iter().map(|pair| pair.thing()))
             .remedy(
                 "Look for load on that network (backup, storage, migration), for a slow or full uplink between switches, \
-                 and at `ping -I OWN PEER`. Corosync wants less than 2 ms.",
+                 and at `ping -I OWN PEER`. Corosync needs less than 2 ms.",
             );
         let is_part = |node: &&FreshNode<'_>| {
             node.cmap().is_some() && pairs.iter().any(|pair| pair.one == *node.name() || pair.other == *node.name())

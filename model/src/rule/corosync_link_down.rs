@@ -136,8 +136,9 @@ fn finding(group: FaultGroup, known: &BTreeSet<NodePair>, dark: &DarkLinks<'_>) 
         .settles_in(settles_ms)
         .is_loss_of(about.clone())
         .remedy(
-            "`corosync-cfgtool -s` on both nodes names the addresses; ping the peer's address from the own one (`ping -I \
-             OWN PEER`). A cable, a switch port, a VLAN or a firewall rule for UDP 5405 and up is the usual cause.",
+            "`corosync-cfgtool -s` on both nodes names the addresses; ping the peer's address from the local one \
+             (`ping -I OWN PEER`). A cable, a switch port, a VLAN or a firewall rule for UDP 5405 and up is the usual \
+             cause.",
         );
     Some((found, about))
 }

@@ -42,13 +42,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let found = Finding::new(Severity::Warning, subject, sentence)
             .is_loss_of(about.iter().map(|pair| pair.thing()))
             .remedy(
-                "Look at the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \
+                "Check the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \
                  one address. Do not restart corosync for it.",
             );
         let is_part = |node: &&FreshNode<'_>| {
             node.cmap().is_some() && about.iter().any(|pair| pair.one == *node.name() || pair.other == *node.name())
         };
-        let words = |found: Finding, node: &FreshNode<'_>| found.seen_in(node.name(), Family::Cmap, "connected of its links");
+        let words = |found: Finding, node: &FreshNode<'_>| found.seen_in(node.name(), Family::Cmap, "the state of its links");
         nodes.iter().filter(is_part).fold(found, words)
     });
     found.collect()

@@ -59,12 +59,12 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
         Common::Switch(name) => (format!("switch {name}"), Thing::Switch(name.clone())),
     };
     let sentence = format!(
-        "all corosync links of {} go over {what}: whatever takes that takes every link at once",
+        "all corosync links of {} go over {what}: one failure there cuts them all",
         listed(nodes)
     );
     let found = Finding::new(Severity::Warning, subject, sentence).remedy(
-        "Give one corosync link a network of its own: a port that is no part of the others' bond, in another switch. \
-         Change its ringN_addr in /etc/pve/corosync.conf and raise config_version.",
+        "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
+         switch. Change its ringN_addr in /etc/pve/corosync.conf and raise config_version.",
     );
     let seen = |found: Finding, node: &NodeName| {
         found.seen_in(
@@ -100,7 +100,7 @@ mod tests {
             seen.iter_mut()
                 .for_each(|seen| seen.chassis = chassis.clone());
         });
-        expect!["warning switch sw-a: all corosync links of pve-01..03 go over switch sw-a: whatever takes that takes every link at once"].assert_eq(&world.sentences(RULE));
+        expect!["warning switch sw-a: all corosync links of pve-01..03 go over switch sw-a: one failure there cuts them all"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -111,7 +111,7 @@ mod tests {
             let address = links[2].addresses.as_mut().unwrap().pop().unwrap();
             links[4].addresses.as_mut().unwrap().push(address);
         });
-        expect!["warning the cluster: all corosync links of pve-02 go over the same ports: whatever takes that takes every link at once"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: all corosync links of pve-02 go over the same ports: one failure there cuts them all"].assert_eq(&world.sentences(RULE));
         let mut world = World::with_nodes(3);
         world.edit_all(|_, report| {
             value(&mut report.lldp).retain(|seen| seen.interface == Some(iface("eno3")));

@@ -52,7 +52,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     );
     let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
         .settles_in(SETTLES_MS)
-        .remedy("A QDevice ends this: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
+        .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
     let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {
         let words = format!("Total votes: {}, Quorum: {}", of.total, of.needed);
         found.seen_in(node.name(), Family::Corosync, words)

@@ -49,8 +49,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::thing))
             .takes([Thing::Network(*link)])
             .remedy(format!(
-                "Look at what all nodes share on network {link}: its switch, its VLAN on the switch's ports, a firewall \
-                 rule for UDP 5405 and up. `corosync-cfgtool -s` on any node shows when it is back."
+                "Check what all nodes share on network {link}: its switch, its VLAN on the switch ports, a firewall rule \
+                 for UDP 5405 and up. `corosync-cfgtool -s` on any node shows when it is back."
             ));
         let words = |found: Finding, node: &FreshNode<'_>| {
             found.seen_in(

@@ -61,7 +61,7 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
     let what = match itself {
         None => "is down or cut off",
         Some(node) if node.corosync().is_none() => "runs without corosync, and has no vote",
-        Some(_) => "runs, and is cut off from the others",
+        Some(_) => "runs, but is cut off from the others",
     };
     let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
     let more = match no_room {
@@ -74,7 +74,7 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
         more => format!("{name} {what}: {}", more.join("; ")),
     };
     let remedy = match itself {
-        None => format!("Look at the console and the power of {name}. Do not reboot another node before {name} is back."),
+        None => format!("Check the console and the power of {name}. Do not reboot another node before {name} is back."),
         Some(node) if node.corosync().is_none() => {
             format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`.")
         }

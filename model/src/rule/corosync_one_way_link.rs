@@ -150,8 +150,8 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
         .settles_in(SETTLES_MS)
         .is_loss_of(ways.iter().map(|way| way.thing()))
         .remedy(
-            "Look at the path from the node that is not heard to the one that does not hear it: a firewall, a wrong VLAN, \
-             swapped or bad cables let only one direction through.",
+            "Packets get through in one direction only. Check the firewall (UDP 5405 and up) on the node that does not \
+             hear, then VLANs and cables. `corosync-cfgtool -s` shows the link.",
         );
     let words = |found: Finding, way: &&OneWay| {
         let OneWay { from, to, link } = way;

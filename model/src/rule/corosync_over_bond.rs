@@ -119,17 +119,17 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     let (what, then) = match weak {
         BondTrait::SlowLacp => (
             "bonds with LACP at the slow rate",
-            "a switch that goes mute is noticed after 90 s, later than the watchdogs of 60 s",
+            "a hung switch is noticed only after 90 s, and HA resets nodes after 60 s",
         ),
         BondTrait::Balances => (
             "bonds in a balance mode",
-            "when a switch goes mute, links can work in one direction only",
+            "when a switch hangs, links can work in one direction only",
         ),
     };
     let rest = if has_other {
         "; another network of corosync does not"
     } else {
-        "; no network of corosync is without"
+        "; all corosync networks have this risk"
     };
     let sentence = format!("corosync network {link} runs over {what} ({where_}): {then}{rest}");
     let severity = if has_other {
@@ -139,8 +139,8 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     };
     let found = Finding::new(severity, Thing::Network(link), sentence)
         .remedy(
-            "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on the \
-             switch, or mode active-backup, in /etc/network/interfaces; `ifreload -a -s` judges the file.",
+            "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on \
+             the switch, or mode active-backup, in /etc/network/interfaces; `ifreload -a -s` checks the file.",
         )
         .way_back("Keep a copy of /etc/network/interfaces, put it back and apply it.");
     let words = |found: Finding, (node, bond): &Bonded<'_>| {
@@ -164,7 +164,7 @@ mod tests {
         world.edit("pve-01", |report| {
             value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate = Some(LacpRate::Slow);
         });
-        expect!["info corosync network 0: corosync network 0 runs over bonds with LACP at the slow rate (pve-01/bond0): a switch that goes mute is noticed after 90 s, later than the watchdogs of 60 s; another network of corosync does not"].assert_eq(&world.sentences(RULE));
+        expect!["info corosync network 0: corosync network 0 runs over bonds with LACP at the slow rate (pve-01/bond0): a hung switch is noticed only after 90 s, and HA resets nodes after 60 s; another network of corosync does not"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -178,6 +178,6 @@ mod tests {
                 .unwrap()
                 .truncate(1);
         });
-        expect!["warning corosync network 0: corosync network 0 runs over bonds in a balance mode (pve-01/bond0, pve-02/bond0): when a switch goes mute, links can work in one direction only; no network of corosync is without"].assert_eq(&world.sentences(RULE));
+        expect!["warning corosync network 0: corosync network 0 runs over bonds in a balance mode (pve-01/bond0, pve-02/bond0): when a switch hangs, links can work in one direction only; all corosync networks have this risk"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -30,8 +30,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             .unwrap_or_default(),
     );
     let found = Finding::new(Severity::Warning, Thing::Qdevice, sentence).remedy(
-        "`corosync-qdevice-tool -sv` and `systemctl status corosync-qdevice` on those nodes; does the qnetd's port 5403 \
-         answer? Its certificates may be another cluster's.",
+        "Run `corosync-qdevice-tool -sv` and `systemctl status corosync-qdevice` on those nodes; does the qnetd's \
+         port 5403 answer? Its certificates may be another cluster's.",
     );
     let words = |found: Finding, (name, why): &(&NodeName, String)| {
         found.seen_in(name, Family::Corosync, why.clone())
@@ -68,9 +68,9 @@ fn why(corosync: &Corosync, is_configured: bool) -> Option<String> {
     if says("NA") {
         Some(format!("it is not alive there ({flags})"))
     } else if says("NV") {
-        Some(format!("it is there and does not vote ({flags})"))
+        Some(format!("it is registered but does not vote ({flags})"))
     } else if is_configured && says("NR") {
-        Some(format!("it is configured and not registered ({flags})"))
+        Some(format!("it is configured but not registered ({flags})"))
     } else if device
         .is_some_and(|device| device.votes == Some(0) && device.votes_if_cast != Some(0))
     {
@@ -105,6 +105,6 @@ mod tests {
         device(&mut world, 1, "A,V,NMW");
         assert!(world.found(RULE).is_empty());
         device(&mut world, 0, "A,NV,NMW");
-        expect!["warning qdevice: the qdevice casts no vote for pve-01, pve-02: it is there and does not vote (A,NV,NMW)"].assert_eq(&world.sentences(RULE));
+        expect!["warning qdevice: the qdevice casts no vote for pve-01, pve-02: it is registered but does not vote (A,NV,NMW)"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -57,9 +57,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let rest = match elsewhere(&nodes, &partitions) {
         _ if partitions.is_empty() => return Vec::new(),
         OtherNodes::Nobody => return vec![of_all(scene, &nodes, &partitions)],
-        OtherNodes::Quorate => "the others run on".to_owned(),
+        OtherNodes::Quorate => "the others keep running".to_owned(),
         OtherNodes::Unknown(names) => format!(
-            "cannot tell if the others run on: corosync does not answer on {}",
+            "cannot tell if the others keep running: corosync does not answer on {}",
             listed(names)
         ),
     };
@@ -240,7 +240,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         without_quorum(&mut world, &[7, 8]);
-        expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others run on"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others keep running"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -250,7 +250,7 @@ mod tests {
         for node in ["pve-01", "pve-02", "pve-04"] {
             world.edit(node, |report| value(&mut report.corosync).quorate = None);
         }
-        expect!["critical pve-03: pve-03 has no quorum: 1 vote, 3 needed; cannot tell if the others run on: corosync does not answer on pve-01, pve-02, pve-04"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03: pve-03 has no quorum: 1 vote, 3 needed; cannot tell if the others keep running: corosync does not answer on pve-01, pve-02, pve-04"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -23,12 +23,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .iter()
         .map(|(node, rose)| format!("{} {rose}", node.name()));
     let sentence = format!(
-        "corosync sent messages again within the last 10 minutes: {}",
+        "corosync retransmitted messages within the last 10 minutes: {}",
         listed(counts)
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).remedy(
-        "Something loses or delays packets: look at errors and load of the ports under corosync's addresses, at \
-         latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the network.",
+        "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
+         latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the \
+         network.",
     );
     let words = |found: Finding, (node, rose): &(&FreshNode<'_>, u64)| {
         found.seen_in(
@@ -61,6 +62,6 @@ mod tests {
         sent_again(&mut world, 90_050);
         assert!(world.found(RULE).is_empty());
         sent_again(&mut world, 90_150);
-        expect!["warning the cluster: corosync sent messages again within the last 10 minutes: pve-01 150"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: corosync retransmitted messages within the last 10 minutes: pve-01 150"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -150,11 +150,11 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
     };
     let mut clauses: Vec<String> = sharing.iter().map(of_link).collect();
     let (severity, end) = if is_free {
-        (Severity::Info, "another link has its ports for itself")
+        (Severity::Info, "another link has dedicated ports")
     } else {
         (
             Severity::Warning,
-            "no corosync link has its ports for itself",
+            "no corosync link has dedicated ports",
         )
     };
     clauses.push(end.to_owned());
@@ -203,7 +203,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         give_storage(&mut world, "10.0.0.200");
-        expect!["info the cluster: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has its ports for itself"].assert_eq(&world.sentences(RULE));
+        expect!["info the cluster: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has dedicated ports"].assert_eq(&world.sentences(RULE));
         give_storage(&mut world, "192.0.2.1");
         assert!(world.found(RULE).is_empty());
     }
@@ -216,7 +216,7 @@ mod tests {
             let corosync = value(&mut report.corosync);
             corosync.links.as_mut().unwrap().truncate(1);
         });
-        expect!["warning the cluster: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has its ports for itself"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has dedicated ports"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -22,8 +22,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let sentence = format!(
-        "after an unclean loss of a node the cluster needs {}.{} s to form anew (token {token} ms, consensus {consensus} \
-         ms): two losses in a row can outlast the watchdogs of 60 s, and armed nodes reset although quorum is kept",
+        "the cluster needs {}.{} s to regroup after a crash (token {token} ms, consensus {consensus} ms): two \
+         crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum",
         sum / 1_000,
         sum % 1_000 / 100,
     );
@@ -31,9 +31,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .seen_in(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
         .remedy(
             "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have it, and \
-             raise config_version; corosync takes it over without a restart.",
+             raise config_version; corosync applies it without a restart.",
         )
-        .way_back("Take the line out again and raise config_version.");
+        .way_back("Remove the line and raise config_version.");
     vec![found]
 }
 
@@ -60,6 +60,6 @@ mod tests {
         runs_with(&mut world, 6_900, 8_280);
         assert!(world.found(RULE).is_empty());
         runs_with(&mut world, 22_500, 27_000);
-        expect!["warning the cluster: after an unclean loss of a node the cluster needs 49.5 s to form anew (token 22500 ms, consensus 27000 ms): two losses in a row can outlast the watchdogs of 60 s, and armed nodes reset although quorum is kept"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the cluster needs 49.5 s to regroup after a crash (token 22500 ms, consensus 27000 ms): two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum"].assert_eq(&world.sentences(RULE));
     }
 }

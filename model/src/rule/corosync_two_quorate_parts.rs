@@ -27,13 +27,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "two parts of the cluster are both quorate: {one} with {ours} members and {other} with {theirs}, none in common; \
          both write to /etc/pve and start guests"
     );
-    let words = "Quorate: Yes, and the other is no member";
+    let words = "Quorate: Yes, and the other is not a member";
     let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
         .seen_in(one, Family::Corosync, words)
         .seen_in(other, Family::Corosync, words)
         .remedy(
-            "Stop the HA services and the guests that run twice on the smaller part, then `systemctl stop pve-cluster corosync` \
-             there, before the network is mended. `pvecm expected` or two separate clusters of one name are the usual cause.",
+            "Stop the HA services and the guests that run twice on the smaller part, then `systemctl stop pve-cluster \
+             corosync` there, before the network is repaired. `pvecm expected` or two separate clusters of one name \
+             are the usual cause.",
         );
     vec![found]
 }

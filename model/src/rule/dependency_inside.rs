@@ -18,7 +18,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     if let Some(node) = on(SharedService::Qdevice).filter(|_| has_device) {
         let sentence = format!(
-            "the qdevice of this cluster runs on {node}, a node of it: if {node} fails, the qdevice's votes go with it"
+            "the qdevice runs inside the cluster, on {node}: if {node} fails, the qdevice's votes are lost too"
         );
         found.push(
             Finding::new(Severity::Warning, Thing::Qdevice, sentence)
@@ -29,7 +29,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
     if let Some(node) = on(SharedService::Collector) {
         let sentence = format!(
-            "the collector runs on {node}, a node of this cluster: if {node} fails, nobody watches"
+            "the collector runs on {node}, a node of this cluster: if {node} fails, monitoring stops"
         );
         found.push(
             Finding::new(Severity::Info, Thing::Service("collector".to_owned()), sentence)
@@ -75,8 +75,8 @@ mod tests {
             service: SharedService::Collector,
             on,
         }];
-        expect![["
-            warning qdevice: the qdevice of this cluster runs on pve-03, a node of it: if pve-03 fails, the qdevice's votes go with it
-            info collector: the collector runs on pve-01, a node of this cluster: if pve-01 fails, nobody watches"]].assert_eq(&world.sentences(RULE));
+        expect![[r#"
+            warning qdevice: the qdevice runs inside the cluster, on pve-03: if pve-03 fails, the qdevice's votes are lost too
+            info collector: the collector runs on pve-01, a node of this cluster: if pve-01 fails, monitoring stops"#]].assert_eq(&world.sentences(RULE));
     }
 }

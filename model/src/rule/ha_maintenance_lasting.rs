@@ -28,14 +28,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let sentence = format!("HA has been disarmed in the whole cluster for {minutes} min: no guest is recovered if its node dies");
         Finding::new(Severity::Warning, Thing::Cluster, sentence)
             .seen_in(reader, Family::Ha, "manager_status: disarm")
-            .remedy("`ha-manager crm-command arm-ha`, once what it was disarmed for is done.")
+            .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
             .way_back("`ha-manager crm-command disarm-ha freeze`")
     });
     let in_maintenance = past.maintenance_since_ms.iter().filter_map(|(name, since_ms)| {
         let sentence = format!("{name} has been in HA maintenance for {} min: it takes no HA services", lasts(since_ms)?);
         let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
             .seen_in(reader, Family::Ha, format!("manager_status: {name} maintenance"))
-            .remedy(format!("`ha-manager crm-command node-maintenance disable {name}`; it survives a reboot."))
+            .remedy(format!("When the work is done, run `ha-manager crm-command node-maintenance disable {name}`. A reboot does not end it."))
             .way_back(format!("`ha-manager crm-command node-maintenance enable {name}`"));
         Some(found)
     });

@@ -21,7 +21,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "no HA manager leads the cluster: guests are not recovered when a node fails".to_owned();
     let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
         .settles_in(TAKEN_OVER_WITHIN_MS)
-        .seen_in(reader, Family::Ha, "manager_status is not written any more")
+        .seen_in(reader, Family::Ha, "manager_status is no longer updated")
         .remedy(
             "`systemctl restart pve-ha-crm` on one node after the other, until `ha-manager status` shows an active master.",
         );

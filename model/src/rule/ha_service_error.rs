@@ -26,13 +26,13 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
         .map(|node| format!(" on {node}"))
         .unwrap_or_default();
     let sentence = format!(
-        "HA has given up {id}{on}: it is in state error, and is not restarted or moved any more"
+        "HA has given up on {id}{on}: it is in state error, and is not restarted or moved any more"
     );
     Finding::new(Severity::Critical, Thing::Service(id.to_owned()), sentence)
         .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
         .remedy(format!(
-            "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), mend that, then \
-             `ha-manager set {id} --state disabled` and `ha-manager set {id} --state started`."
+            "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then `ha-manager set \
+             {id} --state disabled` and `ha-manager set {id} --state started`."
         ))
         .way_back(format!("`ha-manager set {id} --state disabled` leaves it stopped."))
 }
@@ -56,6 +56,6 @@ mod tests {
             let services = manager.service_status.as_mut().unwrap();
             services.get_mut("vm:101").unwrap().state = Some(ServiceState::Error);
         });
-        expect!["critical vm:101: HA has given up vm:101 on pve-02: it is in state error, and is not restarted or moved any more"].assert_eq(&world.sentences(RULE));
+        expect!["critical vm:101: HA has given up on vm:101 on pve-02: it is in state error, and is not restarted or moved any more"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -43,8 +43,8 @@ fn finding(node: &FreshNode<'_>, sentence: String, last: &JournalEvent) -> Findi
     Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Journal, last.message.clone())
         .remedy(format!(
-            "There is no time to mend it. When {name} is back: `journalctl -b -1 -u pve-ha-lrm -u watchdog-mux -u corosync` \
-             says what held the HA manager up."
+            "There is no time to fix it. When {name} is back: `journalctl -b -1 -u pve-ha-lrm -u watchdog-mux -u \
+             corosync` says what held the HA manager up."
         ))
 }
 

@@ -15,12 +15,17 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(lease) = broken else {
         return Vec::new();
     };
-    let sentence = format!("{} was {}", lease.sentence(), lease.words);
+    let sentence = format!(
+        "the maintenance of {} was {}; {}",
+        lease.names(),
+        lease.words,
+        lease.details()
+    );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Make sure that {} is not at it any more: nothing keeps the next one from {} now.",
+            "Make sure that {} has stopped working on {}: others can begin maintenance now.",
             lease.grant.owner,
             lease.names()
         ));
@@ -42,7 +47,7 @@ mod tests {
         take(&mut world, "pve-02");
         let (by, reason) = ("anna".to_owned(), "ben went home".to_owned());
         step(&mut world, LeaseStep::Broken { by, reason });
-        expect!["warning the cluster: lease 1 of pve-02 (reboot), taken by root@pve-02 at 2027-01-15 08:00 UTC: new kernel; planned until 2027-01-15 08:10 UTC was broken by anna: ben went home"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the maintenance of pve-02 was ended by force by anna: ben went home; reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
         world.advance_s(600);
         assert!(world.found(RULE).is_empty());
     }

@@ -13,8 +13,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
     let names = lease.names();
     let sentence = format!(
-        "the maintenance of {names} takes longer than planned, and keeps everybody else back: {}",
-        lease.sentence()
+        "the maintenance of {names} takes longer than planned, and blocks other maintenance: {}",
+        lease.details()
     );
     // That its nodes are away goes on being the same one thing.
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -26,8 +26,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .takes(nodes)
         .settles_in(0)
         .remedy(format!(
-            "`quorate maintenance list` says what {names} still lacks. If nobody comes back to it, an operator's \
-             `quorate maintenance break` frees the row."
+            "`quorate maintenance list` shows why {names} is not ready. If it was abandoned, end it with `quorate maintenance break`."
         ));
     vec![found]
 }
@@ -47,6 +46,6 @@ mod tests {
         take(&mut world, "pve-02");
         assert!(world.found(RULE).is_empty());
         step(&mut world, LeaseStep::Overdue);
-        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned, and keeps everybody else back: lease 1 of pve-02 (reboot), taken by root@pve-02 at 2027-01-15 08:00 UTC: new kernel; planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned, and blocks other maintenance: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -10,16 +10,15 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let sentence = format!(
-        "{} may be taken away against the verdict ({verdict}): {}",
+        "maintenance of {} was forced against the verdict ({verdict}): {}",
         lease.names(),
-        lease.sentence()
+        lease.details()
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Ask {} whether it is meant; `quorate maintenance end {} --not-rebooted` gives the lease back as long as nothing was \
-             done.",
+            "Ask {} if this is intended. If nothing was done yet, `quorate maintenance end {} --not-rebooted` ends it.",
             lease.grant.owner,
             lease.word()
         ));
@@ -48,6 +47,6 @@ mod tests {
         let mut leases = Leases::default();
         leases.fold(&taken);
         world.leases = Some(leases);
-        expect!["warning the cluster: pve-02 may be taken away against the verdict (NO-GO - do not reboot pve-02: 1 of 3 votes): lease 1 of pve-02 (reboot), taken against NO-GO by root@pve-02 at 2027-01-15 08:00 UTC: new kernel; planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: maintenance of pve-02 was forced against the verdict (NO-GO - do not reboot pve-02: 1 of 3 votes): reboot, begun against NO-GO by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

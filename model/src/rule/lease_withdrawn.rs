@@ -11,7 +11,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
     let names = lease.names();
     let sentence = format!(
-        "do not take {names} down any more: {}; {}",
+        "it is no longer safe to take {names} down: {}; {}",
         lease.words,
         lease.sentence()
     );
@@ -19,7 +19,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Tell {} now. `quorate maintenance end {}` gives the lease back; mend what is said, and begin again.",
+            "Tell {} now. Run `quorate maintenance end {}`, fix the problem, and begin again.",
             lease.grant.owner,
             lease.word()
         ));
@@ -42,6 +42,6 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         let why = "pve-03 is already down or cut off; this would be the second node".to_owned();
         step(&mut world, LeaseStep::Withdrawn { why });
-        expect!["warning the cluster: do not take pve-02 down any more: pve-03 is already down or cut off; this would be the second node; lease 1 of pve-02 (reboot), taken by root@pve-02 at 2027-01-15 08:00 UTC: new kernel; planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; maintenance 1 of pve-02: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -24,7 +24,7 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
         return None;
     }
     let counters = [
-        (&past.damaged, "frames came damaged"),
+        (&past.damaged, "frames arrived damaged"),
         (&past.tx_errors, "frames could not be sent"),
     ];
     let rising = counters.into_iter().filter_map(|(counter, what)| {
@@ -37,11 +37,11 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
     }
     let (name, port) = (node.name(), &link.name);
     let said = rising.join(" and ");
-    let sentence = format!("on {port} of {name} {said} within 10 minutes");
+    let sentence = format!("{port} of {name} has errors: {said} within 10 minutes");
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
         .seen_in(name, Family::Links, format!("{port}: {said}"))
         .remedy(format!(
-            "Change the cable or the transceiver of {port}, then the switch port; look at the switch's counters of the \
+            "Replace the cable or the transceiver of {port}, then the switch port; check the switch's counters of the \
              other side too. `ip -s -s link show {port}` on {name} shows what is counted."
         ))
         .way_back("Put the old cable or transceiver back.");
@@ -77,7 +77,7 @@ mod tests {
         world.advance_s(30);
         statistics.rx_crc_errors = Some(4_025);
         count(&mut world, &statistics);
-        expect!["warning pve-03/eno1: on eno1 of pve-03 25 frames came damaged within 10 minutes"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno1: eno1 of pve-03 has errors: 25 frames arrived damaged within 10 minutes"].assert_eq(&world.sentences(RULE));
         world.advance_s(700);
         assert!(world.found(RULE).is_empty());
     }

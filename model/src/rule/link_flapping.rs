@@ -29,7 +29,7 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
     let times = times(node, link, tuned)?;
     let (name, port) = (node.name(), &link.name);
     let sentence = format!(
-        "{port} of {name} lost its link or found it again {times} within {} minutes",
+        "{port} of {name} flaps: its link changed {times} within {} minutes",
         tuned.flap_window_s() / 60
     );
     let thing = Thing::Iface(name.clone(), port.clone());
@@ -37,8 +37,8 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
         .takes(stack::taken_with(node, port))
         .seen_in(name, Family::Links, format!("{port}: carrier changed {times}"))
         .remedy(format!(
-            "Change the cable or the transceiver of {port}, then the switch port. Until then `ip link set {port} down` \
-             keeps a bond from using it; only if the bond has another port that is up."
+            "Replace the cable or the transceiver of {port}, then the switch port. Until then `ip link set {port} \
+             down` keeps a bond from using it; only if the bond has another port that is up."
         ))
         .way_back(format!("`ip link set {port} up` on {name}."));
     Some(found)
@@ -61,7 +61,7 @@ mod tests {
                 value(&mut report.links)[0].carrier = Some(carrier);
             });
         }
-        expect!["warning pve-03/eno1: eno1 of pve-03 lost its link or found it again 6 times within 10 minutes"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

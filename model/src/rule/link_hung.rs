@@ -80,13 +80,13 @@ fn told_of(
     };
     let minutes = tuned.nic_hang_window_s() / 60;
     let said =
-        format!("the kernel of {name} said {times} within {minutes} minutes that {iface} hangs");
+        format!("{iface} of {name} hung {times} within {minutes} minutes");
     let (severity, sentence) = if hang.is_past {
         (Severity::Warning, format!("{said}; it was reset since"))
     } else {
         (
             Severity::Critical,
-            format!("{said}: its link stays up and nothing leaves"),
+            format!("{said}: its link stays up, but it sends nothing"),
         )
     };
     let found = Finding::new(severity, Thing::Iface(name.clone(), iface.clone()), sentence)
@@ -146,7 +146,7 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         let events = vec![event(&world, 20, Meaning::CardHung), event(&world, 5, Meaning::CardHung)];
         tell(&mut world, events);
-        expect!["critical pve-03/eno3: the kernel of pve-03 said 2 times within 30 minutes that eno3 hangs: its link stays up and nothing leaves"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03/eno3: eno3 of pve-03 hung 2 times within 30 minutes: its link stays up, but it sends nothing"].assert_eq(&world.sentences(RULE));
         let found = crate::rule::named(RULE).unwrap().evaluate(&world.scene());
         assert!(
             found[0]
@@ -156,7 +156,7 @@ mod tests {
         );
         let events = vec![event(&world, 20, Meaning::CardHung), event(&world, 5, Meaning::CardIsBack)];
         tell(&mut world, events);
-        expect!["warning pve-03/eno3: the kernel of pve-03 said once within 30 minutes that eno3 hangs; it was reset since"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno3: eno3 of pve-03 hung once within 30 minutes; it was reset since"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -25,7 +25,7 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
         return None;
     }
     let (name, port) = (node.name(), &link.name);
-    let sentence = format!("{port} of {name} runs at {is} Mbps; it has run at {was} Mbps");
+    let sentence = format!("{port} of {name} runs at {is} Mbps; it ran at {was} Mbps before");
     let subject = Thing::Iface(name.clone(), port.clone());
     // In a bond the others follow from it: speeds that differ, an aggregator of its own.
     let found = Finding::new(Severity::Warning, subject.clone(), sentence)
@@ -33,8 +33,7 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
         .recalls(name, RememberedValue::Speed { port: port.clone(), best_mbps: was })
         .seen_in(name, Family::Links, format!("{port}: {is} Mbps"))
         .remedy(format!(
-            "Change the cable of {port} and look at its switch port; `ethtool {port}` on {name} shows what both sides \
-             offer."
+            "Replace the cable of {port} and check its switch port; `ethtool {port}` on {name} shows what both sides offer."
         ));
     Some(found)
 }
@@ -52,7 +51,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.links)[0].speed_mbps = Some(100);
         });
-        expect!["warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps; it has run at 10000 Mbps"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps; it ran at 10000 Mbps before"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -61,8 +61,7 @@ fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]
     );
     let thing = Thing::Iface(name.clone(), iface.clone());
     let found = Finding::new(Severity::Warning, thing.clone(), sentence).takes([thing]).remedy(format!(
-        "Change the cable of {iface} and look at its switch port; `ethtool {iface}` on {name} shows what both sides \
-         offer."
+        "Replace the cable of {iface} and check its switch port; `ethtool {iface}` on {name} shows what both sides offer."
     ));
     let words = |found: Finding, other: &LinkSpeed<'_>| {
         found.seen_in(

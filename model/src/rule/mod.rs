@@ -51,7 +51,7 @@ pub struct Rule {
     /// Its first line is `# ` and one sentence.
     pub page: &'static str,
     pub urgency: Urgency,
-    /// What is well again at its end, for findings that do not say it themselves. It may be empty.
+    /// The words of the RESOLVED message, for findings that bring none of their own.
     recovery: &'static str,
     evaluate: RuleFn,
 }
@@ -77,7 +77,7 @@ impl Rule {
     fn named(&self, mut findings: Vec<Finding>) -> Vec<Finding> {
         for finding in &mut findings {
             finding.rule = self.name;
-            if finding.recovery.is_empty() && !self.recovery.is_empty() {
+            if finding.recovery.is_empty() {
                 finding.recovery = match &finding.subject {
                     Thing::Cluster | Thing::Margin => self.recovery.to_owned(),
                     subject => format!("{subject}: {}", self.recovery),
@@ -103,7 +103,7 @@ pub(crate) use switch_ports::ports_at;
 
 /// Makes of one table the modules, the rows and the pages.
 macro_rules! rules {
-    ($($file:ident: $name:literal, $scope:ident, $urgency:ident $(, $recovery:literal)?;)+) => {
+    ($($file:ident: $name:literal, $scope:ident, $urgency:ident, $recovery:literal;)+) => {
         $(mod $file;)+
 
         /// Every rule, the causes of each family before their symptoms.
@@ -112,7 +112,7 @@ macro_rules! rules {
                 name: $name,
                 page: include_str!(concat!("../../../docs/rules/", $name, ".md")),
                 urgency: Urgency::$urgency,
-                recovery: concat!($($recovery)?),
+                recovery: $recovery,
                 evaluate: RuleFn::$scope($file::evaluate),
             },)+
         ];
@@ -124,13 +124,13 @@ macro_rules! rules {
 }
 
 rules! {
-    node_in_maintenance: "node-in-maintenance", Cluster, IfItLasts;
-    switch_in_maintenance: "switch-in-maintenance", Cluster, IfItLasts;
-    lease_overdue: "lease-overdue", Cluster, IfItLasts;
-    lease_withdrawn: "lease-withdrawn", Cluster, IfItLasts;
-    lease_overridden: "lease-overridden", Cluster, IfItLasts;
-    lease_broken: "lease-broken", Cluster, IfItLasts;
-    switch_down: "switch-down", Cluster, AtOnce;
+    node_in_maintenance: "node-in-maintenance", Cluster, IfItLasts, "the maintenance ended";
+    switch_in_maintenance: "switch-in-maintenance", Cluster, IfItLasts, "the maintenance ended";
+    lease_overdue: "lease-overdue", Cluster, IfItLasts, "the overdue maintenance ended";
+    lease_withdrawn: "lease-withdrawn", Cluster, IfItLasts, "the withdrawn maintenance ended";
+    lease_overridden: "lease-overridden", Cluster, IfItLasts, "the forced maintenance ended";
+    lease_broken: "lease-broken", Cluster, IfItLasts, "the warning about `maintenance break` expired";
+    switch_down: "switch-down", Cluster, AtOnce, "the links are back";
     bond_no_active_port: "bond-no-active-port", Node, IfItLasts, "the bond has an active port again";
     bond_ports_missing: "bond-ports-missing", Node, IfItLasts, "the bond has all its ports again";
     bond_flapping: "bond-flapping", Node, IfItLasts, "the bond is stable again";
@@ -139,9 +139,9 @@ rules! {
     bond_aggregators_differ: "bond-aggregators-differ", Node, IfItLasts, "all ports are in one aggregator again";
     bond_port_churned: "bond-port-churned", Node, IfItLasts, "LACP is in sync again";
     bond_speeds_differ: "bond-speeds-differ", Node, IfItLasts, "all ports have the same speed again";
-    bond_speed_unknown: "bond-speed-unknown", Node, WeakPoint;
+    bond_speed_unknown: "bond-speed-unknown", Node, WeakPoint, "the port reports its speed again";
     bond_degraded: "bond-degraded", Node, IfItLasts, "all ports are up again";
-    bond_no_monitoring: "bond-no-monitoring", Node, WeakPoint;
+    bond_no_monitoring: "bond-no-monitoring", Node, WeakPoint, "the bond monitors its ports";
     link_hung: "link-hung", Node, IfItLasts, "the card has stopped hanging";
     link_flapping: "link-flapping", Node, IfItLasts, "the link is stable again";
     link_errors: "link-errors", Node, IfItLasts, "the errors have stopped";
@@ -149,56 +149,56 @@ rules! {
     mtu_stack_mismatch: "mtu-stack-mismatch", Node, IfItLasts, "the MTUs match again";
     mtu_peers_differ: "mtu-peers-differ", Cluster, IfItLasts, "the MTUs match again";
     mtu_path_smaller: "mtu-path-smaller", Cluster, IfItLasts, "the path carries the full MTU again";
-    link_slower_than_before: "link-slower-than-before", Node, IfItLasts, "the link is no longer reported as slow";
-    bridge_without_port: "bridge-without-port", Cluster, IfItLasts, "the bridge no longer lacks a port";
-    bridge_missing: "bridge-missing", Cluster, IfItLasts, "the bridge is no longer missing";
-    bridge_not_vlan_aware: "bridge-not-vlan-aware", Cluster, IfItLasts, "the bridge's VLAN setting fits again";
-    vlan_missing_on_bridge: "vlan-missing-on-bridge", Cluster, IfItLasts, "the VLAN is no longer missing";
-    vlan_interface_missing: "vlan-interface-missing", Cluster, IfItLasts, "the VLAN is no longer missing";
-    vlan_missing_on_switch: "vlan-missing-on-switch", Cluster, IfItLasts, "the VLAN is no longer missing";
-    vlan_not_seen: "vlan-not-seen", Cluster, IfItLasts, "the VLAN is no longer missing";
+    link_slower_than_before: "link-slower-than-before", Node, IfItLasts, "the link runs at its usual speed";
+    bridge_without_port: "bridge-without-port", Cluster, IfItLasts, "the bridge has its ports again";
+    bridge_missing: "bridge-missing", Cluster, IfItLasts, "the bridge is back";
+    bridge_not_vlan_aware: "bridge-not-vlan-aware", Cluster, IfItLasts, "the VLAN-aware setting matches the other nodes again";
+    vlan_missing_on_bridge: "vlan-missing-on-bridge", Cluster, IfItLasts, "the bridge carries the same VLANs as on other nodes";
+    vlan_interface_missing: "vlan-interface-missing", Cluster, IfItLasts, "the VLAN interfaces are complete again";
+    vlan_missing_on_switch: "vlan-missing-on-switch", Cluster, IfItLasts, "the switch port announces the same VLANs as the others";
+    vlan_not_seen: "vlan-not-seen", Cluster, IfItLasts, "VLAN traffic matches the other nodes again";
     switch_contradicted: "switch-contradicted", Cluster, IfItLasts, "the cabling matches collector.toml again";
-    cluster_out_of_sight: "cluster-out-of-sight", Cluster, IfItLasts;
-    collector_silent: "collector-silent", Cluster, IfItLasts;
-    late_history: "late-history", Cluster, AtOnce;
-    corosync_quorum_lost: "corosync-quorum-lost", Cluster, AtOnce;
-    corosync_node_left: "corosync-node-left", Cluster, IfItLasts;
-    node_silent: "node-silent", Cluster, IfItLasts;
-    corosync_margin: "corosync-margin", Cluster, WeakPoint;
-    corosync_two_quorate_parts: "corosync-two-quorate-parts", Cluster, IfItLasts, "the cluster no longer has two quorate parts";
+    cluster_out_of_sight: "cluster-out-of-sight", Cluster, IfItLasts, "the cluster is watched again";
+    collector_silent: "collector-silent", Cluster, IfItLasts, "the collector answers again";
+    late_history: "late-history", Cluster, AtOnce, "all late events have arrived";
+    corosync_quorum_lost: "corosync-quorum-lost", Cluster, AtOnce, "quorum is back";
+    corosync_node_left: "corosync-node-left", Cluster, IfItLasts, "back in the cluster";
+    node_silent: "node-silent", Cluster, IfItLasts, "its agent reports again";
+    corosync_margin: "corosync-margin", Cluster, WeakPoint, "the cluster has a spare vote";
+    corosync_two_quorate_parts: "corosync-two-quorate-parts", Cluster, IfItLasts, "the split brain ended";
     node_shutting_down: "node-shutting-down", Cluster, IfItLasts, "the shutdown is over";
-    pmxcfs_silent: "pmxcfs-silent", Cluster, AtOnce;
-    ha_watchdog_expiring: "ha-watchdog-expiring", Node, AtOnce;
-    ha_lrm_lost_lock: "ha-lrm-lost-lock", Node, AtOnce;
-    ha_lrm_silent: "ha-lrm-silent", Node, AtOnce;
-    ha_no_master: "ha-no-master", Cluster, IfItLasts, "HA no longer lacks a master";
+    pmxcfs_silent: "pmxcfs-silent", Cluster, AtOnce, "pmxcfs answers again";
+    ha_watchdog_expiring: "ha-watchdog-expiring", Node, AtOnce, "the HA watchdog alarm ended";
+    ha_lrm_lost_lock: "ha-lrm-lost-lock", Node, AtOnce, "the HA manager stopped waiting for its lock";
+    ha_lrm_silent: "ha-lrm-silent", Node, AtOnce, "the HA manager runs again";
+    ha_no_master: "ha-no-master", Cluster, IfItLasts, "HA has a master again";
     ha_service_error: "ha-service-error", Cluster, IfItLasts, "the HA error is gone";
     corosync_network_down: "corosync-network-down", Cluster, IfItLasts, "the network is up again";
     corosync_link_down: "corosync-link-down", Cluster, IfItLasts, "the corosync link is up again";
     corosync_one_way_link: "corosync-one-way-link", Cluster, IfItLasts, "the link works both ways again";
-    corosync_qdevice_not_voting: "corosync-qdevice-not-voting", Cluster, IfItLasts, "its vote is no longer missing";
+    corosync_qdevice_not_voting: "corosync-qdevice-not-voting", Cluster, IfItLasts, "it votes again";
     corosync_expected_lowered: "corosync-expected-lowered", Cluster, IfItLasts, "expected votes match corosync.conf again";
     corosync_tool_disagrees: "corosync-tool-disagrees", Node, IfItLasts, "pvecm and corosync agree again";
     corosync_retransmits: "corosync-retransmits", Cluster, IfItLasts, "corosync's retransmits have stopped";
-    corosync_slow_reforming: "corosync-slow-reforming", Cluster, WeakPoint;
+    corosync_slow_reforming: "corosync-slow-reforming", Cluster, WeakPoint, "corosync's timeouts are short enough";
     corosync_config_drift: "corosync-config-drift", Cluster, IfItLasts, "corosync.conf is the same as on the others again";
     corosync_address_differs: "corosync-address-differs", Node, IfItLasts, "corosync's address is right again";
     corosync_link_flapping: "corosync-link-flapping", Cluster, IfItLasts, "the corosync link is stable again";
     corosync_latency: "corosync-latency", Cluster, IfItLasts, "corosync's latency is normal again";
-    corosync_captured_ring: "corosync-captured-ring", Node, IfItLasts;
-    corosync_over_bond: "corosync-over-bond", Cluster, WeakPoint;
-    corosync_single_link: "corosync-single-link", Cluster, WeakPoint;
-    corosync_links_together: "corosync-links-together", Cluster, WeakPoint;
-    corosync_shared_path: "corosync-shared-path", Cluster, WeakPoint;
+    corosync_captured_ring: "corosync-captured-ring", Node, IfItLasts, "corosync's route is right again";
+    corosync_over_bond: "corosync-over-bond", Cluster, WeakPoint, "corosync is off the risky bond mode";
+    corosync_single_link: "corosync-single-link", Cluster, WeakPoint, "corosync has a second link";
+    corosync_links_together: "corosync-links-together", Cluster, WeakPoint, "corosync's links take separate paths";
+    corosync_shared_path: "corosync-shared-path", Cluster, WeakPoint, "corosync has dedicated ports";
     ha_disarmed: "ha-disarmed", Cluster, IfItLasts, "HA is armed again";
     ha_maintenance_lasting: "ha-maintenance-lasting", Cluster, IfItLasts, "HA's maintenance mode has ended";
-    node_would_not_return: "node-would-not-return", Node, IfItLasts;
+    node_would_not_return: "node-would-not-return", Node, IfItLasts, "the boot problem is fixed";
     node_clock_skew: "node-clock-skew", Cluster, IfItLasts, "the clock is right again";
     node_clock_unsynchronised: "node-clock-unsynchronised", Cluster, IfItLasts, "the clock is synchronised again";
-    node_certificate: "node-certificate", Cluster, IfItLasts;
+    node_certificate: "node-certificate", Cluster, IfItLasts, "the certificate was renewed";
     node_versions_differ: "node-versions-differ", Cluster, IfItLasts, "the versions match again";
-    dependency_inside: "dependency-inside", Cluster, WeakPoint;
-    corosync_even_votes: "corosync-even-votes", Cluster, WeakPoint;
+    dependency_inside: "dependency-inside", Cluster, WeakPoint, "the collector or qdevice moved off its node";
+    corosync_even_votes: "corosync-even-votes", Cluster, WeakPoint, "the risk of an even split is gone";
 }
 
 #[cfg(test)]
@@ -217,7 +217,7 @@ mod tests {
         for rule in ALL {
             assert!(names.insert(rule.name), "{} stands twice", rule.name);
             assert!(rule.page.starts_with("# "), "{}: no title", rule.name);
-            for section in ["## Meaning", "## Evidence", "## What to do", "## Way back"] {
+            for section in ["## Meaning", "## Evidence", "## What to do", "## To undo"] {
                 let found = rule.page.contains(&format!("\n{section}\n"));
                 assert!(found, "{}: no section {section}", rule.name);
             }

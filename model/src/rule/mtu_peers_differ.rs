@@ -109,8 +109,8 @@ fn finding(port: &PeerMtu<'_>, agreed: &Majority<u32>, network: &str, ports: &[P
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence)
         .remedy(format!(
-            "Give {iface} and what it stands on `mtu {}` in /etc/network/interfaces of {name}; check with `ifreload -a \
-             -s`, then `ping -M do -s {} ADDRESS` to a peer.",
+            "Give {iface} and the interfaces below it `mtu {}` in /etc/network/interfaces of {name}; check with \
+             `ifreload -a -s`, then `ping -M do -s {} ADDRESS` to a peer.",
             agreed.value,
             agreed.value.saturating_sub(28)
         ))

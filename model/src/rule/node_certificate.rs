@@ -60,9 +60,9 @@ fn finding(node: &FreshNode<'_>, subject: Thing, says: &[String]) -> Finding {
     } else {
         name.to_string()
     };
-    Finding::new(Severity::Warning, subject, format!("a certificate of {whose} runs out: {}", listed(says)))
+    Finding::new(Severity::Warning, subject, format!("a certificate of {whose} needs renewal: {}", listed(says)))
         .seen_in(name, Family::Certificates, listed(says))
-        .remedy(format!("`pvecm updatecerts` on {name} renews pve-ssl.pem; an ordered one: `pvenode acme cert renew`."))
+        .remedy(format!("`pvecm updatecerts` on {name} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."))
 }
 
 #[cfg(test)]
@@ -93,14 +93,14 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         expires(&mut world, "pve-ssl.pem", 13);
         expect![[r#"
-            warning pve-01: a certificate of pve-01 runs out: pve-ssl.pem expires in 13 days
-            warning pve-02: a certificate of pve-02 runs out: pve-ssl.pem expires in 13 days"#]].assert_eq(&world.sentences(RULE));
+            warning pve-01: a certificate of pve-01 needs renewal: pve-ssl.pem expires in 13 days
+            warning pve-02: a certificate of pve-02 needs renewal: pve-ssl.pem expires in 13 days"#]].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
     fn the_authority_is_told_once() {
         let mut world = World::with_nodes(3);
         expires(&mut world, "pve-root-ca.pem", -2);
-        expect!["warning the cluster: a certificate of the cluster runs out: pve-root-ca.pem has expired"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: a certificate of the cluster needs renewal: pve-root-ca.pem has expired"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         );
         let skewed = Finding::new(Severity::Warning, Thing::Cluster, sentence)
             .seen_in(node.name(), Family::Agent, format!("skew {truth} ms"))
-            .remedy("Look at the collector's own clock: `timedatectl`, `chronyc tracking`.");
+            .remedy("Check the collector's own clock: `timedatectl`, `chronyc tracking`.");
         found.push(skewed);
     }
     found
@@ -55,8 +55,8 @@ fn of_node(node: &FreshNode<'_>, skew: i64, by_peers: bool) -> Finding {
     Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Agent, format!("skew {skew} ms"))
         .remedy(format!(
-            "`chronyc tracking` and `chronyc sources` on {name}. HA and Ceph judge by wall clocks: do not let it jump back \
-             while guests are moved."
+            "Run `chronyc tracking` and `chronyc sources` on {name}. HA and Ceph depend on the clock: do not let it \
+             jump back while guests are moved."
         ))
 }
 

@@ -32,7 +32,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         Thing::Cluster,
         format!("{clocks} not synchronised{server}"),
     )
-    .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock."));
+    .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."));
     let seen = |found: Finding, name: &&NodeName| {
         let words = "the kernel's clock state: not synchronised";
         found.seen_in(name, Family::Time, words)

@@ -19,7 +19,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
-    let sentence = format!("{node} is in maintenance: {}", lease.sentence());
+    let sentence = format!("{node} is in maintenance: {}", lease.details());
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
     Finding::new(Severity::Info, Thing::Node(node.clone()), sentence)
@@ -28,7 +28,7 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
         .takes([Thing::Node(node.clone())])
         .settles_in(0)
         .remedy(format!(
-            "Touch no other node meanwhile. `quorate maintenance list` says what {node} still lacks."
+            "Touch no other node meanwhile. `quorate maintenance list` shows why {node} is not ready."
         ))
 }
 
@@ -48,7 +48,7 @@ mod tests {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         take(&mut world, "pve-02");
-        expect!["info pve-02: pve-02 is in maintenance: lease 1 of pve-02 (reboot), taken by root@pve-02 at 2027-01-15 08:00 UTC: new kernel; planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is in maintenance: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
         step(&mut world, LeaseStep::Departed);
         assert_eq!(world.found(RULE), ["info pve-02"]);
     }

@@ -42,7 +42,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
             } else {
                 let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
                 let votes = votes_left(&heard).unwrap_or_else(|| "no quorum".to_owned());
-                let sentence = format!("{name} shuts down while {} is still away: {votes}", listed(away));
+                let sentence = format!("{name} shuts down while {} is still down: {votes}", listed(away));
                 (Severity::Critical, sentence)
             }
         }
@@ -63,7 +63,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     let mut found = Finding::new(severity, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Power, state.to_string())
         .remedy(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
-        .way_back("`shutdown -c` takes back one that is only scheduled.");
+        .way_back("`shutdown -c` cancels a scheduled shutdown.");
     if let Some(down) = down {
         found = found.recalls(name, RememberedValue::GoingDown(down.clone()));
     }
@@ -116,7 +116,7 @@ fn sentence(scene: &Scene<'_>, node: &Node) -> Option<String> {
     let announced = format!("({kind}announced at {})", clock(since_ms));
     if node.is_speaking(scene.now) {
         let going = if is_unleased {
-            format!("{name} is going down without a lease {announced}")
+            format!("{name} is going down outside maintenance {announced}")
         } else {
             format!("{name} is shutting down")
         };
@@ -132,9 +132,9 @@ fn sentence(scene: &Scene<'_>, node: &Node) -> Option<String> {
         return None;
     }
     let went = if is_unleased {
-        format!("{name} went down without a lease {announced}")
+        format!("{name} went down outside maintenance {announced}")
     } else {
-        format!("{name} was shutting down when it was heard last")
+        format!("{name} was shutting down at its last report")
     };
     Some(format!("{went}, and is not back yet"))
 }
@@ -205,9 +205,9 @@ mod tests {
     fn who_announced_it_and_has_no_lease_is_told_so() {
         let mut world = World::with_nodes(3);
         announce(&mut world, ShutdownMode::Reboot);
-        expect!["info pve-02: pve-02 is going down without a lease (reboot, announced at 2027-01-15 08:00 UTC); its vote still counts"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC); its vote still counts"].assert_eq(&world.sentences(RULE));
         world.hearing("pve-02", Hearing::Silent);
-        expect!["info pve-02: pve-02 went down without a lease (reboot, announced at 2027-01-15 08:00 UTC), and is not back yet"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC), and is not back yet"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
         expect!["info pve-02: pve-02 is shutting down; its vote still counts"].assert_eq(&world.sentences(RULE));
         // A lease of a reboot is none for staying away.
         announce(&mut world, ShutdownMode::PowerOff);
-        expect!["info pve-02: pve-02 is going down without a lease (shutdown, announced at 2027-01-15 08:00 UTC); its vote still counts"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC); its vote still counts"].assert_eq(&world.sentences(RULE));
     }
 
     /// What the list of maintenance shows, once all that was found is written down.
@@ -241,7 +241,7 @@ mod tests {
         let listed = unleased(&world, &mut watch, &mut incidents);
         assert_eq!(listed.len(), 1);
         assert_eq!(listed[0].kind, ShutdownKind::Shutdown);
-        expect!["pve-02 is away or going down without a lease (a shutdown), since 2027-01-15 08:00 UTC"]
+        expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
             .assert_eq(&listed[0].sentence);
 
         world.leave(2).hearing("pve-02", Hearing::Silent);

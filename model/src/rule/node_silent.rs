@@ -42,7 +42,7 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
     let name = &node.name;
     let is_alone = scene.cluster.nodes.len() == 1;
     let (severity, sentence) = if is_alone {
-        let sentence = format!("{name} does not answer: it is down, or its network or agent is");
+        let sentence = format!("{name} does not answer: the node, its network or its agent is down");
         (Severity::Critical, sentence)
     } else {
         let (_, conf) = nodelist(fresh)?;
@@ -60,7 +60,7 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
     };
     let found = Finding::new(severity, Thing::Node(name.clone()), sentence)
         .recovers_as(format!("{name} reports again"))
-        .seen_in(name, Family::Agent, "nothing is heard of its agent")
+        .seen_in(name, Family::Agent, "its agent stopped reporting")
         .remedy(format!(
             "`systemctl status quorate-agent` and `journalctl -u quorate-agent` on {name}; from there, does the \
              collector's port 7460 answer?"
@@ -114,6 +114,6 @@ mod tests {
     fn a_node_by_itself_has_no_peers_to_ask() {
         let mut world = World::with_nodes(1);
         world.hearing("pve-01", Hearing::Silent);
-        expect!["critical pve-01: pve-01 does not answer: it is down, or its network or agent is"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-01: pve-01 does not answer: the node, its network or its agent is down"].assert_eq(&world.sentences(RULE));
     }
 }

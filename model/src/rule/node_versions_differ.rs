@@ -27,7 +27,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let parts: Vec<String> = majors.iter().map(part).collect();
     let sentence = format!("major versions of Proxmox VE differ: {}", parts.join("; "));
     let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
-        .remedy("Bring the upgrade to its end, one node after the other. Guests move from the older to the newer version only.");
+        .remedy("Finish the upgrade, one node after the other. Guests move from the older to the newer version only.");
     let words = |found: Finding, node: &FreshNode<'_>| match node.packages() {
         Some(packages) if packages.manager_version.is_some() => {
             let version = packages.manager_version.as_deref().unwrap_or_default();

@@ -36,11 +36,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         says.join("; ")
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence).remedy(format!(
-        "Settle it before {name} is rebooted: `ifquery -a -c` and `ifreload -a -s` judge the network's files, \
-         `dpkg --configure -a` ends an upgrade, `df -h` shows what is full."
+        "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
+         `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
     ));
     let found = found.way_back(
-        "`rm /etc/network/interfaces.new` drops a network that waits; keep a copy of /etc/network/interfaces.",
+        "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
     );
     let words =
         |found: Finding, (family, says): &Reason| found.seen_in(name, *family, says.clone());
@@ -68,11 +68,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 /// A prepared network applies at the next boot: only what cuts the node off stands against that.
 fn network(node: &FreshNode<'_>) -> Vec<Reason> {
     if let Some(prepared) = prepared_network(node) {
-        let says = |fatal| (Family::Interfaces, format!("a prepared network waits, and {fatal}"));
+        let says = |fatal| (Family::Interfaces, format!("a network change is pending, and {fatal}"));
         return prepared.fatal.into_iter().map(says).collect();
     }
     let is_pending = node.boot().and_then(|boot| boot.network_pending) == Some(true);
-    let says = "a prepared network waits that cannot be read (interfaces.new)";
+    let says = "a pending network change cannot be read (interfaces.new)";
     is_pending
         .then(|| (Family::Boot, says.to_owned()))
         .into_iter()
@@ -182,6 +182,6 @@ mod tests {
                 ..Boot::default()
             });
         });
-        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: a prepared network waits that cannot be read (interfaces.new)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-02: pve-02 would not come back from a reboot as it is: a pending network change cannot be read (interfaces.new)"].assert_eq(&world.sentences(RULE));
     }
 }

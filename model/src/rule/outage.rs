@@ -122,13 +122,9 @@ pub(super) fn guests_without_room(
         }
     }
     let (most, roomiest) = free.iter().max().filter(|_| !left.is_empty())?;
-    let all = counted(wanted.len() as u64, "HA guest");
+    let guests = counted(left.len() as u64, "HA guest");
     Some((
-        format!(
-            "no room for {} of its {all} ({})",
-            left.len(),
-            listed(&left)
-        ),
+        format!("no other node has memory for {guests} ({})", listed(&left)),
         format!(
             "Free {} GiB on {roomiest}.",
             left_mib.saturating_sub(*most).div_ceil(1 << 10)

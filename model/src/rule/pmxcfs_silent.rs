@@ -38,13 +38,13 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         ..Finding::new(Severity::Critical, Thing::Node(node.clone()), sentence)
     }
     .seen_in(node, Family::Members, why)
-    .remedy(format!("Look whether {node} is up; `quorate status` shows it within seconds."))
+    .remedy(format!("Check if {node} is up; `quorate status` shows it within seconds."))
 }
 
 fn hangs(name: &NodeName, why: &str) -> Finding {
     // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset itself.
     let sentence = format!(
-        "pmxcfs on {name} hangs: when another node leaves or joins, /etc/pve blocks on all, and those with HA reset themselves"
+        "pmxcfs on {name} hangs: if any node leaves or joins now, /etc/pve blocks everywhere and HA nodes reset themselves"
     );
     described(name, why, Severity::Critical, sentence)
 }
@@ -71,8 +71,9 @@ fn described(name: &NodeName, why: &str, severity: Severity, sentence: String) -
         .settles_in(RESTARTS_WITHIN_MS)
         .seen_in(name, Family::Members, why)
         .remedy(format!(
-            "On {name}: `systemctl restart pve-cluster`. If that hangs: `systemctl kill -s KILL pve-cluster`, \
-             `umount -l /etc/pve`, `systemctl start pve-cluster`."
+            "Run `systemctl restart pve-cluster` on {name} now; guests keep running. If that hangs: `systemctl kill -s \
+             KILL pve-cluster`, `umount -l /etc/pve`, `systemctl start pve-cluster`. Until `ls /etc/pve/nodes` works \
+             there, do not reboot any node or restart corosync or the HA services."
         ))
 }
 
@@ -102,7 +103,7 @@ mod tests {
             let why = "/etc/pve/.members did not answer within 5 s".to_owned();
             report.members = Reading::Failed { why };
         });
-        expect!["critical pve-02: pmxcfs on pve-02 hangs: when another node leaves or joins, /etc/pve blocks on all, and those with HA reset themselves"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-02: pmxcfs on pve-02 hangs: if any node leaves or joins now, /etc/pve blocks everywhere and HA nodes reset themselves"].assert_eq(&world.sentences(RULE));
         with_ha(&mut world);
         dies(&mut world);
         expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: pmxcfs does not answer, and the HA watchdog is armed"].assert_eq(&world.sentences(RULE));

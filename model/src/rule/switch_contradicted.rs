@@ -29,8 +29,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             finding.seen_in(&node, Family::Lldp, format!("{iface}: chassis {chassis}"))
         })
         .remedy(
-            "Follow the cable of the port that is alone with its chassis. If it is where it belongs, correct [[switch]] in \
-             collector.toml, and restart the collector.",
+            "Follow the cable of the port that sees a different switch than the others. If it is where it belongs, \
+             correct [[switch]] in collector.toml, and restart the collector.",
         )
         .way_back("Put the former [[switch]] back.")
     };

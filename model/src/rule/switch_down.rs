@@ -102,7 +102,7 @@ fn judged<'a>(
         return Some(found.is_loss_of(losses).settles_in(0));
     }
     if nodes(&mute) >= 2 && dark.is_empty() && up.iter().all(|port| !speaks_lacp(port)) {
-        let what = format!("switch {switch} passes nothing, though its links are up");
+        let what = format!("switch {switch} passes no traffic, though its links are up");
         let details = format!("it stopped answering LACP ({})", places(&mute));
         let lost: Vec<SwitchPort<'a>> = mute.into_iter().chain(up).collect();
         return Some(finding(scene, switch, Severity::Critical, (what, details), &lost));
@@ -192,7 +192,7 @@ fn also_silent(silent: &[SwitchPort<'_>]) -> String {
     let names: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
     match names.len() {
         0 => String::new(),
-        _ => format!("; also at it, and silent: {}", listed(names)),
+        _ => format!("; also connected to it, and silent: {}", listed(names)),
     }
 }
 
@@ -247,7 +247,7 @@ fn finding(
     let remedy = if has_no_quorum {
         format!("Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`.")
     } else {
-        format!("Look at switch {switch}: power, console, uplinks, log. Do not reboot or update any node before the switch is back.")
+        format!("Check switch {switch}: power, console, uplinks, log. Do not reboot or update any node before the switch is back.")
     };
     let found = Finding::new(severity, Thing::Switch(switch.to_owned()), sentence)
         .takes([Thing::Switch(switch.to_owned())])
@@ -281,7 +281,7 @@ fn finding(
     let found = lost.iter().fold(found, words);
     if found.evidence.is_empty() {
         let silent = |found: Finding, port: &SwitchPort<'_>| {
-            found.seen_in(port.node, Family::Agent, "nothing is heard of its agent")
+            found.seen_in(port.node, Family::Agent, "its agent stopped reporting")
         };
         return lost.iter().fold(found, silent);
     }
@@ -412,6 +412,6 @@ mod tests {
             let port = &mut value(&mut report.bonds)[0].slaves[0];
             port.partner_mac = Some("00:00:00:00:00:00".parse().unwrap());
         });
-        expect!["critical switch sw-a: switch sw-a passes nothing, though its links are up: it stopped answering LACP (eno1 of pve-01..08)"].assert_eq(&world.sentences(RULE));
+        expect!["critical switch sw-a: switch sw-a passes no traffic, though its links are up: it stopped answering LACP (eno1 of pve-01..08)"].assert_eq(&world.sentences(RULE));
     }
 }

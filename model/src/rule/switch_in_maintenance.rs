@@ -15,7 +15,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(switch) = &lease.grant.switch else {
         return Vec::new();
     };
-    let sentence = format!("{} is in maintenance: {}", lease.names(), lease.sentence());
+    let sentence = format!("{} is in maintenance: {}", lease.names(), lease.details());
     let found = Finding::new(Severity::Info, lease.subject(), sentence)
         .is_loss_of([])
         .takes(losses(scene, switch))
@@ -74,7 +74,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         take_switch(&mut world, "sw-b");
-        expect!["info switch sw-b: switch sw-b is in maintenance: lease 1 of switch sw-b (reboot), taken by operator anna at 2027-01-15 08:00 UTC: new firmware; planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["info switch sw-b: switch sw-b is in maintenance: reboot, begun by operator anna at 2027-01-15 08:00 UTC (new firmware), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
         goes_dark(&mut world);
         assert!(is_planned(&world, "switch-down"));
     }

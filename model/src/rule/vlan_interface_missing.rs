@@ -72,14 +72,14 @@ fn not_made(node: &FreshNode<'_>) -> Vec<Finding> {
     let told = |interface: &Interface| {
         let iface = IfaceName::new(interface.name.clone()).ok()?;
         let sentence = format!(
-            "{iface} stands in the configuration of {name} and is not there: what needs it has no network"
+            "{iface} is configured on {name} but missing: whatever uses it has no network"
         );
         let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence)
             .seen_in(name, Family::Interfaces, format!("iface {iface}"))
             .seen_in(name, Family::Links, format!("no interface is called {iface}"))
             .remedy(format!(
-                "`journalctl -b -u networking` on {name} says why {iface} was not made: is what it stands on there, \
-                 under this name? `ifquery -a -c` shows what else differs from the configuration."
+                "`journalctl -b -u networking` on {name} says why {iface} was not created: does its parent interface \
+                 exist? `ifquery -a -c` shows what else differs from the configuration."
             ));
         Some(found)
     };
@@ -96,15 +96,14 @@ fn elsewhere(
     let iface = IfaceName::new(*named).ok()?;
     let id = id.get();
     let sentence = format!(
-        "{node} takes no part in VLAN {id}, for which {} of {of} nodes have an interface (such as {iface})",
+        "{node} has no interface in VLAN {id}, but {} of {of} nodes have one (such as {iface})",
         have.len()
     );
     let found = Finding::new(Severity::Warning, Thing::Vlan(node.clone(), iface.clone(), id), sentence)
         .seen_in(node, Family::Interfaces, format!("no interface of VLAN {id}"))
         .seen_in(node, Family::Links, format!("no interface of VLAN {id}"))
         .remedy(format!(
-            "Compare /etc/network/interfaces of {node} with a peer's; check with `ifreload -a -s` and apply it as one \
-             maintenance of its own."
+            "Compare /etc/network/interfaces of {node} with a peer's; check with `ifreload -a -s` and apply it in a separate maintenance."
         ))
         .way_back(format!("Take `iface {iface}` out again."));
     let words = |found: Finding, (peer, iface): &(&NodeName, &str)| {
@@ -169,9 +168,9 @@ mod tests {
     #[test]
     fn a_vlan_in_which_one_node_takes_no_part_is_told() {
         let mut world = all_but_the_third();
-        expect!["warning pve-03/bond0.30 VLAN 30: pve-03 takes no part in VLAN 30, for which 7 of 8 nodes have an interface (such as bond0.30)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0.30 VLAN 30: pve-03 has no interface in VLAN 30, but 7 of 8 nodes have one (such as bond0.30)"].assert_eq(&world.sentences(RULE));
         world.edit("pve-03", |report| configure(report, &[30]));
-        expect!["warning pve-03/bond0.30: bond0.30 stands in the configuration of pve-03 and is not there: what needs it has no network"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0.30: bond0.30 is configured on pve-03 but missing: whatever uses it has no network"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -54,8 +54,7 @@ fn lacking(bridge: &IfaceName, ways: &[BridgePath<'_>]) -> Vec<Finding> {
 fn finding(bridge: &IfaceName, way: &BridgePath<'_>, lack: &vlans::MissingVlans, ways: &[BridgePath<'_>]) -> Finding {
     let BridgePath { node, ports, .. } = way;
     let sentence = format!(
-        "{bridge} of {node} does not carry {} on {ports}, as it does on {} of {} nodes: a guest that needs it has no \
-         network there",
+        "{bridge} of {node} does not carry {} on {ports}, unlike {} of {} nodes: a guest that needs it has no network there",
         lack.vlans, lack.have, lack.of
     );
     let found = Finding::new(Severity::Warning, Thing::Iface((*node).clone(), bridge.clone()), sentence)
@@ -72,14 +71,14 @@ fn finding(bridge: &IfaceName, way: &BridgePath<'_>, lack: &vlans::MissingVlans,
     let found = found.seen_in(
         node,
         Family::Links,
-        format!("{ports}: leads out of the node"),
+        format!("{ports}: uplink"),
     );
     let others = ways.iter().filter(|other| other.node != *node);
     others.fold(found, |found, other| {
         found.seen_in(
             other.node,
             Family::Bridges,
-            format!("{bridge}: way out {}", other.ports),
+            format!("{bridge}: uplink {}", other.ports),
         )
     })
 }
@@ -104,7 +103,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         carry_up_to(&mut world, "pve-03", 100);
-        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 does not carry VLANs 101-4094 on bond0, as it does on 7 of 8 nodes: a guest that needs it has no network there"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 does not carry VLANs 101-4094 on bond0, unlike 7 of 8 nodes: a guest that needs it has no network there"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -58,8 +58,8 @@ fn finding(port: &IfaceName, here: &AnnouncedVlans<'_>, lack: &vlans::MissingVla
     let its_port = here.neighbour.port.as_ref();
     let its_port = its_port.map_or_else(String::new, |port| format!(" on its port {port}"));
     let sentence = format!(
-        "{switch} does not announce {} to {port} of {node}{its_port}; {} of {} nodes hear it on {port}: the switch's port \
-         may not carry it",
+        "{switch} does not announce {} to {port} of {node}{its_port}; {} of {} nodes hear it on {port}: the switch \
+         port might not carry it",
         lack.vlans, lack.have, lack.of
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence)
@@ -68,7 +68,7 @@ fn finding(port: &IfaceName, here: &AnnouncedVlans<'_>, lack: &vlans::MissingVla
             "On {switch}, compare the VLANs of the port{its_port} with those of another node's; `lldpcli show neighbors \
              ports {port} details` on {node} shows what is announced."
         ))
-        .way_back("Take the VLAN off the switch's port again.");
+        .way_back("Take the VLAN off the switch port again.");
     let others = told.iter().filter(|other| other.node != node);
     others.fold(found, |found, other| {
         found.seen_in(other.node, Family::Lldp, format!("{port}: VLANs announced"))
@@ -95,7 +95,7 @@ mod tests {
         world.edit_all(|_, report| announce(report, &[1, 30, 40]));
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| announce(report, &[1, 40]));
-        expect!["warning pve-03/eno1: sw-a does not announce VLAN 30 to eno1 of pve-03; 7 of 8 nodes hear it on eno1: the switch's port may not carry it"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno1: sw-a does not announce VLAN 30 to eno1 of pve-03; 7 of 8 nodes hear it on eno1: the switch port might not carry it"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

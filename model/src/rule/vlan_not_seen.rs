@@ -106,8 +106,8 @@ fn finding(
     };
     let node = ear.node;
     let sentence = format!(
-        "{bridge} of {node} hears {what} by {port}, and all {} other nodes hear {MIN_ADDRESSES} systems or more: the \
-         switch's port may not carry it",
+        "{bridge} of {node} hears {what} by {port}, and all {} other nodes hear {MIN_ADDRESSES} systems or more: \
+         the switch port might not carry it",
         ears.len() - 1
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence)
@@ -115,10 +115,10 @@ fn finding(
         .seen_in(node, Family::Links, format!("{port}: has a link"))
         .remedy(format!(
             "On the switch, compare the VLANs of the ports of {port} with those of another node; `bridge fdb show br \
-             {bridge} | grep {port}` on {node} shows what is heard. Before a guest moves there, try the VLAN with one \
-             that may fail."
+             {bridge} | grep {port}` on {node} shows what is heard. Before a guest moves there, try the VLAN with a \
+             test guest."
         ))
-        .way_back("Take the VLAN off the switch's port again.");
+        .way_back("Take the VLAN off the switch port again.");
     let others = ears.iter().filter(|other| other.node != node);
     let found = others.fold(found, |found, other| {
         found.seen_in(
@@ -155,7 +155,7 @@ mod tests {
         world.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| hear(report, &[(1, 20)]));
-        expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0, and all 7 other nodes hear 3 systems or more: the switch's port may not carry it"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0, and all 7 other nodes hear 3 systems or more: the switch port might not carry it"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -150,7 +150,7 @@ fn twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
         Some(Contradiction {
             switch: first.to_owned(),
             sentence: format!(
-                "{node}/{iface}{more} is declared for switch {first} and for switch {other}; the first of them holds"
+                "{node}/{iface}{more} is declared for switch {first} and for switch {other}; the first one is used"
             ),
             seen: Vec::new(),
         })

@@ -129,7 +129,7 @@ fn declarations_that_lldp_contradicts_are_told_once_each() {
     let site = declared(&[("left", "*/eno1"), ("up", "*/eno2"), ("right", "*/eno3")]);
     expect!["the switches right, up are declared as different ones, but LLDP shows the same chassis 00:1c:73:aa:01:11 behind them"].assert_eq(&contradicted(&world, &site).join("\n"));
     let site = declared(&[("left", "*/eno1"), ("all", "pve-03/*")]);
-    expect!["pve-03/eno1 is declared for switch left and for switch all; the first of them holds"]
+    expect!["pve-03/eno1 is declared for switch left and for switch all; the first one is used"]
         .assert_eq(&contradicted(&world, &site).join("\n"));
 }
 

@@ -126,7 +126,7 @@ fn play(present: &Present, together: &Membership, members: &NodeMask, with_qdevi
         .ok()
         .and_then(|after| after.partitions().into_iter().next());
     let Some(outlook) = outlook else {
-        return unknown("the quorum machine does not take it");
+        return unknown("this case cannot be simulated");
     };
     let partition = &outlook.partition;
     Vote {

@@ -29,7 +29,7 @@ impl fmt::Display for Rank {
         f.write_str(match self {
             Self::Nothing => "nothing",
             Self::RedundancyLost => "redundancy lost",
-            Self::NoMargin => "no margin",
+            Self::NoMargin => "no spare vote",
             Self::QuorumLostForSome => "quorum lost for some",
             Self::Fencing => "fencing",
             Self::QuorumLostEverywhere => "quorum lost everywhere",

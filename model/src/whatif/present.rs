@@ -30,7 +30,7 @@ pub enum NotKnown {
     NoConfiguration,
     #[error("corosync.conf does not say what the quorum rules are: {0}")]
     Refused(BadQuorumConfig),
-    #[error("the present is unknown: no node reports corosync's membership")]
+    #[error("the current state is unknown: no node reports corosync's membership")]
     NoMembership,
 }
 
@@ -197,9 +197,7 @@ impl Present {
             && self.config.auto_tie_breaker.is_none();
         let is_seen = agree && numbers.is_some();
         let voters = match quorate.filter(|_| is_seen) {
-            None => {
-                Err("its nodes do not say the same of their membership and its votes".to_owned())
-            }
+            None => Err("its nodes disagree about members and votes".to_owned()),
             Some(quorate) => self.resume(&ObservedMembership {
                 votes,
                 expected,

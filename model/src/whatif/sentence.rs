@@ -52,7 +52,7 @@ impl WhatIf {
             }
             if !perhaps.is_empty() {
                 losses.push(format!(
-                    "{} may lose corosync link {link}",
+                    "{} might lose corosync link {link}",
                     self.who(&perhaps)
                 ));
             }
@@ -68,7 +68,7 @@ impl WhatIf {
         let mut clauses = Vec::new();
         let largest = played.camps.iter().max_by_key(|camp| camp.vote.votes);
         let verb = if played.failed.is_empty() {
-            "is there"
+            "is OK"
         } else {
             "is kept"
         };
@@ -117,11 +117,12 @@ impl WhatIf {
                 let be = if camp.nodes.len() == 1 { "is" } else { "are" };
                 let parted = camp.vote.quorate;
                 match parted {
-                    Certainty::No => {
-                        clauses.push(format!("{who} {be} without it: {}", numbers(camp)))
-                    }
+                    Certainty::No => clauses.push(format!(
+                        "{who} {be} cut off without quorum: {}",
+                        numbers(camp)
+                    )),
                     Certainty::Unknown => {
-                        clauses.push(format!("{who} might be without it"));
+                        clauses.push(format!("{who} might lose quorum"));
                     }
                     Certainty::Yes => {}
                 }
@@ -143,7 +144,7 @@ impl WhatIf {
             NodeMask::from_places(of.iter().filter(armed))
         };
         let soon = format!(
-            "{} s after corosync reports the loss, at the earliest",
+            "(HA fencing) {} s or more after corosync reports the loss",
             self.fences_after_s()
         );
         let (sure, doubtful) = (
@@ -165,13 +166,20 @@ impl WhatIf {
             } else {
                 "themselves"
             };
-            clauses.push(format!("{} may reset {whom} {soon}", self.who(&doubtful)));
+            clauses.push(format!("{} might reset {whom} {soon}", self.who(&doubtful)));
+        }
+        let unarmed = with(lose(Certainty::No), |armed| armed == Armed::No);
+        if !unarmed.is_empty() {
+            clauses.push(format!(
+                "{} will keep running (no HA watchdog armed, so no fencing)",
+                self.who(&unarmed)
+            ));
         }
         if let Some(slow) = self.reforming(played).filter(|it| it.is_dangerous) {
             let armed = with(lose(Certainty::Yes), |armed| armed != Armed::No);
             if !armed.is_empty() {
                 clauses.push(format!(
-                    "forming anew takes {}, so that {} may fence although quorum is kept",
+                    "regrouping takes {}, so HA might reset {} although quorum is kept",
                     seconds(slow.ms),
                     self.who(&armed)
                 ));
@@ -201,7 +209,7 @@ impl WhatIf {
         match camp.doubt {
             None => camp.vote.reason.to_string(),
             Some(UnknownReason::NoClique) => format!(
-                "some connections between {} are missing, so it is open which of them stay together",
+                "some connections between {} are missing, so it is unknown which of them stay together",
                 self.who(&camp.nodes)
             ),
             Some(UnknownReason::WhoReachesWhom) => {
@@ -230,7 +238,7 @@ impl WhatIf {
             if !mask.is_empty() {
                 let have = if mask.len() == 1 { "has" } else { "have" };
                 trace.push(format!(
-                    "{} {have} no way left over corosync link {}.",
+                    "{} {have} no connection left on corosync link {}.",
                     self.who(&mask),
                     loss.link
                 ));
@@ -251,7 +259,7 @@ impl WhatIf {
         }
         if let Some(it) = outcome.reforming {
             let mut words = format!(
-                "Until the cluster has formed anew nobody can write to /etc/pve: {} (token and consensus).",
+                "Writes to /etc/pve pause for {} while the cluster regroups.",
                 seconds(it.ms)
             );
             if it.twice_outlasts_the_watchdog {
@@ -263,14 +271,14 @@ impl WhatIf {
             && outcome.gone.contains(node)
         {
             trace.push(format!(
-                "The collector runs on {node} and goes with it: nobody watches then."
+                "The collector runs on {node} and goes down with it: monitoring stops."
             ));
         }
         if let Some(ServicePlace::Node(node)) = &self.qdevice
             && outcome.gone.contains(node)
         {
             trace.push(format!(
-                "The qdevice runs on {node} and goes with it, and so do its votes."
+                "The qdevice runs on {node}: its votes are lost too."
             ));
         }
         trace
@@ -282,8 +290,7 @@ impl WhatIf {
             let waits = matches!(item.part, Part::Iface(..)) && mode == FailureMode::Mute;
             return waits.then(|| {
                 format!(
-                    "{} keeps its carrier: a bond misses it after 3 s if it speaks LACP with the fast rate, after 90 s \
-                     with the slow one, and never in other modes.",
+                    "{} keeps its carrier: a bond notices after 3 s with fast LACP, after 90 s with slow LACP, and never in other modes.",
                     item.part
                 )
             });
@@ -325,8 +332,8 @@ impl WhatIf {
                 .any(|camp| camp.doubt == Some(UnknownReason::NoClique))
         {
             unknown.push(
-                "What totem makes of nodes that do not all reach each other cannot be foretold; mend the link that is \
-                 down between them first (`corosync-cfgtool -n` shows it)."
+                "Corosync is unpredictable when some nodes do not reach each other. Repair the link that is down between \
+                 them first (`corosync-cfgtool -n` shows it)."
                     .to_owned(),
             );
         }
@@ -394,15 +401,15 @@ fn what_fails(part: &Part, label: &str, mode: FailureMode) -> String {
     match part {
         Part::Node(node) => format!("node {node} fails"),
         Part::Iface(node, iface) if mute => {
-            format!("{iface} of {node} passes nothing though its carrier stays")
+            format!("{iface} of {node} drops all traffic with its link up")
         }
         Part::Iface(node, iface) => format!("{iface} of {node} fails"),
         Part::Switch(_) if mute => {
-            format!("switch {label} passes nothing though the carriers stay")
+            format!("switch {label} drops all traffic with its links up")
         }
         Part::Switch(_) => format!("switch {label} dies"),
         Part::System(id) => format!("all switches of LACP system {id} die"),
-        Part::UnknownSwitches => "all unknown switches are one, and it dies".to_owned(),
+        Part::UnknownSwitches => "all unknown switches die at once".to_owned(),
         Part::Vlan(id) => format!("VLAN {id} is gone"),
         Part::Network(link) => format!("corosync network {link} is gone"),
         Part::Qdevice => "the qdevice is gone".to_owned(),

@@ -154,7 +154,7 @@ fn an_empty_what_if_is_the_present() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let outcome = play(&world, []);
-    expect!["Now quorum is there: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence);
+    expect!["Now quorum is OK: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence);
     assert_eq!(
         (outcome.rank, outcome.worst),
         (Rank::Nothing, Rank::Nothing)
@@ -181,7 +181,7 @@ fn both_switches_leave_every_node_alone_and_the_armed_ones_reset_themselves() {
     armed(&mut world, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
     let outcome = play(&world, both);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; six nodes (pve-01 to pve-06) reset themselves 45 s after corosync reports the loss, at the earliest."].assert_eq(&outcome.sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; six nodes (pve-01 to pve-06) reset themselves (HA fencing) 45 s or more after corosync reports the loss; pve-07 and pve-08 will keep running (no HA watchdog armed, so no fencing)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
     assert!(
@@ -215,7 +215,7 @@ fn half_of_eight_behind_each_switch_cannot_go_on_without_the_other() {
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
     let outcome = play_at(&world, &site, [Failure::dark(switch("left"))]);
-    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed."].assert_eq(&outcome.sentence);
+    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running (no HA watchdog armed, so no fencing)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
 
@@ -236,7 +236,7 @@ fn what_is_no_clique_cannot_be_foretold_and_too_few_votes_are_too_few_all_the_sa
     cut(&mut world, 1, 3, 0);
     let outcome = play(&world, [Failure::dark(Part::Network(1))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
-    expect!["If corosync network 1 is gone, all eight nodes lose corosync link 1; quorum is uncertain: some connections between all eight nodes are missing, so it is open which of them stay together."].assert_eq(&outcome.sentence);
+    expect!["If corosync network 1 is gone, all eight nodes lose corosync link 1; quorum is uncertain: some connections between all eight nodes are missing, so it is unknown which of them stay together."].assert_eq(&outcome.sentence);
     let few = (5..=8).map(|id| Failure::dark(Part::Node(node_name(id))));
     let outcome = play(&world, few.chain([Failure::dark(Part::Network(1))]));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
@@ -276,7 +276,7 @@ fn a_qdevice_in_a_guest_goes_with_its_node() {
     let inside = qdevice_on(ServicePlace::Node(name("pve-01")));
     let outcome = play_at(&world, &inside, two("pve-01", "pve-02"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
-    expect!["The qdevice runs on pve-01 and goes with it, and so do its votes."]
+    expect!["The qdevice runs on pve-01: its votes are lost too."]
         .assert_eq(outcome.trace.last().unwrap());
     let outcome = play_at(&world, &inside, two("pve-03", "pve-04"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
@@ -308,11 +308,7 @@ fn of_a_pair_that_only_lacp_shows_one_chassis_cannot_be_asked_about() {
     let system = crate::cluster::testing::MLAG;
     let outcome = play(&world, [Failure::dark(switch(system))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
-    assert!(
-        outcome.unknown[0].contains("LACP alone does not tell"),
-        "{:?}",
-        outcome.unknown
-    );
+    expect!["The switch of 16 ports (pve-01/eno1, …) is unknown. LACP alone does not tell the two switches of a pair apart. Install lldpd on the nodes, or declare the ports as [[switch]] in collector.toml."].assert_eq(&outcome.unknown[0]);
     let outcome = play(&world, [Failure::dark(Part::System(system.to_owned()))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
 }
@@ -405,7 +401,7 @@ fn forming_anew_too_slowly_may_fence_although_quorum_is_kept() {
     armed(&mut world, 8);
     token(&mut world, 22_500, 27_000);
     let outcome = play(&world, [Failure::dark(node("pve-01"))]);
-    expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; forming anew takes 49.5 s, so that seven nodes (pve-02 to pve-08) may fence although quorum is kept."].assert_eq(&outcome.sentence);
+    expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; regrouping takes 49.5 s, so HA might reset seven nodes (pve-02 to pve-08) although quorum is kept."].assert_eq(&outcome.sentence);
     assert_eq!(
         (outcome.rank, outcome.worst),
         (Rank::RedundancyLost, Rank::Fencing)
@@ -420,7 +416,7 @@ fn whose_watchdog_is_not_known_counts_as_armed() {
     let outcome = play(&world, [Failure::dark(port("pve-01", "bond0"))]);
     let fencing = &outcome.fencing[0];
     assert_eq!((fencing.armed, fencing.is_certain), (Armed::Unknown, false));
-    expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is without it: 1 of 8 votes, 5 needed; pve-01 may reset itself 45 s after corosync reports the loss, at the earliest."].assert_eq(&outcome.sentence);
+    expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 45 s or more after corosync reports the loss."].assert_eq(&outcome.sentence);
 }
 
 #[test]
@@ -447,14 +443,14 @@ fn a_node_that_is_down_is_not_lost_once_more() {
         corosync.total_votes = Some(3);
     });
     let now = play(&world, []);
-    expect!["Now quorum is there: 3 of 4 votes, 3 needed."].assert_eq(&now.sentence);
+    expect!["Now quorum is OK: 3 of 4 votes, 3 needed."].assert_eq(&now.sentence);
     let again = play(&world, [Failure::dark(node("pve-04"))]);
     assert_eq!((&again.camps, again.rank), (&now.camps, Rank::Nothing));
     let next = play(
         &world,
         [Failure::dark(node("pve-03")), Failure::dark(node("pve-03"))],
     );
-    expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed."]
+    expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running (no HA watchdog armed, so no fencing)."]
         .assert_eq(&next.sentence);
 }
 

@@ -90,7 +90,7 @@ impl Artist<'_> {
         });
         let mut ports = self.cabling.nodes.iter().flat_map(|node| &node.ports);
         let unknown = ports.any(|port| port.switch.is_none()).then(|| {
-            let title = "Switches that are not known".to_owned();
+            let title = "Unknown switches".to_owned();
             let lines = vec!["not known".to_owned()];
             let spot = self.spot(Part::UnknownSwitches(Absent {}), title, lines);
             Spot {

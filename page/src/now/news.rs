@@ -25,10 +25,10 @@ impl NowPage<'_> {
         match self.causes().not_found.len() {
             0 => None,
             1 => Some(
-                "1 more is not found now: it may be over soon, or cannot be looked at".to_owned(),
+                "1 more is unconfirmed: it has just ended, or its node does not report".to_owned(),
             ),
             many => Some(format!(
-                "{many} more are not found now: they may be over soon, or cannot be looked at"
+                "{many} more are unconfirmed: they have just ended, or their nodes do not report"
             )),
         }
     }
@@ -80,7 +80,7 @@ impl NowPage<'_> {
         let names: Vec<&str> = silent.iter().map(|node| node.node.as_str()).collect();
         Calm {
             symbol: Symbol::Unknown,
-            news: "No incident is open, but not all is seen".to_owned(),
+            news: "No incident is open, but some data is missing".to_owned(),
             details: match names.as_slice() {
                 [] => format!(
                     "All {} reported within {oldest}",
@@ -147,12 +147,12 @@ impl NowPage<'_> {
             let names = parts::names(&strangers);
             let verb = if strangers.len() == 1 { "has" } else { "have" };
             notices.push(format!(
-                "{names} {verb} no agent: what happens there is only seen from outside"
+                "{names} {verb} no agent: Quorate knows only what other nodes report"
             ));
         }
         notices.extend(status.findings.iter().cloned());
         if status.incident_steps_waiting > 0 {
-            let waiting = "What is newer is not on the collector's disk yet, and not shown";
+            let waiting = "Newer changes are not shown: the collector has not saved them yet";
             notices.push(waiting.to_owned());
         }
         notices

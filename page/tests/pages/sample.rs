@@ -219,7 +219,7 @@ fn status(nodes: &[String], links: usize) -> v1::ClusterStatus {
             name: name.to_owned(),
         }),
         is_authority: true,
-        votes: vec![votes(count, count, format!("all {count} nodes say so"))],
+        votes: vec![votes(count, count, format!("all {count} nodes agree"))],
         link_matrix: Some(v1::LinkMatrix {
             nodes: nodes.to_vec(),
             links: (0..)

@@ -36,7 +36,7 @@ pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
     let late_ms = entry.kept_unix_ms.saturating_sub(at);
     if late_ms > LATE_MS {
         let late = terminal::age(late_ms.unsigned_abs());
-        let _ = write!(line, " (told {late} later)");
+        let _ = write!(line, " (arrived {late} later)");
     }
     let wrapped = terminal::wrap(&line, INDENT, width);
     let text = wrapped.trim_end_matches('\n');
@@ -137,7 +137,7 @@ mod tests {
         late.sentence = "x\x1b[2J".to_owned();
         check(
             &late,
-            "  pve-03    kernel     x\\u{1b}[2J (told 12 min later)\n",
+            "  pve-03    kernel     x\\u{1b}[2J (arrived 12 min later)\n",
         );
     }
 

@@ -23,9 +23,9 @@ const MOST_LINES: u32 = 10_000;
 
 /// Show what happened, line by line
 ///
-/// Lines of journals, changes on nodes, and steps of incidents, newest last. All of it is on the collector's disk: what it keeps (90 days by default), in the order in which it was kept. The time
-/// is the node's own, in the time zone of this terminal; what came more than 5 minutes late says so. With --follow it
-/// goes on until it is ended (Ctrl-C), also over a restart of the collector: nothing comes twice or is left out.
+/// Shows journal lines, changes on nodes and incident updates in the order of arrival, newest last. The collector
+/// keeps them for 90 days by default. Times come from each node's clock, in your time zone. Events that arrived
+/// over 5 minutes late are marked. --follow survives a restart of the collector without gaps or repeats.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -35,7 +35,7 @@ Examples:
   quorate events --since '2026-11-21 14:00' --json | jq -r .sentence
 
 Exit codes:
-   0  all that was asked for was shown
+   0  the events were shown
    3  no answer, or it broke off: no operator's file, no collector that
       answers, an unknown cluster or node
   64  wrong usage")]
@@ -43,7 +43,7 @@ pub(crate) struct Args {
     /// Only the newest N, up to 10000; `all` from the first one kept [default: 50, or all with --since]
     #[arg(short = 'n', long, value_name = "N", value_parser = lines)]
     lines: Option<LineLimit>,
-    /// Only what the collector took since then: 10min, 2h, 3d, '2026-11-21 14:00', 2026-11-21T14:00:00Z
+    /// Only events that arrived since then: 10min, 2h, 3d, '2026-11-21 14:00', 2026-11-21T14:00:00Z
     #[arg(long, value_name = "WHEN", value_parser = since::parse)]
     since: Option<jiff::Timestamp>,
     /// Only of this node: its events, and the incidents about it
@@ -54,10 +54,10 @@ pub(crate) struct Args {
         hide_default_value = true
     )]
     node: String,
-    /// Go on with what happens from now on
+    /// Keep printing new events, until Ctrl-C
     #[arg(short, long)]
     follow: bool,
-    /// The cluster, by name or id, where the collector has several
+    /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
         value_name = "CLUSTER",
@@ -115,7 +115,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     match read(args) {
         Ok(written) => match written {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-                terminal::print_error(&format!("the answer cannot be written: {error}"));
+                terminal::print_error(&format!("cannot write the output: {error}"));
                 ExitCode::from(exit::UNKNOWN)
             }
             // A reader that has enough (`| head`) is no failure.

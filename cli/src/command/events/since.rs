@@ -60,6 +60,6 @@ mod tests {
     #[test]
     fn what_is_no_moment_is_refused_with_examples() {
         let error = parse_at("yesterdayish", &Zoned::now()).unwrap_err();
-        assert!(error.contains("10min, 2h, 3d"), "{error}");
+        expect_test::expect!["how long ago (10min, 2h, 3d) or a date and time (2026-11-21, '2026-11-21 14:00', 2026-11-21T14:00:00Z)"].assert_eq(&error);
     }
 }

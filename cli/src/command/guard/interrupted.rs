@@ -104,7 +104,7 @@ fn leave(args: &Args, client: &Client, told: &GuardProgress, name: &str) -> ! {
     };
     if lease.is_empty() {
         outcome.sentence = format!(
-            "interrupted by {name} before the command was run; whether the lease was taken, `quorate maintenance list` says"
+            "interrupted by {name} before the command was run; `quorate maintenance list` shows if the maintenance began"
         );
     } else {
         let said = client.say(&v1::SayRequest {
@@ -114,15 +114,15 @@ fn leave(args: &Args, client: &Client, told: &GuardProgress, name: &str) -> ! {
         });
         let not_said = match said {
             Ok(answer) if answer.is_done => String::new(),
-            Ok(_) => "; the collector did not take that down".to_owned(),
+            Ok(_) => "; the collector did not record that".to_owned(),
             Err(error) => format!(
                 "; the collector was not told: {}",
                 terminal::foreign(&terminal::with_causes(&error))
             ),
         };
         outcome.sentence = format!(
-            "interrupted by {name} while {doing}: the lease stays and keeps everybody else back{not_said}. `quorate \
-             maintenance list` says what {node} lacks; `quorate maintenance end {node}` gives the lease back"
+            "interrupted by {name} while {doing}: the maintenance stays open and blocks other maintenance{not_said}. \
+             `quorate maintenance list` shows why {node} is not ready; `quorate maintenance end {node}` ends it"
         );
         outcome.lease = Some(lease);
         outcome.is_lease_held = Some(true);

@@ -11,9 +11,8 @@ use crate::{answer, terminal};
 
 /// Show what is wrong, each cause once, and what to do
 ///
-/// With a NUMBER that incident is opened up: its effects, its evidence with the age of each, what to do, the way back,
-/// and what happened to it. It judges nothing: the exit code says only whether there is an answer. Times are in the time
-/// zone of this terminal, in the JSON in UTC.
+/// With a NUMBER, shows that incident in full: effects, evidence, what to do, and history. The exit code says
+/// only if the collector answered. Times are in your time zone; JSON has UTC.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -27,18 +26,18 @@ Exit codes:
       cluster, no incident of this number
   64  wrong usage")]
 pub(crate) struct Args {
-    /// Only this one, open or over, and all that is known of it
+    /// Show this incident in full, open or ended
     #[arg(value_name = "NUMBER", value_parser = number)]
     number: Option<u64>,
     /// Only this cluster, by name or id
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
-    /// Those that are over too, and those that another one hides
+    /// Also show ended incidents, and those caused by another one
     #[arg(long)]
     all: bool,
     #[command(flatten)]
     whom: ClientArgs,
-    /// Print one JSON object; it always holds all that were asked for, and of a NUMBER its effects too
+    /// Print one JSON object; with a NUMBER it includes the effects
     #[arg(long)]
     json: bool,
 }
@@ -57,8 +56,8 @@ enum IncidentsError {
     #[error(transparent)]
     NoAnswer(#[from] ClientError),
     #[error(
-        "there is no incident #{number}, or it was over long ago; {}",
-        if open.is_empty() { "none is open".to_owned() } else { format!("open are {}", open.join(", ")) }
+        "there is no incident #{number}, or it ended long ago; {}",
+        if open.is_empty() { "none is open".to_owned() } else { format!("open incidents: {}", open.join(", ")) }
     )]
     NoSuchNumber { number: u64, open: Vec<String> },
 }

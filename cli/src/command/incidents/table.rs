@@ -60,11 +60,11 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
         match effects(status, one).count() {
             0 => {}
             1 => tell(&format!(
-                "1 more is only its effect: quorate incidents {} shows it",
+                "it causes 1 more incident: see quorate incidents {}",
                 one.number
             )),
             many => tell(&format!(
-                "{many} more are only its effects: quorate incidents {} shows them",
+                "it causes {many} more incidents: see quorate incidents {}",
                 one.number
             )),
         }
@@ -79,7 +79,7 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
             tell(&terminal::foreign(&one.remedy));
         }
         if !one.way_back.is_empty() {
-            tell(&format!("Way back: {}", terminal::foreign(&one.way_back)));
+            tell(&format!("To undo: {}", terminal::foreign(&one.way_back)));
         }
     }
 }
@@ -103,7 +103,7 @@ pub(super) fn of_one(
                 || format!("#{cause}"),
                 |other| format!("#{}: {}", other.number, terminal::foreign(&other.sentence)),
             );
-        tell(&format!("it is only an effect of {cause}"));
+        tell(&format!("caused by {cause}"));
     }
     tell(&format!(
         "found by the rule {}: `quorate explain {}` says what it means",
@@ -116,7 +116,7 @@ pub(super) fn of_one(
     section("Evidence", seen, width, &mut text);
     let line = |line: &str| Some(terminal::foreign(line)).filter(|line| !line.is_empty());
     section("What to do", line(&one.remedy), width, &mut text);
-    section("Way back", line(&one.way_back), width, &mut text);
+    section("To undo", line(&one.way_back), width, &mut text);
     section(
         "Effects",
         effects(status, one).map(|other| headline(other, 0)),
@@ -152,7 +152,7 @@ fn section(
 
 fn waiting(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
     if status.incident_steps_waiting > 0 {
-        let line = "  what is newer is not on the collector's disk yet, and not shown";
+        let line = "  newer changes are not shown: the collector has not saved them yet";
         text.push_str(&styled(&terminal::wrap(line, 4, width), DOUBTFUL));
     }
 }
@@ -210,7 +210,7 @@ fn since(one: &v1::Incident) -> String {
         }
     }
     if one.closed_unix_ms.is_none() && !one.is_found {
-        line.push_str(", not found now: it may be over soon, or it cannot be looked at");
+        line.push_str(", unconfirmed: it has just ended, or its node does not report");
     }
     line
 }

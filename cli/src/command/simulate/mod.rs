@@ -19,7 +19,7 @@ use crate::exit;
 use crate::terminal::{print, print_error};
 use steps::StepArgs;
 
-/// Play failures from a corosync.conf alone, without a collector
+/// Simulate failures from a corosync.conf, without a collector
 ///
 /// All nodes of the configuration run at the start and see each other; a qdevice, if there is one, votes as its
 /// algorithm says. Steps are taken in the order given, and each is settled before the next: the window of
@@ -38,7 +38,7 @@ Exit codes:
       corosync refuses, an unknown node
   64  wrong usage")]
 pub(crate) struct Args {
-    /// The corosync.conf to play
+    /// The corosync.conf to simulate
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub(crate) struct Args {
 enum SimulationError {
     #[error("{} cannot be read: {}", path.display(), hint(source))]
     Read { path: PathBuf, source: io::Error },
-    #[error("{} is no corosync.conf: {source}", path.display())]
+    #[error("{} is not a valid corosync.conf: {source}", path.display())]
     NotAConf { path: PathBuf, source: Unreadable },
     #[error("corosync would refuse {}: {}", path.display(), list_bad_lines(bad_lines))]
     BadLines {
@@ -65,7 +65,7 @@ enum SimulationError {
     },
     #[error(
         "{} {}: {source}",
-        if source.is_corosyncs() { "corosync would refuse" } else { "nobody can say what corosync would do with" },
+        if source.is_corosyncs() { "corosync would refuse" } else { "cannot predict what corosync would do with" },
         path.display()
     )]
     Refused {
@@ -142,7 +142,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             Err(error) => {
                 // Whoever closed the pipe knows; everything else is worth a word.
                 if error.kind() != ErrorKind::BrokenPipe {
-                    print_error(&format!("the answer cannot be written: {error}"));
+                    print_error(&format!("cannot write the output: {error}"));
                 }
                 ExitCode::from(exit::UNKNOWN)
             }

@@ -17,7 +17,7 @@ const FLAGS: &[(&str, Option<&str>, &str)] = &[
     (
         "down",
         Some("IDS"),
-        "These nodes are lost together, without a word: power, crash, fence",
+        "These nodes fail at once: power loss, crash, fence",
     ),
     (
         "leave",
@@ -32,7 +32,7 @@ const FLAGS: &[(&str, Option<&str>, &str)] = &[
     (
         "split",
         Some("IDS/IDS"),
-        "The network falls apart into these groups; nodes in none stay together",
+        "The network splits into these groups; all other nodes stay together",
     ),
     (
         "join",
@@ -42,7 +42,7 @@ const FLAGS: &[(&str, Option<&str>, &str)] = &[
     (
         "qdevice",
         Some("on|off"),
-        "The qdevice is reached by everybody, or by nobody",
+        "All nodes reach the qdevice, or none does",
     ),
     (
         "expected",

@@ -36,7 +36,7 @@ pub(super) fn of_played(played: &Simulation) -> String {
         let step = stage.step.as_deref().unwrap_or("start");
         let _ = writeln!(text, "\n{HEAD}{step}{HEAD:#}");
         if nodes.is_empty() {
-            text.push_str("  nobody runs\n");
+            text.push_str("  no node runs\n");
             continue;
         }
         let _ = writeln!(

@@ -58,8 +58,8 @@ impl LinkMark {
         Some(match self {
             Self::Connected => "+ connected",
             Self::Disconnected => "- not connected",
-            Self::OnlyThere => "> only this way",
-            Self::OnlyBack => "< only the other way",
+            Self::OnlyThere => "> one-way (row hears column, not the reverse)",
+            Self::OnlyBack => "< one-way (row does not hear column)",
             Self::Unknown => "? unknown",
             Self::NotConfigured => "blank: no such link",
             Self::Same => return None,
@@ -162,16 +162,16 @@ impl<'a> MatrixView<'a> {
         };
         let (both, there) = (of(LinkMark::Connected), of(LinkMark::OnlyThere));
         let mut line = format!(
-            "  link {}: {} has {} of {} nodes connected",
+            "  link {}: {} hears {} of {} nodes",
             ways.link,
             self.matrix.nodes.get(from).map_or("", String::as_str),
             both.len() + there.len(),
             count - 1 - of(LinkMark::NotConfigured).len(),
         );
         for (words, nodes) in [
-            ("not", of(LinkMark::Disconnected)),
-            ("not, but the other way round,", of(LinkMark::OnlyBack)),
-            ("but not the other way round", there),
+            ("not connected to", of(LinkMark::Disconnected)),
+            ("one-way, does not hear", of(LinkMark::OnlyBack)),
+            ("one-way, is not heard by", there),
             ("unknown", of(LinkMark::Unknown)),
         ] {
             if !nodes.is_empty() {

@@ -19,9 +19,9 @@ const NO_TERMINAL: usize = 80;
 
 /// Show the cluster at a glance; `quorate` alone does the same
 ///
-/// Votes, open incidents, links between all nodes, bonds. It judges nothing: the exit code says only whether the collector answered. What was not read, or was read too long
-/// ago, is printed as unknown. Chats at which no alert arrives are named. In the matrix of links a row says whom its node has connected, a letter for each other
-/// node; its last line says what the letters mean.
+/// Shows votes, open incidents, corosync links, bonds, and receivers that get no alerts. Missing or old data
+/// shows as unknown. In the link matrix, each row shows which other nodes that node hears. The exit code says
+/// only if the collector answered.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -66,7 +66,7 @@ fn legend(matrix: &MatrixView<'_>, width: usize) -> String {
     if legend.is_empty() {
         return String::new();
     }
-    terminal::wrap(&format!("  {legend}"), INDENT, Some(width))
+    terminal::wrap(&format!("  corosync links: {legend}"), INDENT, Some(width))
 }
 
 /// The links for themselves, and what there is to say of nodes.
@@ -127,7 +127,7 @@ fn remarkable(rows: &[NodeRow<'_>], width: usize) -> String {
             1 => ", the one port of their bonds is up".to_owned(),
             ports => format!(", all {ports} ports of their bonds are up"),
         };
-        let line = format!("  {which} heard and quorate{bonds}");
+        let line = format!("  {which} reporting and quorate{bonds}");
         text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     }
     text
@@ -152,13 +152,13 @@ fn facts(row: &NodeRow<'_>) -> Vec<String> {
     let mut facts = Vec::new();
     match node.standing() {
         v1::Standing::Connected => {}
-        v1::Standing::NeverHeard => facts.push("never heard".to_owned()),
+        v1::Standing::NeverHeard => facts.push("never reported".to_owned()),
         _ => facts.push(heard(node).0),
     }
     match node.quorate.filter(|_| is_fresh(node)) {
         Some(true) => {}
         Some(false) => facts.push("not quorate".to_owned()),
-        None => facts.push("unknown whether it is quorate".to_owned()),
+        None => facts.push("quorum unknown".to_owned()),
     }
     match &node.bonds {
         Some(known) if are_whole(known) => {}

@@ -32,7 +32,7 @@ pub(super) fn failing(receivers: Option<&ReceiverStates>, now: Timestamp) -> Vec
         None | Some(ReceiverStates::NotTold) => Vec::new(),
         Some(ReceiverStates::Unknown { why }) => {
             let line = format!(
-                "the delivery of alerts is unknown: {}",
+                "cannot tell if alerts are delivered: {}",
                 terminal::foreign(why)
             );
             vec![line]
@@ -104,9 +104,8 @@ mod tests {
         assert_eq!(failing(Some(&ReceiverStates::NotTold), now), [""; 0]);
         assert_eq!(failing(None, now), [""; 0]);
         let why = "it ended".to_owned();
-        assert_eq!(
-            failing(Some(&ReceiverStates::Unknown { why }), now),
-            ["the delivery of alerts is unknown: it ended"]
-        );
+        let lines = failing(Some(&ReceiverStates::Unknown { why }), now);
+        expect_test::expect!["cannot tell if alerts are delivered: it ended"]
+            .assert_eq(&lines.join("\n"));
     }
 }

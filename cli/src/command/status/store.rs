@@ -19,7 +19,7 @@ pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
     };
     if let Some(why) = &store.trouble {
         lines.push(format!(
-            "! the store is away, and every verdict is UNKNOWN: {why}"
+            "! PostgreSQL does not answer, so every verdict is UNKNOWN: {why}"
         ));
     } else {
         lines.push(format!(

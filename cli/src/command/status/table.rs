@@ -150,7 +150,7 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     }
     text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     if status.incident_steps_waiting > 0 {
-        let line = "  ! what is newer is not on the collector's disk yet, and not shown";
+        let line = "  ! newer changes are not shown: the collector has not saved them yet";
         push(text, line, INDENT * 2, width, DOUBTFUL);
     }
     // What is worst is told also if it cannot be looked at.
@@ -165,7 +165,7 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     }
     not_found_now(not_found.len(), width, text);
     if !weak_points.is_empty() {
-        text.push_str("  weak points (only in the weekly message):\n");
+        text.push_str("  weak points (not urgent):\n");
     }
     for one in weak_points {
         let line = format!("  - {} (#{})", terminal::foreign(&one.sentence), one.number);
@@ -181,9 +181,11 @@ fn is_weak_point(one: &v1::Incident) -> bool {
 fn not_found_now(count: usize, width: usize, text: &mut String) {
     let line = match count {
         0 => return,
-        1 => "  1 more may be over, or cannot be seen now".to_owned(),
+        1 => "1 more is unconfirmed: it has just ended, or its node does not report".to_owned(),
         many => {
-            format!("  {many} more may be over, or cannot be seen now")
+            format!(
+                "{many} more are unconfirmed: they have just ended, or their nodes do not report"
+            )
         }
     };
     push(text, &line, INDENT * 2, width, DOUBTFUL);
@@ -208,7 +210,7 @@ fn incident(one: &v1::Incident, effects: usize, width: usize, text: &mut String)
     let said = [
         (one.acknowledgement.is_some(), " (acknowledged)"),
         (one.silence.is_some(), " (silenced)"),
-        (!one.is_found, " (may be over)"),
+        (!one.is_found, " (unconfirmed)"),
     ];
     line.extend(
         said.iter()

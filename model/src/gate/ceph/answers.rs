@@ -61,7 +61,7 @@ pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> A
     let age_ms = scene.now.mono_ms.checked_sub(answer.asked_at_ms);
     if age_ms.is_none_or(|age_ms| age_ms > OLDEST_ANSWER_MS) {
         return AnswerState::None(format!(
-            "the answer that {node} brought is older than {} s",
+            "the answer from {node} is older than {} s",
             OLDEST_ANSWER_MS / 1_000
         ));
     }
@@ -73,12 +73,12 @@ pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> A
     let is_other = said.what != question.what.kind();
     match said.ok {
         _ if is_other || (!ids.is_empty() && ids != question.ids) => {
-            AnswerState::None(format!("the answer that {node} brought is about others"))
+            AnswerState::None(format!("the answer from {node} is about other daemons"))
         }
         // A no need not name whom it is about; a yes that does not is none.
         Some(false) => AnswerState::No(answer, said),
         Some(true) if ids.is_empty() => {
-            AnswerState::None(format!("the answer that {node} brought names no daemon"))
+            AnswerState::None(format!("the answer from {node} names no daemon"))
         }
         Some(true) => AnswerState::Yes(answer),
         None if said.text.is_empty() => {

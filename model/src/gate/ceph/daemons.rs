@@ -28,12 +28,12 @@ impl<'a> DaemonList<'a> {
             let gap = if case.is_whole(node, Family::Ceph) {
                 gap(ceph)
             } else {
-                Some("parts of what is told of Ceph could not be read".to_owned())
+                Some("a part of Ceph's state could not be read".to_owned())
             };
             match gap {
                 None => listing.is_whole = true,
                 Some(gap) if listing.gap.is_none() => {
-                    listing.gap = Some(format!("{gap}, as {} tells", node.name()));
+                    listing.gap = Some(format!("{gap}, reports {}", node.name()));
                 }
                 Some(_) => {}
             }
@@ -69,7 +69,7 @@ impl<'a> DaemonList<'a> {
         let mut targets = case.targets().filter(|node| node.ceph().is_some());
         let bare = targets.find(|node| !self.daemons.iter().any(|it| is_on(it, node.name())))?;
         Some(format!(
-            "no daemon is listed on {}, and {} on {:?}, which is no node of the cluster",
+            "no daemon is listed on {}, and {} on {:?}, which is not a node of the cluster",
             bare.name(),
             stranger.id,
             stranger.host

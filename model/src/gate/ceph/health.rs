@@ -36,7 +36,7 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     let Some((node, health, status)) = newest(case) else {
         let sentence = "there is no recent data on Ceph's health, so it was not checked";
         let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, sentence.to_owned());
-        return vec![reason.remedy("`ceph health detail` on a node that stays.")];
+        return vec![reason.remedy("Run `ceph health detail` on another node.")];
     };
     let seen = |words: &str| case.evidence(node, Family::Ceph, words);
     let checks = health.checks.iter();
@@ -44,11 +44,11 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
         .map(|(name, check)| complaint(name, check).seen(seen(name)))
         .collect();
     if reasons.is_empty() && *status != HealthStatus::Ok {
-        let sentence = format!("Ceph says {status} and not why");
+        let sentence = format!("Ceph says {status} without a reason");
         let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, sentence);
         reasons.push(
             reason
-                .remedy("`ceph health detail` says more.")
+                .remedy("Run `ceph health detail`.")
                 .seen(seen(status.as_str())),
         );
     }
@@ -80,7 +80,7 @@ fn complaint(name: &str, check: &HealthCheck) -> Reason {
     if is_usual && *severity == HealthStatus::Warn {
         return Reason::note(ReasonKind::CephHealth, subject, sentence);
     }
-    let remedy = "`ceph health detail` says more. Wait until it is mended: what fails meanwhile is one more.";
+    let remedy = "Run `ceph health detail`, and fix that first if you can: Ceph has less redundancy while a node is down.";
     Reason::warning(ReasonKind::CephHealth, subject, sentence).remedy(remedy)
 }
 

@@ -67,7 +67,7 @@ fn unread(case: &Case<'_>) -> impl Iterator<Item = Reason> {
             sentence,
         );
         reason.remedy(format!(
-            "`quorate-agent snapshot` on {name} says what cannot be read, and why."
+            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
         ))
     })
 }
@@ -92,8 +92,8 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     let sentence = format!("the Ceph daemons on {names} are unknown: {why}");
     let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), sentence);
     Some(reason.remedy(
-        "`ceph node ls` lists them; `quorate-agent snapshot` on a node that has Ceph says what cannot be read. Agents of an \
-         older version do not tell of them.",
+        "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read. \
+         Upgrade old agents: they do not report daemons.",
     ))
 }
 
@@ -101,12 +101,12 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
 fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
     let names = case.request.names();
     let missing = |kind, why: String| {
-        let sentence = format!("Ceph has not said that {question} on {names} can stop: {why}");
+        let sentence = format!("Ceph has not confirmed that {question} on {names} can stop: {why}");
         Reason::missing(kind, subject(case), sentence).remedy(by_hand(question))
     };
     if question.ids.len() > MOST_DAEMONS {
         let why = format!(
-            "{} daemons are more than the {MOST_DAEMONS} that one question can name",
+            "{} daemons are too many for one check; the limit is {MOST_DAEMONS}",
             question.ids.len()
         );
         return missing(ReasonKind::CephNotAsked, why);
@@ -114,7 +114,7 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
     match latest_answer(case.scene, question) {
         AnswerState::NotAsked => {
             let why = match askable(case).next() {
-                Some(_) => "its ok-to-stop check has not run",
+                Some(_) => "it was not asked yet (ok-to-stop)",
                 None => "no other node with Ceph can ask it",
             };
             missing(ReasonKind::CephNotAsked, why.to_owned())
@@ -165,8 +165,12 @@ fn words(said: &OkToStop) -> String {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    let groups = (!few.is_empty())
-        .then(|| format!("placement groups that would wait: {}{more}", few.join(", ")));
+    let groups = (!few.is_empty()).then(|| {
+        format!(
+            "placement groups that would block I/O: {}{more}",
+            few.join(", ")
+        )
+    });
     let words: Vec<String> = text.into_iter().chain(groups).collect();
     if words.is_empty() {
         return "it does not say why".to_owned();
@@ -174,34 +178,36 @@ fn words(said: &OkToStop) -> String {
     words.join("; ")
 }
 
-fn by_hand(question: &CephQuestion) -> &'static str {
-    match question.what {
-        CephDaemons::Mon => {
-            "Ask on a node that stays: `ceph mon ok-to-stop NAME…`, with names that `ceph mon dump` lists, and `ceph -s`."
-        }
-        CephDaemons::Osd => "Ask on a node that stays: `ceph osd ok-to-stop ID…`, and `ceph -s`.",
-        CephDaemons::Mds => {
-            "Ask on a node that stays: `ceph mds ok-to-stop NAME…`, and `ceph fs status`."
-        }
-    }
+/// The same question as a command to type; it only reads.
+fn by_hand(question: &CephQuestion) -> String {
+    let daemons = match question.what {
+        CephDaemons::Mon => "mon",
+        CephDaemons::Osd => "osd",
+        CephDaemons::Mds => "mds",
+    };
+    let ids: Vec<&str> = question.ids.iter().map(String::as_str).collect();
+    format!(
+        "Run `quorate check` again, or ask Ceph yourself: `ceph {daemons} ok-to-stop {}` (it stops nothing). \
+         Go on only if Ceph agrees; if it does not answer, check `ceph -s`.",
+        ids.join(" ")
+    )
 }
 
 /// What to do, and how to undo it.
 fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
     match what {
         CephDaemons::Mon => (
-            "Bring the other monitors into the quorum (`ceph quorum_status`), or create one more on a node that stays: \
-             `pveceph mon create`.",
+            "Bring the other monitors into the quorum (`ceph quorum_status`), or create one more on another node: `pveceph mon create`.",
             "`pveceph mon destroy NODE` removes the one that was created.",
         ),
         CephDaemons::Osd => (
-            "`ceph -s` shows what is amiss: start OSDs that are down elsewhere and wait until all placement groups are \
-             active+clean. `noout` changes nothing of it. A pool without a copy to spare (`ceph osd pool ls detail`: size, \
-             min_size) can never do without.",
-            "Waiting changes nothing.",
+            "Check `ceph -s`. Start the OSDs that are down, and wait until all placement groups are active+clean. \
+             `noout` does not help. A pool whose size equals its min_size cannot lose any OSD (`ceph osd pool ls \
+             detail`).",
+            "Nothing to undo.",
         ),
         CephDaemons::Mds => (
-            "Start a standby on a node that stays, or create one: `pveceph mds create`.",
+            "Start a standby on another node, or create one: `pveceph mds create`.",
             "`pveceph mds destroy NAME` removes the one that was created.",
         ),
     }
@@ -215,13 +221,13 @@ fn managers(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
         return None;
     }
     let sentence = format!(
-        "{} has the only manager of Ceph: meanwhile nothing is counted, and Ceph cannot be asked about OSDs",
+        "{} runs the only Ceph manager: without it Ceph has no statistics, and cannot say if OSDs are safe to stop",
         enumerated(nodes)
     );
     let reason = Reason::warning(ReasonKind::CephManager, subject(case), sentence);
     Some(
         reason
-            .remedy("`pveceph mgr create` on a node that stays.")
+            .remedy("Run `pveceph mgr create` on another node.")
             .way_back("`pveceph mgr destroy NODE` removes it."),
     )
 }

@@ -36,7 +36,7 @@ pub(super) fn evaluate(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason>
             "{} would lose Ceph's network without {names}",
             enumerated(&lost)
         );
-        let remedy = "Give them a second way: a bond with a port on another switch. Or take these nodes down before.";
+        let remedy = "Give them a second path: a bond with a port on another switch. Or shut these nodes down first.";
         reasons
             .push(Reason::blocker(ReasonKind::CephNotOk, Thing::Cluster, sentence).remedy(remedy));
     }
@@ -45,8 +45,8 @@ pub(super) fn evaluate(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason>
             "{} might lose Ceph's network without {names}: its addresses or switches are unknown",
             enumerated(&unknown)
         );
-        let remedy = "Name `public_network` and `cluster_network` in ceph.conf, and in collector.toml the switches (`[[switch]]`) \
-                      that LLDP does not tell.";
+        let remedy = "Set `public_network` and `cluster_network` in ceph.conf. Install lldpd, or list the switches as \
+         `[[switch]]` in collector.toml.";
         reasons.push(
             Reason::missing(ReasonKind::CephNotAsked, Thing::Cluster, sentence).remedy(remedy),
         );

@@ -62,7 +62,7 @@ fn a_node_that_is_off_for_good_keeps_nobody_back_once_that_is_accepted() {
     expect(&verdict, Answer::Go, ReasonKind::NodeDown);
     let note = verdict.of_weight(Weight::Note);
     let mut of_kind = note.filter(|note| note.kind == ReasonKind::NodeDown);
-    expect!["pve-08 is already down or cut off; this would be the second node; accepted until 2027-02-14 08:00 UTC by operator anna: a spare, switched off"].assert_eq(&of_kind.next().unwrap().sentence);
+    expect!["pve-08 is already down or cut off; this would be the second node down; accepted until 2027-02-14 08:00 UTC by operator anna: a spare, switched off"].assert_eq(&of_kind.next().unwrap().sentence);
     // Another one that is away is news, and votes are votes.
     world.leave(7);
     expect(
@@ -127,7 +127,7 @@ fn only_what_is_there_now_can_be_accepted() {
         &world,
         &asked,
         &expect![[r#"
-            NO-GO - "votes-short" cannot be accepted; what can be is node-down, redundancy, no-backup-seen
+            NO-GO - "votes-short" cannot be accepted; choose from node-down, redundancy, no-backup-seen
         "#]],
     );
     for until_unix_ms in [0, world.now.unix_ms, i64::MAX] {

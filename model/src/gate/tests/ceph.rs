@@ -125,7 +125,7 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
     let mut world = with_ceph();
     let not_asked = reboot(&world, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
-    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not said that monitor pve-03 on pve-03 can stop: its ok-to-stop check has not run (and 1 more)"].assert_eq(&not_asked.sentence);
+    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not confirmed that monitor pve-03 on pve-03 can stop: it was not asked yet (ok-to-stop) (and 1 more)"].assert_eq(&not_asked.sentence);
     yes(&mut world, CephDaemons::Osd, &["4", "5"]);
     expect(
         &reboot(&world, "pve-03"),
@@ -162,7 +162,7 @@ fn a_no_of_ceph_is_no_go_in_its_own_words() {
     answer(&mut world, CephDaemons::Osd, &osds, Ok(no.clone()));
     let verdict = reboot(&world, "pve-03");
     expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
-    expect!["Ceph says that OSDs 4 and 5 on pve-03 cannot stop now: Error EBUSY: unsafe to stop osd(s) at this time; placement groups that would wait: 1.0, 1.1, 1.2, 1.3, 1.4 and 2 more"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
+    expect!["Ceph says that OSDs 4 and 5 on pve-03 cannot stop now: Error EBUSY: unsafe to stop osd(s) at this time; placement groups that would block I/O: 1.0, 1.1, 1.2, 1.3, 1.4 and 2 more"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
     let blocker = verdict.of_weight(Weight::Blocker).next().unwrap();
     assert!(!blocker.remedy.is_empty() && !blocker.way_back.is_empty());
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
@@ -196,14 +196,14 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(yes()),
         OLDEST_ANSWER_MS + 1,
         &expect![[r#"
-            Ceph has not said that OSDs 8 and 9 on pve-05 can stop: the answer that pve-05 brought is older than 20 s
+            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 is older than 20 s
         "#]],
     );
     check_no_answer(
         Err("pve-01 did not answer within 4 s".to_owned()),
         0,
         &expect![[r#"
-            Ceph has not said that OSDs 8 and 9 on pve-05 can stop: pve-01 did not answer within 4 s
+            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: pve-01 did not answer within 4 s
         "#]],
     );
     let mut of_others = yes();
@@ -212,7 +212,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(of_others),
         0,
         &expect![[r#"
-            Ceph has not said that OSDs 8 and 9 on pve-05 can stop: the answer that pve-05 brought is about others
+            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 is about other daemons
         "#]],
     );
     let mut of_others = yes();
@@ -221,7 +221,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(of_others),
         0,
         &expect![[r#"
-            Ceph has not said that OSDs 8 and 9 on pve-05 can stop: the answer that pve-05 brought is about others
+            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 is about other daemons
         "#]],
     );
     let mut of_nobody = yes();
@@ -230,7 +230,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(of_nobody),
         0,
         &expect![[r#"
-            Ceph has not said that OSDs 8 and 9 on pve-05 can stop: the answer that pve-05 brought names no daemon
+            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 names no daemon
         "#]],
     );
     let text = "Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions";
@@ -239,7 +239,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(unclear),
         0,
         &expect![[r#"
-            Ceph has not said that OSDs 8 and 9 on pve-05 can stop: asked on pve-05, Ceph cannot say: Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions
+            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: asked on pve-05, Ceph cannot say: Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions
         "#]],
     );
 }
@@ -321,8 +321,7 @@ fn where_nobody_who_stays_has_ceph_nobody_can_ask() {
     }
     assert_eq!(asked(&world, &["pve-05"], Action::Reboot), None);
     let told = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
-    expect![[r#"
-        Ceph has not said that OSDs 8 and 9 on pve-05 can stop: no other node with Ceph can ask it"#]]
+    expect!["Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: no other node with Ceph can ask it"]
     .assert_eq(&told[0]);
 }
 
@@ -340,7 +339,7 @@ fn more_osds_than_can_be_asked_about_at_once_are_unknown() {
         ceph.osdmap.as_mut().unwrap().num_osds = Some(80);
     });
     let told = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
-    expect!["Ceph has not said that OSDs 8, 9, 10, 11, 12, 13, 14, 15 and 64 more on pve-05 can stop: 72 daemons are more than the 64 that one question can name"].assert_eq(&told[0]);
+    expect!["Ceph has not confirmed that OSDs 8, 9, 10, 11, 12, 13, 14, 15 and 64 more on pve-05 can stop: 72 daemons are too many for one check; the limit is 64"].assert_eq(&told[0]);
 }
 
 fn complains(world: &mut World, name: &str, severity: &HealthStatus, summary: &str) {

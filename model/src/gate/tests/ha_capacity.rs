@@ -43,8 +43,9 @@ fn a_service_that_fits_elsewhere_is_a_note() {
 fn a_service_that_is_larger_than_what_is_free_anywhere_is_a_warning() {
     let mut world = failover(64);
     world.edit("pve-02", |report| report.host = known(free_memory(40)));
-    expect![[r#"
-        no other node has enough free memory for vm:100 (64.0 GiB): pve-02 has most, 40.0 GiB"#]]
+    expect![
+        "no other node has enough free memory for vm:100 (64.0 GiB): pve-02 has the most, 40.0 GiB"
+    ]
     .assert_eq(&nowhere(&world));
     world.edit_all(|_, report| report.host = Reading::NeverHeard);
     expect!["no other node has enough free memory for vm:100 (64.0 GiB): no node that can run it reports its memory"].assert_eq(&nowhere(&world));
@@ -68,7 +69,10 @@ fn what_comes_to_a_node_before_takes_its_room() {
         another.id = 101;
         guests.here.push(another);
     });
-    assert!(nowhere(&world).contains("vm:101 (20.0 GiB)"));
+    expect![
+        "no other node has enough free memory for vm:101 (20.0 GiB): pve-01 has the most, 12.0 GiB"
+    ]
+    .assert_eq(&nowhere(&world));
 }
 
 #[test]
@@ -81,7 +85,7 @@ fn a_service_that_is_tied_to_the_node_and_one_that_may_run_where_no_room_is_fit_
             device: Some("0000:01:00.0".to_owned()),
         }];
     });
-    expect!["no other node can run vm:100: it holds hostpci0 of the host"]
+    expect!["no other node can run vm:100: it uses hostpci0 of the host"]
         .assert_eq(&nowhere(&world));
 
     let mut world = failover(8);
@@ -98,7 +102,10 @@ fn a_service_that_is_tied_to_the_node_and_one_that_may_run_where_no_room_is_fit_
         };
         value(&mut report.ha).config.rules = Some(vec![rule]);
     });
-    assert!(nowhere(&world).ends_with("pve-02 has most, 4.0 GiB"));
+    expect![
+        "no other node has enough free memory for vm:100 (8.0 GiB): pve-02 has the most, 4.0 GiB"
+    ]
+    .assert_eq(&nowhere(&world));
 }
 
 /// Its one disk is on this storage, which pve-02 alone is seen to have besides.
@@ -153,7 +160,7 @@ fn a_copy_is_only_where_its_job_brings_it() {
         StorageKind::Zfs,
         &["pve-01", "pve-02", "pve-03"],
     );
-    expect!["no other node can run vm:100: its disk scsi0 is on this node alone"]
+    expect!["no other node can run vm:100: its disk scsi0 is on local storage"]
         .assert_eq(&nowhere(&world));
     world.edit("pve-03", |report| {
         let storage = value(&mut report.storage);
@@ -168,7 +175,10 @@ fn a_copy_is_only_where_its_job_brings_it() {
     });
     assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
     world.edit("pve-02", |report| report.host = known(free_memory(4)));
-    assert!(nowhere(&world).ends_with("pve-02 has most, 4.0 GiB"));
+    expect![
+        "no other node has enough free memory for vm:100 (8.0 GiB): pve-02 has the most, 4.0 GiB"
+    ]
+    .assert_eq(&nowhere(&world));
 }
 
 #[test]
@@ -224,7 +234,7 @@ fn a_rule_about_other_services_is_not_counted_and_said_so() {
         };
         value(&mut report.ha).config.rules = Some(vec![rule]);
     });
-    expect!["no other node can run vm:100: the HA rule apart may forbid it"]
+    expect!["no other node can run vm:100: the HA rule apart might forbid it"]
         .assert_eq(&nowhere(&world));
 }
 
@@ -240,6 +250,6 @@ fn when_the_node_dies_the_message_says_where_to_make_room() {
         .find(|found| found.rule == "corosync-node-left")
         .unwrap();
     expect![[r#"
-        pve-03 runs, and is cut off from the others: no room for 1 of its 1 HA guest (vm:100); 3 of 3 votes left, can lose 1 more
+        pve-03 runs, but is cut off from the others: no other node has memory for 1 HA guest (vm:100); 3 of 3 votes left, can lose 1 more
         Free 32 GiB on pve-02. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.sentence, left.remedy));
 }

@@ -88,7 +88,7 @@ fn one_incident_is_opened_up() {
             What to do
               Look at the switch: its power, its management page.
 
-            Way back
+            To undo
               Put the old cable back.
 
             Effects
@@ -107,8 +107,8 @@ fn one_incident_is_opened_up() {
             #8 warning: bond0 of pve-01 runs on 1 of 2 ports: eno2 is
               down
               since THEN
-              it is only an effect of #7: switch sw-a is gone: 2 nodes
-                have no carrier on their ports to it
+              caused by #7: switch sw-a is gone: 2 nodes have no carrier
+                on their ports to it
               found by the rule bond-degraded: `quorate explain
                 bond-degraded` says what it means
         "#]],
@@ -150,7 +150,7 @@ fn what_people_said_of_it_stands_with_it() {
             What to do
               Look at the switch: its power, its management page.
 
-            Way back
+            To undo
               Put the old cable back.
         "#]],
     );
@@ -169,17 +169,16 @@ fn the_list_has_each_cause_once() {
     check(
         &of_incidents(&answered, false, Some(60)),
         expect![[r#"
-        : 1 open incident
-          #7 critical: switch sw-a is gone: 2 nodes have no carrier
-            on their ports to it
-            since THEN, came back 2 times; quorate
-              explain bond-degraded
-            2 more are only its effects: quorate incidents 7 shows
-              them
-            pve-01: eno2: MII status down (3 s ago)
-            pve-02: eno2: MII status down (age unknown)
-            Look at the switch: its power, its management page.
-            Way back: Put the old cable back.
-    "#]],
+            : 1 open incident
+              #7 critical: switch sw-a is gone: 2 nodes have no carrier
+                on their ports to it
+                since THEN, came back 2 times; quorate
+                  explain bond-degraded
+                it causes 2 more incidents: see quorate incidents 7
+                pve-01: eno2: MII status down (3 s ago)
+                pve-02: eno2: MII status down (age unknown)
+                Look at the switch: its power, its management page.
+                To undo: Put the old cable back.
+        "#]],
     );
 }

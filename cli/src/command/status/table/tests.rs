@@ -65,7 +65,7 @@ fn cluster(names: &[String]) -> v1::ClusterStatus {
         quorate: true,
         whose: match count {
             1 => "pve-01 says so".to_owned(),
-            _ => format!("all {count} nodes say so"),
+            _ => format!("all {count} nodes agree"),
         },
         ..v1::VotesWord::default()
     };
@@ -152,12 +152,15 @@ fn what_is_known_or_silenced_is_told_and_says_so() {
         ..cluster(&names(1))
     };
     let text = plain(vec![cluster], 80);
-    for line in [
-        "  #4 critical: switch sw-a is gone (acknowledged)\n",
-        "  #5 critical: switch sw-b is gone (silenced) (may be over)\n",
-    ] {
-        assert!(text.contains(line), "{text}");
-    }
+    expect![[r#"
+        pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
+          2 open incidents; details: `quorate incidents NUMBER`
+          #4 critical: switch sw-a is gone (acknowledged)
+          #5 critical: switch sw-b is gone (silenced) (unconfirmed)
+          NODE    HEARD    QUORATE  BONDS
+          pve-01  1 s ago  yes      bond0 2/2 802.3ad
+    "#]]
+    .assert_eq(&text);
 }
 
 #[test]
@@ -171,8 +174,15 @@ fn how_the_cluster_is_built_is_a_list_and_no_incident() {
         ..cluster(&names(1))
     };
     let text = plain(vec![cluster], 80);
-    let expect = "  no open incident\n  weak points (only in the weekly message):\n  - corosync has one link (#6)\n";
-    assert!(text.contains(expect), "{text}");
+    expect![[r#"
+        pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
+          no open incident
+          weak points (not urgent):
+          - corosync has one link (#6)
+          NODE    HEARD    QUORATE  BONDS
+          pve-01  1 s ago  yes      bond0 2/2 802.3ad
+    "#]]
+    .assert_eq(&text);
 }
 
 #[test]
@@ -181,7 +191,7 @@ fn eight_healthy_nodes_fit_on_eighty_columns() {
         vec![cluster(&names(8))],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes say so)
+            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes agree)
               no open incident
                                         LINK 0           LINK 1
               NODE    HEARD    QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  BONDS
@@ -193,7 +203,7 @@ fn eight_healthy_nodes_fit_on_eighty_columns() {
               pve-06  1 s ago  yes      + + + + + . + +  + + + + + . + +  bond0 2/2 802.3ad
               pve-07  1 s ago  yes      + + + + + + . +  + + + + + + . +  bond0 2/2 802.3ad
               pve-08  1 s ago  yes      + + + + + + + .  + + + + + + + .  bond0 2/2 802.3ad
-              + connected
+              corosync links: + connected
         "#]],
     );
 }
@@ -237,7 +247,7 @@ fn troubled() -> v1::ClusterStatus {
     silent.standing = v1::Standing::Silent.into();
     silent.heard_ago_ms = Some(190_000);
     silent.bonds = Some(v1::BondsStatus {
-        unknown: "the node is not heard".to_owned(),
+        unknown: "the node does not report".to_owned(),
         bonds: vec![],
     });
     alone.quorate = Some(false);
@@ -277,7 +287,7 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
         vec![troubled()],
         120,
         expect![[r#"
-            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes say so)
+            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes agree)
               not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
               this collector is a read-only observer; deciding collector: unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
@@ -292,12 +302,13 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
                                                                                                               eno2 down
               pve-04  1 s ago            yes      + + + . + + + -  + > + . + + + -  within 100 ms  nothing    unknown: permission
                                                                                                               denied
-              pve-05  silent, 3 min ago  unknown  ? ? ? ? . ? ? ?  ? ? ? ? . ? ? ?  within 100 ms  nothing    unknown: the node is
-                                                                                                              not heard
+              pve-05  silent, 3 min ago  unknown  ? ? ? ? . ? ? ?  ? ? ? ? . ? ? ?  within 100 ms  nothing    unknown: the node does
+                                                                                                              not report
               pve-06  1 s ago            yes      + + + + + . + -  + + + + + . + -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-07  1 s ago            yes      + + + + + + . -  + + + + + + . -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-08  1 s ago            no       - - - - - - - .  - - - - - - - .  within 100 ms  nothing    bond0 2/2 802.3ad
-              + connected; - not connected; > only this way; < only the other way; ? unknown
+              corosync links: + connected; - not connected; > one-way (row hears column, not the reverse); < one-way (row does not
+              hear column); ? unknown
         "#]],
     );
 }
@@ -308,7 +319,7 @@ fn on_eighty_columns_the_same_is_set_apart() {
         vec![troubled()],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes say so)
+            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes agree)
               not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
               this collector is a read-only observer; deciding collector: unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
@@ -325,14 +336,15 @@ fn on_eighty_columns_the_same_is_set_apart() {
               pve-06  +++++.+-  +++++.+-
               pve-07  ++++++.-  ++++++.-
               pve-08  -------.  -------.
-              + connected; - not connected; > only this way; < only the other way; ? unknown
+              corosync links: + connected; - not connected; > one-way (row hears column, not
+              the reverse); < one-way (row does not hear column); ? unknown
               pve-01: its clock is 2400 ms ahead; lost 12 events
               pve-03: bond0 1/2 802.3ad: eno2 down
               pve-04: bonds unknown: permission denied
-              pve-05: silent, 3 min ago; unknown whether it is quorate; bonds unknown: the
-                node is not heard
+              pve-05: silent, 3 min ago; quorum unknown; bonds unknown: the node does not
+                report
               pve-08: not quorate
-              the other 3 nodes are heard and quorate, all 6 ports of their bonds are up
+              the other 3 nodes are reporting and quorate, all 6 ports of their bonds are up
         "#]],
     );
 }
@@ -347,7 +359,7 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
         vec![status],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 32 of 32 votes, 17 needed (all 32 nodes say so)
+            pve (0b9d3a52): quorate: 32 of 32 votes, 17 needed (all 32 nodes agree)
               no open incident
                       LINK 0                            LINK 1
                       00000000011111111112222222222333  00000000011111111112222222222333
@@ -384,9 +396,11 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
               pve-30  +++++++++++++++++++++++++++++.++  +++++++++++++++++++++++++++++.++
               pve-31  ++++++++++++++++++++++++++++++.+  ++<+++++++++++++++++++++++++++.+
               pve-32  +++++++++++++++++++++++++++++++.  +++++++++++++++++++++++++++++++.
-              + connected; > only this way; < only the other way; ? unknown
+              corosync links: + connected; > one-way (row hears column, not the reverse); <
+              one-way (row does not hear column); ? unknown
               pve-07: bond0 1/2 802.3ad: eno2 down
-              the other 31 nodes are heard and quorate, all 62 ports of their bonds are up
+              the other 31 nodes are reporting and quorate, all 62 ports of their bonds are
+                up
         "#]],
     );
 }
@@ -412,7 +426,7 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
               quorate: 3 of
               3 votes, 2
               needed (all 3
-              nodes say so)
+              nodes agree)
               no open
                 incident
                       LINK 0
@@ -425,13 +439,20 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
               pve-01  .<+
               pve-02  >.+
               pve-03  ++.
-              + connected; >
-              only this way;
-              < only the
-              other way; ?
+              corosync
+              links: +
+              connected; >
+              one-way (row
+              hears column,
+              not the
+              reverse); <
+              one-way (row
+              does not hear
+              column); ?
               unknown
               all 3 nodes
-                are heard
+                are
+                reporting
                 and quorate,
                 all 6 ports
                 of their
@@ -450,14 +471,14 @@ fn names_that_do_not_end_alike_are_numbered() {
         vec![status],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 3 of 3 votes, 2 needed (all 3 nodes say so)
+            pve (0b9d3a52): quorate: 3 of 3 votes, 2 needed (all 3 nodes agree)
               no open incident
                                           LINK 0  LINK 1
               NODE      HEARD    QUORATE  1 2 3   1 2 3   BONDS
                1 alpha  1 s ago  yes      . +     . + +   bond0 2/2 802.3ad
                2 beta   1 s ago  yes      + . +   + . +   bond0 2/2 802.3ad
                3 gamma  1 s ago  yes        + .   + + .   bond0 2/2 802.3ad
-              + connected; blank: no such link
+              corosync links: + connected; blank: no such link
         "#]],
     );
 }
@@ -475,14 +496,14 @@ fn a_node_without_an_agent_has_a_row_all_the_same() {
         vec![status],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 3 of 3 votes, 2 needed (all 3 nodes say so)
+            pve (0b9d3a52): quorate: 3 of 3 votes, 2 needed (all 3 nodes agree)
               no open incident
                                          LINK 0  LINK 1
               NODE    HEARD     QUORATE  1 2 3   1 2 3   BONDS
               pve-01  1 s ago   yes      . + +   . + +   bond0 2/2 802.3ad
               pve-02  no agent  unknown  ? . ?   ? . ?   unknown
               pve-03  1 s ago   yes      + + .   + + .   bond0 2/2 802.3ad
-              + connected; ? unknown
+              corosync links: + connected; ? unknown
         "#]],
     );
 }
@@ -501,14 +522,14 @@ fn a_reading_that_is_too_old_is_unknown() {
         vec![status],
         80,
         expect![[r#"
-        pve (0b9d3a52): votes unknown: no node reports them
-          no open incident
-                                    LINK 0  LINK 1
-          NODE    HEARD    QUORATE  1 2     1 2     BONDS
-          pve-01  1 s ago  unknown  . ?     . ?     bond0 2/2 802.3ad
-          pve-02  1 s ago  unknown  ? .     ? .     bond0 2/2 802.3ad
-          ? unknown
-    "#]],
+            pve (0b9d3a52): votes unknown: no node reports them
+              no open incident
+                                        LINK 0  LINK 1
+              NODE    HEARD    QUORATE  1 2     1 2     BONDS
+              pve-01  1 s ago  unknown  . ?     . ?     bond0 2/2 802.3ad
+              pve-02  1 s ago  unknown  ? .     ? .     bond0 2/2 802.3ad
+              corosync links: ? unknown
+        "#]],
     );
 }
 
@@ -525,7 +546,7 @@ fn a_collector_that_is_not_sure_to_decide_says_so() {
               this collector gives no verdicts while another one also claims the cluster; deciding collector:
                 unknown
               no open incident
-              ! what is newer is not on the collector's disk yet, and not shown
+              ! newer changes are not shown: the collector has not saved them yet
               NODE    HEARD    QUORATE  BONDS
               pve-01  1 s ago  yes      bond0 2/2 802.3ad
         "#]],
@@ -544,13 +565,13 @@ fn several_clusters_of_one_name_are_told_apart_and_none_is_said() {
         vec![cluster(&names(2)), digest],
         100,
         expect![[r#"
-            pve (0b9d3a52): quorate: 2 of 2 votes, 2 needed (all 2 nodes say so)
+            pve (0b9d3a52): quorate: 2 of 2 votes, 2 needed (all 2 nodes agree)
               no open incident
                                         LINK 0  LINK 1
               NODE    HEARD    QUORATE  1 2     1 2     BONDS
               pve-01  1 s ago  yes      . +     . +     bond0 2/2 802.3ad
               pve-02  1 s ago  yes      + .     + .     bond0 2/2 802.3ad
-              + connected
+              corosync links: + connected
 
             pve (0f0f0f0f): votes unknown
               no open incident
@@ -580,8 +601,5 @@ fn the_newest_backup_is_one_line_at_the_end() {
         receivers: std::collections::BTreeMap::new(),
     };
     let text = of_status(&answered, 80);
-    assert!(
-        text.ends_with("\nnewest backup of the collector: 3 d ago\n"),
-        "{text}"
-    );
+    expect!["newest backup of the collector: 3 d ago"].assert_eq(text.lines().last().unwrap());
 }
