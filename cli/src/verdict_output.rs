@@ -41,7 +41,7 @@ pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     let sentence = terminal::wrap(&sentence, 2, width);
     let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
     let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
-    for reason in &verdict.reasons {
+    for (place, reason) in verdict.reasons.iter().enumerate() {
         // Another line has said it already; and beside a no, what would be well sounds like a yes.
         let says_more = |other: &v1::Reason| {
             let rest = other.sentence.strip_prefix(&reason.sentence);
@@ -51,7 +51,10 @@ pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
             && !verdict.sentence.contains(&reason.sentence)
             && !verdict.reasons.iter().any(says_more);
         if reason.weight() != v1::Weight::Note || is_news {
-            text.push_str(&told_of(reason, width));
+            if place > 0 || !verdict.sentence.contains(&reason.sentence) {
+                text.push_str(&reason_line(reason, width));
+            }
+            text.push_str(&evidence_and_remedy(reason, width));
         }
     }
     let valid = format!("valid for {} s", verdict.valid_ms / 1_000);
@@ -70,7 +73,7 @@ pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     text
 }
 
-fn told_of(reason: &v1::Reason, width: Option<usize>) -> String {
+fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
     let (word, style) = match reason.weight() {
         v1::Weight::Blocker => ("no-go", BAD),
         v1::Weight::Missing => ("unknown", BAD),
@@ -81,10 +84,14 @@ fn told_of(reason: &v1::Reason, width: Option<usize>) -> String {
     };
     let sentence = format!("  {word}: {}", terminal::foreign(&reason.sentence));
     let wrapped = terminal::wrap(&sentence, 4, width);
-    let mut text = format!("{style}{}{style:#}\n", wrapped.trim_end());
+    format!("{style}{}{style:#}\n", wrapped.trim_end())
+}
+
+fn evidence_and_remedy(reason: &v1::Reason, width: Option<usize>) -> String {
+    let mut text = String::new();
     for seen in &reason.evidence {
         let age = terminal::age(seen.age_ms);
-        let line = format!("    {}: {} ({age} ago)", seen.node, seen.words);
+        let line = format!("    seen on {}: {} ({age} ago)", seen.node, seen.words);
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
     }
     let remedies = [("", &reason.remedy), ("To undo: ", &reason.way_back)];
