@@ -58,8 +58,8 @@ impl LinkMark {
         Some(match self {
             Self::Connected => "+ connected",
             Self::Disconnected => "- not connected",
-            Self::OnlyThere => "> one-way (row hears column, not the reverse)",
-            Self::OnlyBack => "< one-way (row does not hear column)",
+            Self::OnlyThere => "> one-way: the node in this row hears the other, but is not heard",
+            Self::OnlyBack => "< one-way: the node in this row does not hear the other",
             Self::Unknown => "? unknown",
             Self::NotConfigured => "blank: no such link",
             Self::Same => return None,
@@ -128,7 +128,7 @@ impl<'a> MatrixView<'a> {
     }
 
     /// What its letters mean, as far as they occur.
-    pub(super) fn legend(&self) -> String {
+    pub(super) fn legend(&self) -> Vec<&'static str> {
         let count = self.matrix.nodes.len();
         let mut marks: Vec<LinkMark> = Vec::new();
         for ways in &self.matrix.links {
@@ -138,8 +138,7 @@ impl<'a> MatrixView<'a> {
         }
         marks.sort_unstable();
         marks.dedup();
-        let legend: Vec<&str> = marks.into_iter().filter_map(LinkMark::legend).collect();
-        legend.join("; ")
+        marks.into_iter().filter_map(LinkMark::legend).collect()
     }
 
     /// Each row in words, for a terminal that is too narrow for the matrix.

@@ -66,7 +66,14 @@ fn legend(matrix: &MatrixView<'_>, width: usize) -> String {
     if legend.is_empty() {
         return String::new();
     }
-    terminal::wrap(&format!("  corosync links: {legend}"), INDENT, Some(width))
+    let line = format!("  corosync links: {}", legend.join("; "));
+    if line.len() <= width {
+        return line + "\n";
+    }
+    let lines = legend
+        .iter()
+        .map(|mark| terminal::wrap(&format!("    {mark}"), INDENT, Some(width)));
+    terminal::wrap("  corosync links:", INDENT, Some(width)) + &lines.collect::<String>()
 }
 
 /// The links for themselves, and what there is to say of nodes.

@@ -181,11 +181,9 @@ fn is_weak_point(one: &v1::Incident) -> bool {
 fn not_found_now(count: usize, width: usize, text: &mut String) {
     let line = match count {
         0 => return,
-        1 => "1 more is unconfirmed: it has just ended, or its node does not report".to_owned(),
+        1 => "  1 just ended or lacks fresh data: `quorate incidents` shows it".to_owned(),
         many => {
-            format!(
-                "{many} more are unconfirmed: they have just ended, or their nodes do not report"
-            )
+            format!("  {many} just ended or lack fresh data: `quorate incidents` shows them")
         }
     };
     push(text, &line, INDENT * 2, width, DOUBTFUL);

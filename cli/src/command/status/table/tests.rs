@@ -307,8 +307,12 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
               pve-06  1 s ago            yes      + + + + + . + -  + + + + + . + -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-07  1 s ago            yes      + + + + + + . -  + + + + + + . -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-08  1 s ago            no       - - - - - - - .  - - - - - - - .  within 100 ms  nothing    bond0 2/2 802.3ad
-              corosync links: + connected; - not connected; > one-way (row hears column, not the reverse); < one-way (row does not
-              hear column); ? unknown
+              corosync links:
+                + connected
+                - not connected
+                > one-way: the node in this row hears the other, but is not heard
+                < one-way: the node in this row does not hear the other
+                ? unknown
         "#]],
     );
 }
@@ -336,8 +340,12 @@ fn on_eighty_columns_the_same_is_set_apart() {
               pve-06  +++++.+-  +++++.+-
               pve-07  ++++++.-  ++++++.-
               pve-08  -------.  -------.
-              corosync links: + connected; - not connected; > one-way (row hears column, not
-              the reverse); < one-way (row does not hear column); ? unknown
+              corosync links:
+                + connected
+                - not connected
+                > one-way: the node in this row hears the other, but is not heard
+                < one-way: the node in this row does not hear the other
+                ? unknown
               pve-01: its clock is 2400 ms ahead; lost 12 events
               pve-03: bond0 1/2 802.3ad: eno2 down
               pve-04: bonds unknown: permission denied
@@ -396,8 +404,11 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
               pve-30  +++++++++++++++++++++++++++++.++  +++++++++++++++++++++++++++++.++
               pve-31  ++++++++++++++++++++++++++++++.+  ++<+++++++++++++++++++++++++++.+
               pve-32  +++++++++++++++++++++++++++++++.  +++++++++++++++++++++++++++++++.
-              corosync links: + connected; > one-way (row hears column, not the reverse); <
-              one-way (row does not hear column); ? unknown
+              corosync links:
+                + connected
+                > one-way: the node in this row hears the other, but is not heard
+                < one-way: the node in this row does not hear the other
+                ? unknown
               pve-07: bond0 1/2 802.3ad: eno2 down
               the other 31 nodes are reporting and quorate, all 62 ports of their bonds are
                 up
@@ -440,16 +451,19 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
               pve-02  >.+
               pve-03  ++.
               corosync
-              links: +
-              connected; >
-              one-way (row
-              hears column,
-              not the
-              reverse); <
-              one-way (row
-              does not hear
-              column); ?
-              unknown
+              links:
+                + connected
+                > one-way:
+              the node in
+              this row hears
+              the other, but
+              is not heard
+                < one-way:
+              the node in
+              this row does
+              not hear the
+              other
+                ? unknown
               all 3 nodes
                 are
                 reporting
