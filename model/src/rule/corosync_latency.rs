@@ -6,15 +6,19 @@ use super::Scene;
 use super::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
-use facts::report::{Facts as _, Family};
+use facts::report::{Facts, Family};
 
 /// It is sampled twice a minute, and a node that is busy for a moment is no slow network.
 const SETTLES_MS: u64 = 90_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let told = latencies(&nodes);
     let limit = scene.thresholds.latency_warning_us;
+    let mut links = nodes.iter().filter_map(Facts::cmap).flat_map(|cmap| cmap.below("stats.knet.node"));
+    if !links.any(|(key, us)| key.ends_with(".latency_ave") && us.as_count() >= Some(limit.into())) {
+        return Vec::new();
+    }
+    let told = latencies(&nodes);
     let slow = |pair: &&NodePair| told.get(*pair).is_some_and(|us| *us >= u64::from(limit));
     let known: BTreeSet<NodePair> = told.keys().cloned().collect();
     let bad: BTreeSet<NodePair> = known.iter().filter(slow).cloned().collect();

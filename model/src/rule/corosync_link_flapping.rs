@@ -10,6 +10,9 @@ use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    if nodes.iter().all(|node| node.node.past.knet.is_empty()) {
+        return Vec::new();
+    }
     let (flapping, known) = flapping(scene, &nodes);
     let bad: BTreeSet<NodePair> = flapping.keys().cloned().collect();
     let found = groups(&bad, &known).into_iter().map(|group| {

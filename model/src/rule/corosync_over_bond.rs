@@ -10,7 +10,7 @@ use facts::bond::{Bond, BondMode, LacpRate};
 use facts::link::Link;
 use crate::finding::{Finding, Severity, Thing};
 use facts::name::{IfaceName, LinkNumber};
-use facts::report::{Facts as _, Family};
+use facts::report::{Facts, Family};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum BondTrait {
@@ -23,6 +23,9 @@ type Bonded<'a> = (&'a FreshNode<'a>, &'a IfaceName);
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    if nodes.iter().filter_map(Facts::bonds).flatten().all(|bond| weakness(bond).is_none()) {
+        return Vec::new();
+    }
     let mut told: BTreeMap<LinkNumber, (BondTrait, Vec<Bonded<'_>>)> = BTreeMap::new();
     let mut others: BTreeSet<LinkNumber> = BTreeSet::new();
     for node in &nodes {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::membership::{between, counted, listed, nodelist};
 use super::outage::resets;
-use super::switch_ports::{SwitchPort, PortSignal, switches};
+use super::switch_ports::{are_all_up, SwitchPort, PortSignal, switches};
 use super::{Scene, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
@@ -26,6 +26,9 @@ const UNKNOWN: &str = "not known";
 const MANY: usize = 3;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    if are_all_up(scene) {
+        return Vec::new();
+    }
     let mut switches = switches(scene);
     let unknown = switches.remove(&None).unwrap_or_default();
     let is_dark = |port: &SwitchPort<'_>| matches!(port.standing, PortSignal::Dark(_));

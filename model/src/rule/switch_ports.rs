@@ -46,6 +46,16 @@ pub(crate) fn ports_at(scene: &Scene<'_>, switch: &str) -> BTreeSet<PortId> {
         .collect()
 }
 
+/// As nearly always: then nobody has to know which port is at which switch.
+pub(super) fn are_all_up(scene: &Scene<'_>) -> bool {
+    let mut ports = scene
+        .cluster
+        .nodes
+        .values()
+        .flat_map(|node| ports(scene, node, |_| true));
+    ports.all(|port| port.standing == PortSignal::Up && !port.flaps)
+}
+
 pub(super) fn switches<'a>(scene: &Scene<'a>) -> Switches<'a> {
     let mut switches: Switches<'_> = BTreeMap::new();
     let labels = labels(scene);
@@ -55,7 +65,8 @@ pub(super) fn switches<'a>(scene: &Scene<'a>) -> Switches<'a> {
         .values()
         .filter(|node| node.seen.hearing != Hearing::Revoked)
     {
-        for port in ports(scene, node, &labels) {
+        let is_known = |link: &Link| switch_of(scene, node, &link.name, &labels).is_some();
+        for port in ports(scene, node, is_known) {
             let switch = switch_of(scene, node, port.iface, &labels);
             switches.entry(switch).or_default().push(port);
         }
@@ -67,7 +78,7 @@ pub(super) fn switches<'a>(scene: &Scene<'a>) -> Switches<'a> {
 fn ports<'a>(
     scene: &Scene<'a>,
     node: &'a Node,
-    labels: &BTreeMap<&str, BTreeSet<&str>>,
+    is_known: impl Fn(&Link) -> bool,
 ) -> Vec<SwitchPort<'a>> {
     let fresh = node.is_speaking(scene.now).then_some(FreshNode {
         node,
@@ -78,7 +89,6 @@ fn ports<'a>(
         _ => &[],
     };
     // A NIC, and whatever else a switch is known to be behind: a card can be of any kind.
-    let is_known = |link: &Link| switch_of(scene, node, &link.name, labels).is_some();
     let ports = links
         .iter()
         .filter(|link| link.admin_up != Some(false) && (stack::is_nic(link) || is_known(link)));
