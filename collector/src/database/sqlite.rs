@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, ToSql, TransactionBehavior};
 
 use super::sql::{Sql, SqlAccess, SqlResult, SqlRow};
@@ -61,4 +62,11 @@ impl TryFrom<&rusqlite::Row<'_>> for SqlRow {
         let values = (0..row.as_ref().column_count()).map(|column| row.get(column));
         values.collect::<Result<_, _>>().map(Self)
     }
+}
+
+/// Without this SQLite compiles a cached statement again for each new parameter.
+pub(crate) fn keep_query_plans(connection: &Connection) -> rusqlite::Result<()> {
+    connection
+        .set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)
+        .map(drop)
 }

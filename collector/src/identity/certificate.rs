@@ -1,6 +1,7 @@
 //! The certificates that were given out. One that is not here is nobody's, whatever it says: a certificate is known by
 //! its SHA-256, which stands for all of it.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -164,26 +165,18 @@ impl Identities {
 
     /// Which of these serials may not speak any more.
     pub fn revoked_among(&self, serials: &[String]) -> Result<Vec<String>, IdentityError> {
-        let mut reader = self.reader();
-        // One lock of the file for all of them.
-        let reader = reader
-            .transaction()
-            .doing("looking for revoked certificates")?;
-        let mut row = reader
-            .prepare_cached(
-                "SELECT count(*) FROM certificate WHERE serial = ?1 AND revoked_unix_s IS NULL",
-            )
-            .doing("looking for revoked certificates")?;
-        let mut revoked = Vec::new();
-        for serial in serials {
-            let living: i64 = row
-                .query_row(params![serial], |row| row.get(0))
-                .doing("looking for revoked certificates")?;
-            if living == 0 {
-                revoked.push(serial.clone());
-            }
-        }
-        Ok(revoked)
+        let read = || -> rusqlite::Result<HashSet<String>> {
+            let reader = self.reader();
+            let mut living = reader
+                .prepare_cached("SELECT serial FROM certificate WHERE revoked_unix_s IS NULL")?;
+            living.query_map([], |row| row.get(0))?.collect()
+        };
+        let living = read().doing("looking for revoked certificates")?;
+        Ok(serials
+            .iter()
+            .filter(|serial| !living.contains(*serial))
+            .cloned()
+            .collect())
     }
 
     pub(super) fn issue(

@@ -39,6 +39,7 @@ use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior, params};
 use crate::access::rate_limit::RateLimit;
 use crate::authority::Duty;
 use crate::database::sql::DatabaseError;
+use crate::database::sqlite::keep_query_plans;
 use audit::AuditActor;
 use ca::{Ca, CaError};
 use rotation::CaStanding;
@@ -325,6 +326,7 @@ impl Identities {
 fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, IdentityError> {
     let set = |connection: Connection| {
         connection.busy_timeout(BUSY)?;
+        keep_query_plans(&connection)?;
         connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON;")?;
         // Only now it is read.
         connection.query_row("PRAGMA user_version", [], |_| Ok(()))?;

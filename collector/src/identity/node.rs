@@ -109,10 +109,10 @@ impl Identities {
 
     pub fn nodes(&self, now: Timestamp) -> Result<Vec<KnownNode>, IdentityError> {
         let mut all = Vec::new();
-        for cluster in self.clusters()? {
-            // Handshakes need the reader too, and get it between two clusters.
-            let mut reader = self.reader();
-            let reader = reader.transaction().doing("listing nodes")?;
+        // Not the shared reader: handshakes would wait for it.
+        let mut reader = self.watcher()?;
+        let reader = reader.transaction().doing("listing nodes")?;
+        for cluster in clusters(&reader)? {
             for (name, standing, since) in names(&reader, &cluster.id)? {
                 let identity = Identity::node(cluster.id.clone(), name.clone());
                 all.push(KnownNode {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use rusqlite::{Connection, ErrorCode};
 
 use super::LedgerError;
+use crate::database::sqlite::keep_query_plans;
 
 /// Each brings the form to the next number. A row is never changed once it was released.
 pub(super) const STEPS: &[&str] = &[
@@ -155,6 +156,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     connection
         .pragma_update(None, "journal_mode", "WAL")
         .and_then(|()| connection.pragma_update(None, "synchronous", "FULL"))
+        .and_then(|()| keep_query_plans(&connection))
         .map_err(failed)?;
     // Once more: after a look at every page and the change to WAL, SQLite calls its own table locked until it has read.
     let found = form(&connection).map_err(failed)?;
