@@ -1,6 +1,6 @@
 //! Who tried too often of late: this keeps strangers, and whoever has a certificate, from making the collector work.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ pub(crate) struct RateLimit<K = IpAddr> {
     /// Of one source within [`WINDOW`]; whoever has so many is not listened to until it is over.
     most: u32,
     by_source: BTreeMap<K, (Instant, u32)>,
+    by_age: BTreeSet<(Instant, K)>,
 }
 
 impl<K: Ord + Clone> RateLimit<K> {
@@ -21,6 +22,7 @@ impl<K: Ord + Clone> RateLimit<K> {
         Self {
             most,
             by_source: BTreeMap::new(),
+            by_age: BTreeSet::new(),
         }
     }
 
@@ -30,6 +32,7 @@ impl<K: Ord + Clone> RateLimit<K> {
             return false;
         };
         if now.saturating_duration_since(*began) >= WINDOW {
+            self.by_age.remove(&(*began, from.clone()));
             self.by_source.remove(&from);
             return false;
         }
@@ -37,13 +40,14 @@ impl<K: Ord + Clone> RateLimit<K> {
     }
 
     pub(crate) fn add(&mut self, from: K, now: Instant) {
-        if self.by_source.len() >= REMEMBERED && !self.by_source.contains_key(&from) {
-            let first = self.by_source.iter().min_by_key(|(_, (began, _))| *began);
-            if let Some(first) = first.map(|(first, _)| first.clone()) {
-                self.by_source.remove(&first);
-            }
+        if self.by_source.len() >= REMEMBERED
+            && !self.by_source.contains_key(&from)
+            && let Some((_, first)) = self.by_age.pop_first()
+        {
+            self.by_source.remove(&first);
         }
-        let (_, count) = self.by_source.entry(from).or_insert((now, 0));
+        let (began, count) = self.by_source.entry(from.clone()).or_insert((now, 0));
+        self.by_age.insert((*began, from));
         *count += 1;
     }
 }

@@ -1,9 +1,13 @@
 //! Whether there is memory for one more node. The limit is the lowest of the machine's and those of this process's control groups.
 
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 /// The rest is for nodes that are let in already, and for questions.
 const FULL_PERCENT: u64 = 80;
+/// After a restart hundreds of agents come each second.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -15,7 +19,13 @@ pub(crate) struct MemoryFull {
 }
 
 pub(crate) fn check_room() -> Result<(), MemoryFull> {
-    check(|path| std::fs::read_to_string(path).ok())
+    static HAD_ROOM: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut had_room = HAD_ROOM.lock().unwrap_or_else(PoisonError::into_inner);
+    if had_room.is_none_or(|at| at.elapsed() >= CHECK_EVERY) {
+        check(|path| std::fs::read_to_string(path).ok())?;
+        *had_room = Some(Instant::now());
+    }
+    Ok(())
 }
 
 /// What cannot be read is no limit.

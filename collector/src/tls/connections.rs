@@ -1,7 +1,7 @@
 //! The connections that are open, by whose they are: so that one that may speak no more is closed at once, with every
 //! stream on it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -23,6 +23,45 @@ struct OpenConnection {
 struct ConnectionTable {
     next: u64,
     open: BTreeMap<u64, OpenConnection>,
+    by_owner: BTreeSet<(String, u64)>,
+    by_expiry: BTreeSet<(Timestamp, u64)>,
+}
+
+impl ConnectionTable {
+    fn insert(&mut self, open: OpenConnection) -> u64 {
+        let number = self.next;
+        self.next += 1;
+        self.by_owner.insert((open.owner.clone(), number));
+        self.by_expiry
+            .extend(open.not_after.map(|until| (until, number)));
+        self.open.insert(number, open);
+        number
+    }
+
+    /// Closes one; where it was.
+    fn remove(&mut self, number: u64) -> Option<SocketAddr> {
+        let open = self.open.remove(&number)?;
+        self.by_owner.remove(&(open.owner, number));
+        if let Some(until) = open.not_after {
+            self.by_expiry.remove(&(until, number));
+        }
+        Some(open.address)
+    }
+
+    fn remove_all(&mut self, numbers: &[u64]) -> Vec<SocketAddr> {
+        numbers
+            .iter()
+            .filter_map(|number| self.remove(*number))
+            .collect()
+    }
+
+    /// The oldest first.
+    fn owned_by(&self, owner: &str) -> Vec<u64> {
+        let own = self
+            .by_owner
+            .range((owner.to_owned(), 0)..=(owner.to_owned(), u64::MAX));
+        own.map(|(_, number)| *number).collect()
+    }
 }
 
 /// All of one door.
@@ -42,7 +81,7 @@ pub(crate) struct ConnectionEntry {
 
 impl Drop for ConnectionEntry {
     fn drop(&mut self) {
-        self.connections.table().open.remove(&self.number);
+        self.connections.table().remove(self.number);
     }
 }
 
@@ -71,8 +110,7 @@ impl Connections {
     ) -> (ConnectionEntry, oneshot::Receiver<()>, Option<SocketAddr>) {
         let (close, closed) = oneshot::channel();
         let mut table = self.table();
-        let own = table.open.iter().filter(|(_, open)| open.owner == owner);
-        let own: Vec<u64> = own.map(|(number, _)| *number).collect();
+        let own = table.owned_by(&owner);
         let victim = if own.len() >= self.most_of_one {
             own.first().copied()
         } else if table.open.len() >= self.most {
@@ -80,56 +118,54 @@ impl Connections {
         } else {
             None
         };
-        let victim = victim.and_then(|number| table.open.remove(&number));
-        let number = table.next;
-        table.next += 1;
+        let victim = victim.and_then(|number| table.remove(number));
         let open = OpenConnection {
             owner,
             address,
             not_after,
             _close: close,
         };
-        table.open.insert(number, open);
+        let number = table.insert(open);
         let place = ConnectionEntry {
             number,
             connections: Arc::clone(self),
         };
-        (place, closed, victim.map(|open| open.address))
+        (place, closed, victim)
     }
 
     /// Whose connections are open, each once.
     pub fn owners(&self) -> Vec<String> {
         let table = self.table();
-        let mut owners: Vec<String> = table.open.values().map(|open| open.owner.clone()).collect();
-        owners.sort_unstable();
+        let mut owners: Vec<String> = table
+            .by_owner
+            .iter()
+            .map(|(owner, _)| owner.clone())
+            .collect();
         owners.dedup();
         owners
     }
 
     /// Closes all of an owner; where they were.
     pub fn close(&self, owner: &str) -> Vec<SocketAddr> {
-        self.close_those(|_, open| open.owner == owner)
+        let mut table = self.table();
+        let own = table.owned_by(owner);
+        table.remove_all(&own)
     }
 
     /// Closes those whose certificate is over; where they were.
     pub fn close_expired(&self, now: Timestamp) -> Vec<SocketAddr> {
-        self.close_those(|_, open| open.not_after.is_some_and(|until| until <= now))
+        let mut table = self.table();
+        let expired = table.by_expiry.range(..=(now, u64::MAX));
+        let expired = Vec::from_iter(expired.map(|(_, number)| *number));
+        table.remove_all(&expired)
     }
 
     pub(super) fn close_one(&self, number: u64) -> Vec<SocketAddr> {
-        self.close_those(|each, _| each == number)
+        self.table().remove_all(&[number])
     }
 
     pub fn count(&self) -> usize {
         self.table().open.len()
-    }
-
-    fn close_those(&self, which: impl Fn(u64, &OpenConnection) -> bool) -> Vec<SocketAddr> {
-        let mut table = self.table();
-        let closing = table
-            .open
-            .extract_if(.., |number, open| which(*number, open));
-        closing.map(|(_, open)| open.address).collect()
     }
 
     fn table(&self) -> MutexGuard<'_, ConnectionTable> {

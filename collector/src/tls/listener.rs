@@ -12,7 +12,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -30,6 +30,11 @@ use crate::identity::Identities;
 
 /// From the connection to the end of its handshake.
 const HANDSHAKE: Duration = Duration::from_secs(5);
+/// Handshakes that begin in one round of all tasks. Thousands at once would all miss their deadline, and agents that are
+/// connected would seem silent.
+const BEGUN_A_ROUND: usize = 16;
+/// A client that has waited longer is sent away before it costs anything.
+const LONGEST_WAIT: Duration = Duration::from_secs(3);
 /// Connections that the kernel holds for us, and that are through and wait for tonic.
 const BACKLOG: u32 = 4_096;
 const THROUGH: usize = 256;
@@ -179,6 +184,7 @@ struct TlsListener<H: Admission> {
     refusals: Arc<Refusals>,
     handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
     of_late: Mutex<RateLimit>,
+    turns: Semaphore,
     through: mpsc::Sender<Connection<H::Guest>>,
 }
 
@@ -198,6 +204,7 @@ pub fn open<H: Admission>(
         refusals,
         handshakes: Mutex::new(Handshakes::new(MOST, MOST_OF_ONE)),
         of_late: Mutex::new(RateLimit::new(MOST_IN_A_MINUTE)),
+        turns: Semaphore::new(BEGUN_A_ROUND),
         through: sender,
     });
     Incoming {
@@ -259,9 +266,14 @@ impl<H: Admission> TlsListener<H> {
     }
 
     async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
+        let Ok(turn) = timeout(LONGEST_WAIT, self.turns.acquire()).await else {
+            return self.refusals.refuse(RefusalReason::GaveWay, address, "");
+        };
+        tokio::task::yield_now().await;
+        drop(turn);
         // Whoever does not get its packets at once waits longer, and is let in all the same.
         let _ = tcp.set_nodelay(true);
-        let tls = match timeout(HANDSHAKE, self.tls.accept(tcp)).await {
+        let tls = match timeout(HANDSHAKE, Box::pin(self.tls.accept(tcp))).await {
             Ok(Ok(tls)) => tls,
             Ok(Err(error)) => {
                 let (reason, more) = why(&error);
