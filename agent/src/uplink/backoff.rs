@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 const FIRST: Duration = Duration::from_millis(100);
-const LONGEST: Duration = Duration::from_secs(30);
+/// A collector that is back knows nothing of a node for so long.
+const LONGEST: Duration = Duration::from_secs(8);
 /// A stream that lived for so long was a good one: the next pause is a short one again.
 const GOOD: Duration = Duration::from_secs(10);
 
@@ -32,14 +33,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_half_a_minute_and_are_short_again_after_a_good_stream() {
+    fn pauses_grow_to_eight_seconds_and_are_short_again_after_a_good_stream() {
         let mut backoff = Backoff::default();
         let pauses: Vec<u128> = (0..11)
             .map(|_| backoff.pause(None, u32::MAX).as_millis())
             .collect();
-        let expected = [
-            100, 200, 400, 800, 1600, 3200, 6400, 12800, 25600, 30000, 30000,
-        ];
+        let expected = [100, 200, 400, 800, 1600, 3200, 6400, 8000, 8000, 8000, 8000];
         assert_eq!(pauses, expected);
         let short = Some(Duration::from_secs(9));
         assert_eq!(backoff.pause(short, 0), LONGEST / 2);
