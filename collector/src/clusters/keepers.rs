@@ -165,10 +165,14 @@ impl Keepers {
         Arc::clone(&self.ledger)
     }
 
+    pub(crate) async fn running(&self, cluster: &ClusterId) -> Option<Keeper> {
+        self.keepers.read().await.get(cluster).cloned()
+    }
+
     /// The keeper of a cluster that somebody enrolled in; it is started if it does not run yet.
     pub async fn keeper(&self, cluster: &ClusterId) -> Result<Keeper, KeepersError> {
-        if let Some(keeper) = self.keepers.read().await.get(cluster) {
-            return Ok(keeper.clone());
+        if let Some(keeper) = self.running(cluster).await {
+            return Ok(keeper);
         }
         let member_epoch = self.member_epoch(cluster)?;
         // Other clusters do not wait for this.

@@ -53,27 +53,44 @@ impl Outbox {
     pub(crate) fn next(&mut self, views: &[Arc<ClusterView>]) -> Option<NextMessage> {
         self.forget(views);
         self.postponed.retain(|_, until| Instant::now() < *until);
-        let mut next: Option<NextMessage> = None;
-        for view in views.iter().filter(|view| view.tells()) {
-            let mut owed = view.alerts.owed_to(&self.receiver);
+        let (view, owed) = self
+            .heads(views)
+            .min_by_key(|(_, owed)| owed.message.at_unix_ms)?;
+        Some(NextMessage {
+            cluster: view.cluster.clone(),
+            owed: Arc::clone(owed),
+            first: self.first(view, owed.head, owed.message.kind),
+            is_recorded: view.are_alerts_kept,
+        })
+    }
+
+    /// The clusters that the next `count` messages can be of.
+    pub(super) fn next_clusters(
+        &self,
+        views: &[Arc<ClusterView>],
+        count: usize,
+    ) -> BTreeSet<ClusterId> {
+        let mut heads = Vec::from_iter(self.heads(views));
+        heads.sort_by_key(|(_, owed)| owed.message.at_unix_ms);
+        heads
+            .iter()
+            .take(count)
+            .map(|(view, _)| view.cluster.clone())
+            .collect()
+    }
+
+    /// The next message of each cluster.
+    fn heads<'a>(
+        &'a self,
+        views: &'a [Arc<ClusterView>],
+    ) -> impl Iterator<Item = (&'a ClusterView, &'a Arc<Owed>)> {
+        views.iter().filter(|view| view.tells()).filter_map(|view| {
             let is_next = |owed: &&Arc<Owed>| {
                 let thread = (view.cluster.clone(), owed.head);
                 !self.settled.contains(&key(view, owed)) && !self.postponed.contains_key(&thread)
             };
-            let Some(owed) = owed.find(is_next) else {
-                continue;
-            };
-            let at = |owed: &Owed| owed.message.at_unix_ms;
-            if next.as_ref().is_none_or(|next| at(owed) < at(&next.owed)) {
-                next = Some(NextMessage {
-                    cluster: view.cluster.clone(),
-                    owed: Arc::clone(owed),
-                    first: self.first(view, owed.head, owed.message.kind),
-                    is_recorded: view.are_alerts_kept,
-                });
-            }
-        }
-        next
+            Some((&**view, view.alerts.owed_to(&self.receiver).find(is_next)?))
+        })
     }
 
     /// Those of which it remembers something. [`Self::next`] needs their views.

@@ -1,6 +1,6 @@
 //! One receiver's messenger: one message after the other, each until it has arrived, in the order in which they were decided.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,12 @@ use super::outbox::{NextMessage, Outbox};
 use super::receivers::OpenReceiver;
 use super::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
 use crate::clusters::keepers::Keepers;
-use crate::keeper::handle::Keeper;
+
 use crate::keeper::handle::OwingClusters;
 use crate::keeper::view::ClusterView;
 
+/// Where many clusters owe messages, all of them are looked at only once for so many messages.
+const BATCH: usize = 32;
 /// A message that the service will not take is tried so often: the refusal may have come from a proxy between.
 const REFUSALS: u32 = 3;
 
@@ -72,17 +74,11 @@ impl Worker {
         let every = self.receiver.chat.repeats_every();
         let mut repeat_at = every.map(|every| Instant::now() + every);
         while !*self.stops.borrow() {
-            let mut clusters = self.news.borrow_and_update().0.clone();
-            clusters.extend(state.outbox.clusters().cloned());
-            let views = self.keepers.views_of(&clusters).await;
-            for (cluster, owed) in state.outbox.overtaken(&views) {
-                state.outbox.settle(&cluster, &owed, None);
-                let (id, receiver) = (owed.id, self.receiver.name.clone());
-                self.record(&cluster, AlertStep::Overtaken { id, receiver })
-                    .await;
-            }
-            if let Some(next) = state.outbox.next(&views) {
-                self.deliver(&mut state, next).await;
+            let owing = self.news.borrow_and_update().0.clone();
+            if self.deliver_next(&mut state, &owing).await {
+                if owing.len() > BATCH {
+                    self.deliver_batch(&mut state, &owing).await;
+                }
                 continue;
             }
             tokio::select! {
@@ -98,6 +94,38 @@ impl Worker {
             }
         }
         state.outbox
+    }
+
+    async fn deliver_batch(&self, state: &mut WorkerState, owing: &BTreeSet<ClusterId>) {
+        let next = state
+            .outbox
+            .next_clusters(&self.keepers.views_of(owing).await, BATCH);
+        for _ in 0..BATCH {
+            if *self.stops.borrow() || !self.deliver_next(state, &next).await {
+                break;
+            }
+        }
+    }
+
+    /// False: these clusters owe nothing now.
+    async fn deliver_next(&self, state: &mut WorkerState, clusters: &BTreeSet<ClusterId>) -> bool {
+        let clusters = clusters
+            .iter()
+            .chain(state.outbox.clusters())
+            .cloned()
+            .collect();
+        let views = self.keepers.views_of(&clusters).await;
+        for (cluster, owed) in state.outbox.overtaken(&views) {
+            state.outbox.settle(&cluster, &owed, None);
+            let (id, receiver) = (owed.id, self.receiver.name.clone());
+            self.record(&cluster, AlertStep::Overtaken { id, receiver })
+                .await;
+        }
+        let Some(next) = state.outbox.next(&views) else {
+            return false;
+        };
+        self.deliver(state, next).await;
+        true
     }
 
     async fn views(&self) -> Vec<Arc<ClusterView>> {
@@ -313,15 +341,9 @@ impl Worker {
     }
 
     async fn record(&self, cluster: &ClusterId, step: AlertStep) {
-        if let Some(keeper) = self.keeper(cluster).await {
+        if let Some(keeper) = self.keepers.running(cluster).await {
             keeper.settled(step).await;
         }
-    }
-
-    async fn keeper(&self, cluster: &ClusterId) -> Option<Keeper> {
-        let keepers = self.keepers.all().await;
-        let mut of_cluster = keepers.into_iter().filter(|(id, _)| id == cluster);
-        of_cluster.next().map(|(_, keeper)| keeper)
     }
 
     /// A service may say back what it was sent.
