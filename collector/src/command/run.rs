@@ -64,10 +64,8 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let (config, identities) = args.place.open()?;
     log::begin();
     raise_descriptors();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the collector's threads")?;
+    let runtime =
+        crate::process::runtime::start().context("cannot start the collector's threads")?;
     runtime.block_on(live(&config, identities, &args.place))
 }
 
