@@ -76,7 +76,7 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
         world.now.unix_ms += 100;
         // All speak all the while: who is not heard costs nothing.
         for node in world.cluster.nodes.values_mut() {
-            node.seen.heard_at_ms = Some(world.now.mono_ms);
+            std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(world.now.mono_ms);
         }
         let mut seen = states[run % 2].clone();
         seen.heard_at_ms = Some(world.now.mono_ms);
@@ -84,7 +84,7 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
         world.cluster.apply(&node, seen, world.now);
         let scene = world.scene();
         let found = rule::findings(&scene);
-        let steps = watch.look(&incidents, &found, &scene);
+        let steps = watch.update(&incidents, &found, &scene);
         let took = begun.elapsed();
         drop(steps);
         took

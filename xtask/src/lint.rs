@@ -18,6 +18,8 @@ pub(crate) fn quick() -> Result<()> {
 pub(crate) fn clippy(left_out: &[&str]) -> Command {
     let mut clippy = Command::new("cargo");
     clippy.args(["clippy", "--workspace", "--all-targets", "--locked"]);
+    // The benchmark of the rules needs it.
+    clippy.args(["--features", "quorate-model/testing"]);
     for package in left_out {
         clippy.args(["--exclude", package]);
     }

@@ -36,11 +36,9 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
         }
         lines.push(line);
     }
-    for (package, bench) in [("quorate-model", "brain"), ("quorate-tests", "clusters")] {
-        let said = figures(package, bench)?;
-        println!("{said}");
-        lines.push(said);
-    }
+    let said = figures("quorate-model", "brain")?;
+    println!("{said}");
+    lines.push(said);
     if args.record {
         let command = format!("cargo xtask bench commands --runs {}", args.runs);
         record::keep("bench", &command, &lines.join("\n"))?;
