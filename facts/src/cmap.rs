@@ -18,7 +18,19 @@ pub struct Cmap {
 }
 
 /// In order. Most nodes have the same as many others.
-pub type CmapKeys = Arc<[Box<str>]>;
+type CmapKeys = Arc<[Box<str>]>;
+
+/// Names and addresses are shorter.
+const MAX_SHARED_BYTES: usize = 128;
+
+/// The keys and texts that maps have in common. What is not in use goes, so that nobody fills it with what he made up.
+#[derive(Debug, Default)]
+pub struct CmapPool {
+    keys: BTreeSet<CmapKeys>,
+    texts: BTreeSet<Arc<String>>,
+    /// When they were counted last.
+    texts_in_use: usize,
+}
 
 impl From<BTreeMap<Box<str>, CmapValue>> for Cmap {
     fn from(map: BTreeMap<Box<str>, CmapValue>) -> Self {
@@ -76,19 +88,35 @@ impl Cmap {
         prefix: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a CmapValue)> + use<'a> {
         let first = self.keys.partition_point(|key| **key < *prefix);
-        let entries = self
+        let end = self
             .keys
-            .iter()
-            .skip(first)
-            .zip(self.values.iter().skip(first));
-        entries.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
+            .partition_point(|key| **key < *prefix || key.starts_with(prefix));
+        let entries = self.keys.iter().zip(&self.values).take(end).skip(first);
+        entries.filter_map(move |(key, value)| Some((key.get(prefix.len()..)?, value)))
     }
 
-    /// Uses the pool's copy of its keys, or puts them there.
-    pub fn share_keys(&mut self, pool: &mut BTreeSet<CmapKeys>) {
-        match pool.get(&self.keys) {
+    /// Uses the pool's copies of its keys and texts, or puts them there.
+    pub fn share(&mut self, pool: &mut CmapPool) {
+        match pool.keys.get(&self.keys) {
             Some(known) => self.keys = Arc::clone(known),
-            None => drop(pool.insert(Arc::clone(&self.keys))),
+            None => {
+                pool.keys.retain(|keys| Arc::strong_count(keys) > 1);
+                pool.keys.insert(Arc::clone(&self.keys));
+            }
+        }
+        for value in &mut self.values {
+            if let CmapValue::Str(text) = value
+                && text.len() <= MAX_SHARED_BYTES
+            {
+                match pool.texts.get(text) {
+                    Some(known) => *text = Arc::clone(known),
+                    None => drop(pool.texts.insert(Arc::clone(text))),
+                }
+            }
+        }
+        if pool.texts.len() > 2 * pool.texts_in_use {
+            pool.texts.retain(|text| Arc::strong_count(text) > 1);
+            pool.texts_in_use = pool.texts.len();
         }
     }
 }
@@ -206,5 +234,24 @@ mod tests {
         assert_eq!(map.count("a.delta"), None);
         let below: Vec<_> = map.below("a.").map(|(key, _)| key).collect();
         assert_eq!(below, ["count", "delta"]);
+    }
+
+    #[test]
+    fn a_pool_shares_equal_texts_and_forgets_unused_ones() {
+        let mut pool = CmapPool::default();
+        let mut shared = |text: String| {
+            let mut map = Cmap::from_iter([(text.clone(), CmapValue::Str(text.into()))]);
+            map.share(&mut pool);
+            map
+        };
+        let one = shared("a".to_owned());
+        (0..100).for_each(|number| drop(shared(number.to_string())));
+        let other = shared("a".to_owned());
+        assert!(Arc::ptr_eq(&one.keys, &other.keys));
+        assert!(std::ptr::eq(
+            one.text("a").unwrap(),
+            other.text("a").unwrap()
+        ));
+        assert!(pool.keys.len() + pool.texts.len() < 10);
     }
 }

@@ -88,6 +88,13 @@ impl DeltaEncoder {
         self.families.values().any(|slot| slot.is_wanted(due))
     }
 
+    /// Whether more than measures changed.
+    pub(super) fn has_news(&self) -> bool {
+        self.families
+            .values()
+            .any(|slot| slot.is_wanted(SendDelay::AtOnce))
+    }
+
     /// When the next measures are due, if any wait.
     pub(super) fn wakes_at(&self) -> Option<Duration> {
         let waits = |due| self.families.values().any(|slot| slot.is_wanted(due));

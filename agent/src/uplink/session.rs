@@ -356,6 +356,7 @@ impl Session {
             return Some(Message::TrustKept(v1::TrustKept { trust }));
         }
         if self.revision > 0 && self.encoder.is_wanted(now.monotonic) {
+            let only_measures = !self.encoder.has_news();
             let facts = self.encoder.changes(now.monotonic);
             if !facts.is_empty() {
                 let base = self.revision;
@@ -364,6 +365,7 @@ impl Session {
                     base,
                     revision: self.revision,
                     facts,
+                    only_measures,
                 }));
             }
         }

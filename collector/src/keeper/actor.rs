@@ -14,6 +14,7 @@ use tonic::Status;
 
 use super::handle::{ActorOptions, CollectorClock, KeeperCommand, ToAgent};
 use super::hello::Greeting;
+use super::intake::DecodedMessage;
 use super::last_heard::{LastHeardFiles, WRITE_EVERY};
 use super::mailbox::{Mailbox, MailboxItem, MailboxSender, mailbox};
 use super::refusal::StreamRefusal;
@@ -33,6 +34,9 @@ const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How late a deadline may be seen to while messages wait.
 const TICK_LATE_MS: u64 = 500;
+
+/// Heartbeats only make ages younger. Those of so long go into one view, unless something else happens first.
+const HEARTBEATS_WAIT_MS: u64 = 1_000;
 
 enum LedgerAnswer {
     Appended(AppendOutcome),
@@ -65,6 +69,7 @@ pub(super) fn begin(
         publish,
         copied: Instant::now(),
         is_in_trouble: false,
+        show_at_ms: None,
     };
     tokio::spawn(actor.run(to_do, next_in_line, ledger_answers));
 }
@@ -94,6 +99,8 @@ struct Actor {
     alert_news: watch::Sender<OwingClusters>,
     copied: Instant,
     is_in_trouble: bool,
+    /// When the view is due that has the last heartbeats.
+    show_at_ms: Option<u64>,
 }
 
 /// Given to streams, one after the other, in all clusters.
@@ -109,11 +116,14 @@ impl Actor {
         // To put one timer off costs next to nothing.
         let mut timer = std::pin::pin!(sleep_until(self.clock.start));
         loop {
-            let mut is_busy = false;
-            let wake = self
+            let (mut is_busy, mut is_routine) = (false, false);
+            let wake_ms = self
                 .state
                 .deadline_ms()
-                .map(|at_ms| self.clock.instant(at_ms));
+                .into_iter()
+                .chain(self.show_at_ms)
+                .min();
+            let wake = wake_ms.map(|at_ms| self.clock.instant(at_ms));
             if let Some(wake) = wake {
                 timer.as_mut().reset(wake);
             }
@@ -124,10 +134,10 @@ impl Actor {
                     Some(command) => self.command(command),
                 },
                 Some(stream) = line.recv() => {
-                    self.message(stream);
+                    is_routine = self.message(stream);
                     for _ in 1..MESSAGES_A_ROUND {
                         match line.try_recv() {
-                            Ok(stream) => self.message(stream),
+                            Ok(stream) => is_routine &= self.message(stream),
                             Err(_) => break,
                         }
                         is_busy = true;
@@ -144,11 +154,17 @@ impl Actor {
                 .is_some_and(|at_ms| at_ms + patience_ms <= now.mono_ms)
             {
                 self.state.tick(now);
+                is_routine = false;
             }
             self.act();
             self.resume();
             self.say_trouble();
-            self.show();
+            let show_at_ms = *self
+                .show_at_ms
+                .get_or_insert(now.mono_ms + HEARTBEATS_WAIT_MS);
+            if !is_routine || show_at_ms <= now.mono_ms {
+                self.show();
+            }
             // One agent that never stops must not keep the thread from others.
             if is_busy {
                 tokio::task::yield_now().await;
@@ -161,6 +177,8 @@ impl Actor {
     }
 
     fn command(&mut self, command: KeeperCommand) {
+        // Nothing is decided without the last heartbeats.
+        self.show();
         let now = self.clock.now();
         match command {
             KeeperCommand::Open {
@@ -246,14 +264,15 @@ impl Actor {
         drop(opened.send(sender));
     }
 
-    fn message(&mut self, stream: StreamId) {
+    /// Takes a stream's next message. True: it was a heartbeat.
+    fn message(&mut self, stream: StreamId) -> bool {
         let now = self.clock.now();
         let Some(line) = self.streams.get_mut(&stream) else {
-            return;
+            return false;
         };
         if !self.state.wants(stream, now) {
             self.paused.insert(stream);
-            return;
+            return false;
         }
         match line.mailbox.take() {
             MailboxItem::Message { arrived, has_more } => {
@@ -261,8 +280,10 @@ impl Actor {
                     // The receiver lives as long as this actor.
                     let _ = self.line.send(stream);
                 }
+                let is_heartbeat = matches!(arrived.heard, DecodedMessage::Heartbeat(_));
                 self.state.message(stream, *arrived, now);
                 self.act();
+                return is_heartbeat;
             }
             MailboxItem::Empty => {}
             MailboxItem::End(why) => {
@@ -273,6 +294,7 @@ impl Actor {
             }
             MailboxItem::Closed => self.close(stream),
         }
+        false
     }
 
     fn close(&mut self, stream: StreamId) {
@@ -412,6 +434,7 @@ impl Actor {
     }
 
     fn show(&mut self) {
+        self.show_at_ms = None;
         let Some(view) = self.state.view(self.clock.now()) else {
             return;
         };

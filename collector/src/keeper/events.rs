@@ -487,7 +487,7 @@ impl Events {
     }
 
     /// Streams whose events were left out, now that they could be taken.
-    pub(super) fn to_begin_anew(&self, now: Now) -> Vec<StreamId> {
+    pub(super) fn streams_to_restart(&self, now: Now) -> Vec<StreamId> {
         if self.superseded.is_some() || self.trouble(now).is_some() {
             return Vec::new();
         }

@@ -16,11 +16,11 @@ use v1::agent_message::Message;
 use v1::event::Event;
 
 use super::Now;
+use super::compact::compact;
 use super::fact_limits::{FactSizes, MAX_FACTS, memory_bytes};
 use super::hello::{MAX_NUMBER, boottime, quoted};
 use super::late_events::LateEventKind;
 use super::refusal::StreamRefusal;
-use super::shared_texts::compact;
 use super::{MAX_EVENT_BYTES, MAX_EVENTS};
 use crate::ledger::decision::SpoolId;
 
@@ -53,6 +53,7 @@ pub enum DecodedMessage {
 pub struct FactsMessage {
     /// What is not among them was not told of.
     pub is_whole: bool,
+    pub only_measures: bool,
     pub facts: Vec<DecodedFact>,
     /// Families that are not known here.
     pub unknown: u32,
@@ -62,7 +63,7 @@ pub struct FactsMessage {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct DecodedFact {
-    pub fact: Arc<ReadFact>,
+    pub fact: ReadFact,
     pub is_understood: bool,
     /// What it takes of the collector's memory.
     pub bytes: usize,
@@ -183,7 +184,10 @@ impl Intake {
             return Ok(DecodedMessage::Nothing);
         }
         self.revision = Some(delta.revision);
-        let mut facts = FactsMessage::default();
+        let mut facts = FactsMessage {
+            only_measures: delta.only_measures,
+            ..FactsMessage::default()
+        };
         for fact in delta.facts {
             self.fact(fact, sent_ms, &mut facts);
         }
@@ -220,10 +224,10 @@ impl Intake {
         }
         match ReadFact::try_from(wire) {
             Ok(read) => DecodedFact {
-                fact: Arc::new(ReadFact {
+                fact: ReadFact {
                     fact: compact(&read.fact),
                     ..read
-                }),
+                },
                 is_understood: true,
                 bytes,
             },
@@ -351,7 +355,7 @@ fn failed(family: Family, why: String, read_at_boottime_ms: u64) -> DecodedFact 
         read_at_boottime_ms,
     };
     DecodedFact {
-        fact: Arc::new(fact),
+        fact,
         is_understood: false,
         bytes,
     }

@@ -6,12 +6,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use proto::codec::MAX_MESSAGE_BYTES;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::Status;
 
+use super::StreamId;
 use super::intake::ArrivedMessage;
-use super::{MAX_MESSAGE_BYTES, StreamId};
 
 /// Messages of one stream that wait for their turn.
 const MAX_MESSAGES: usize = 32;

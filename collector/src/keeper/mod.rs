@@ -18,6 +18,7 @@ pub mod view;
 mod actor;
 mod authority;
 mod clock;
+mod compact;
 mod events;
 mod fact_limits;
 mod node;
@@ -26,7 +27,6 @@ mod questions;
 mod queue;
 pub(crate) mod rule_engine;
 mod rule_schedule;
-mod shared_texts;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -73,8 +73,7 @@ pub const HEARS_NOTHING_AFTER_MS: u64 = 3 * ANSWER_EVERY_MS;
 pub const SILENT_STREAM_ENDS_MS: u64 = 30_000;
 /// Clocks that differ by less are not worth a sentence.
 pub const SKEW_WORTH_SAYING_MS: i64 = 1_000;
-/// The largest message of an agent, which sends 4 MiB at most.
-pub const MAX_MESSAGE_BYTES: usize = proto::codec::MAX_MESSAGE_BYTES;
+
 /// The largest event, encoded; an agent's spool takes none of more than 60 KiB.
 pub const MAX_EVENT_BYTES: usize = 64 << 10;
 /// Events in one message; an agent sends 256.

@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use facts::name::NodeName;
-use facts::report::Family;
+use facts::report::{Fact, Family};
 use jiff::Timestamp;
+use model::cluster::HeldFact;
 use model::fleet::{FleetFinding, Hearing};
-use proto::fact::ReadFact;
+
 use proto::v1;
 
 use super::clock::BootClock;
 use super::fact_limits::not_kept;
 use super::hello::Greeting;
 use super::intake::{DecodedFact, FactsMessage, HeartbeatMessage};
-use super::view::{AgedFact, NodeView};
+use super::view::NodeView;
 use super::{
     CLONE_SAID_MS, CLONE_TIMES, CLONE_WITHIN_MS, CollectorRole, HEARS_NOTHING_AFTER_MS,
     HEARTBEAT_MS, MISSED_HEARTBEATS, Now, SILENT_STREAM_ENDS_MS, SKEW_WORTH_SAYING_MS, StreamId,
@@ -23,6 +24,8 @@ use crate::ledger::decision::SpoolId;
 
 /// Openings of streams that are remembered.
 const MAX_OPENINGS: usize = 16;
+/// A longer round trip lay in a queue, on one of its two ways. It only tells between which values the skew lies.
+const SLOW_ROUND_TRIP_MS: i64 = 200;
 const SILENT_AFTER_MS: u64 = MISSED_HEARTBEATS * HEARTBEAT_MS as u64;
 
 #[derive(Debug)]
@@ -35,7 +38,7 @@ pub(super) struct OpenStream {
 
 #[derive(Debug)]
 struct StoredFact {
-    fact: Arc<ReadFact>,
+    fact: Arc<Fact>,
     /// On the node's clock since its boot; later than the fact's own where it was read again and was the same.
     read_boottime_ms: u64,
     bytes: usize,
@@ -53,6 +56,8 @@ pub(super) struct NodeState {
     pub(super) cluster_name: String,
     boot: Option<(String, BootClock)>,
     facts: BTreeMap<Family, StoredFact>,
+    /// `facts` as the last view has them, and the boot time that their ages rest on. `None` after a change.
+    published: Option<(i64, Arc<BTreeMap<Family, HeldFact>>)>,
     not_understood: BTreeSet<Family>,
     unknown_families: u32,
     openings: VecDeque<(u64, Vec<u8>)>,
@@ -81,6 +86,7 @@ impl NodeState {
             cluster_name: String::new(),
             boot: None,
             facts: BTreeMap::new(),
+            published: None,
             not_understood: BTreeSet::new(),
             unknown_families: 0,
             openings: VecDeque::new(),
@@ -114,6 +120,7 @@ impl NodeState {
             _ => {
                 // What it said before it was started anew says nothing of the node as it is.
                 self.facts.clear();
+                self.published = None;
                 self.not_understood.clear();
                 let clock = BootClock::new(now.mono_ms, greeting.boottime_ms);
                 self.boot = Some((greeting.boot_id.clone(), clock));
@@ -184,6 +191,7 @@ impl NodeState {
         now: Now,
         sent_boottime_ms: u64,
     ) -> u64 {
+        self.published = None;
         let mut left_out = facts.too_large;
         if facts.is_whole {
             self.reported_skew_ms = skew_ms(&facts, now, sent_boottime_ms);
@@ -209,7 +217,7 @@ impl NodeState {
             }
             let read_boottime_ms = heard.fact.read_at_boottime_ms;
             let held = StoredFact {
-                fact: heard.fact,
+                fact: heard.fact.fact,
                 read_boottime_ms,
                 bytes: heard.bytes,
             };
@@ -236,6 +244,7 @@ impl NodeState {
             if let Some(held) = self.facts.get_mut(family) {
                 let read = sent_boottime_ms.saturating_sub(u64::from(*age_s) * 1000);
                 held.read_boottime_ms = held.read_boottime_ms.max(read);
+                self.published = None;
             }
         }
         // Half of the round trip is the way to here; what it lay in a queue besides is no skew.
@@ -243,8 +252,15 @@ impl NodeState {
             .boot
             .as_ref()
             .map(|(_, clock)| clock.waited_ms(now.mono_ms, sent_boottime_ms));
-        let on_the_way_ms = i64::from(heartbeat.round_trip_us / 2000) + waited.unwrap_or_default();
-        self.skew_ms = Some(heartbeat.unix_ms.saturating_add(on_the_way_ms) - now.unix_ms);
+        let least_ms = heartbeat.unix_ms.saturating_add(waited.unwrap_or_default()) - now.unix_ms;
+        let round_trip_ms = i64::from(heartbeat.round_trip_us / 1000);
+        self.skew_ms = Some(if round_trip_ms <= SLOW_ROUND_TRIP_MS {
+            least_ms + round_trip_ms / 2
+        } else {
+            self.skew_ms
+                .unwrap_or_default()
+                .clamp(least_ms, least_ms + round_trip_ms)
+        });
         let unanswered_ms = u64::from(heartbeat.unanswered_ms);
         self.hears_nothing_s =
             (unanswered_ms > HEARS_NOTHING_AFTER_MS).then_some(unanswered_ms / 1000);
@@ -290,18 +306,31 @@ impl NodeState {
         }
     }
 
-    pub(super) fn view(&self, own: &CollectorRole, events_kept: u64, not_taken: u64) -> NodeView {
-        let read_at = |boottime_ms| match &self.boot {
-            Some((_, clock)) => clock.read_at_ms(boottime_ms),
-            None => i64::MIN,
-        };
-        let facts = self.facts.iter().map(|(family, held)| {
-            let aged = AgedFact {
-                fact: Arc::clone(&held.fact),
-                read_at_ms: read_at(held.read_boottime_ms),
+    fn publish_facts(&mut self, booted_at_ms: i64) -> Arc<BTreeMap<Family, HeldFact>> {
+        self.published.take_if(|(at_ms, _)| *at_ms != booted_at_ms);
+        let facts = self.facts.iter().map(|(family, stored)| {
+            let held = HeldFact {
+                fact: Arc::clone(&stored.fact),
+                read_at_ms: booted_at_ms + stored.read_boottime_ms.cast_signed(),
             };
-            (*family, aged)
+            (*family, held)
         });
+        let (_, facts) = self
+            .published
+            .get_or_insert_with(|| (booted_at_ms, Arc::new(facts.collect())));
+        Arc::clone(facts)
+    }
+
+    pub(super) fn view(
+        &mut self,
+        own: &CollectorRole,
+        events_kept: u64,
+        not_taken: u64,
+    ) -> NodeView {
+        let booted_at_ms = self
+            .boot
+            .as_ref()
+            .map_or(i64::MIN, |(_, clock)| clock.read_at_ms(0));
         NodeView {
             hearing: self.hearing(),
             heard_at_ms: self.heard_ms,
@@ -311,7 +340,8 @@ impl NodeState {
                 .boot
                 .as_ref()
                 .map_or_else(String::new, |(id, _)| id.clone()),
-            facts: facts.collect(),
+            booted_at_ms,
+            facts: self.publish_facts(booted_at_ms),
             events_kept,
             dropped: self.dropped,
             findings: self.findings(own, not_taken),

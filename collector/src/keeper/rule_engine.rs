@@ -8,6 +8,7 @@ use facts::report::Family;
 use model::cluster::{Cluster, HeldFact, NodeFacts, limit_ms};
 use model::finding::Finding;
 use model::fleet::FleetFinding;
+use model::fleet::Hearing;
 use model::glance;
 use model::incident::{IncidentTransition, IncidentWatch, Incidents};
 use model::lease::{self, Leases};
@@ -19,7 +20,7 @@ use crate::declarations::Declarations;
 
 use super::Now;
 use super::rule_schedule::RuleSchedule;
-use super::view::{AgedFact, ClusterView, NodeView};
+use super::view::{ClusterView, NodeView};
 
 /// Findings that are said without an incident, while nothing can be written.
 const MAX_NOT_WRITTEN: usize = 50;
@@ -41,6 +42,7 @@ pub(super) struct RuleEngine {
     watch: IncidentWatch,
     lease_watch: maintenance::LeaseWatch,
     found: Arc<Vec<Finding>>,
+    quorum_line: Arc<str>,
     seen: Arc<Cluster>,
     pub(super) schedule: RuleSchedule,
     /// What open incidents were compared with is known again.
@@ -58,6 +60,7 @@ impl RuleEngine {
             declared,
             lease_watch: maintenance::LeaseWatch::default(),
             found: Arc::default(),
+            quorum_line: Arc::default(),
             seen: Arc::default(),
             schedule,
             has_recalled: false,
@@ -104,12 +107,13 @@ impl RuleEngine {
             .scene(&self.cluster, now)
             .with_leases(leases)
             .seen_by_observer(self.is_observer);
-        if let Some(found) = runs_rules
-            .then(|| rule::findings(&scene))
-            .filter(|found| *found != *self.found)
-        {
-            self.found = Arc::new(found);
-            self.schedule.stay_awake(now.mono_ms);
+        if runs_rules {
+            let found = rule::findings(&scene);
+            if found != *self.found {
+                self.found = Arc::new(found);
+                self.schedule.stay_awake(now.mono_ms);
+            }
+            self.quorum_line = glance::quorum_line(&self.cluster, now).into();
         }
         let found = Arc::clone(&self.found);
         let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
@@ -131,9 +135,9 @@ impl RuleEngine {
         }
     }
 
-    /// What the nodes say of their votes now.
-    pub(super) fn quorum_line(&self, now: Now) -> String {
-        glance::quorum_line(&self.cluster, now)
+    /// What the nodes said of their votes when the rules ran last.
+    pub(super) fn quorum_line(&self) -> Arc<str> {
+        Arc::clone(&self.quorum_line)
     }
 
     pub(super) fn declared(&self) -> &Declarations {
@@ -188,9 +192,17 @@ impl RuleEngine {
 pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVotes> {
     let mut cluster = Cluster::default();
     for (name, node) in &view.nodes {
+        let corosync = node
+            .facts
+            .get(&Family::Corosync)
+            .map(|held| (Family::Corosync, held.clone()));
+        let facts = Arc::new(BTreeMap::from_iter(corosync));
         cluster.apply(
             name,
-            seen_of(node, |family| family == Family::Corosync),
+            NodeFacts {
+                facts,
+                ..seen(node)
+            },
             now,
         );
     }
@@ -199,6 +211,10 @@ pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVot
 
 /// Not a heartbeat, which only makes young again what is known: thousands of agents send one every two seconds.
 fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
+    // The first Hello since the start: its report follows.
+    if before.heard_at_ms.is_none() && seen.hearing == Hearing::Connected && seen.facts.is_empty() {
+        return false;
+    }
     let then = Now {
         mono_ms: before.heard_at_ms.unwrap_or_default(),
         ..now
@@ -216,23 +232,11 @@ fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
 }
 
 fn seen(view: &NodeView) -> NodeFacts {
-    seen_of(view, |_| true)
-}
-
-fn seen_of(view: &NodeView, is_wanted: impl Fn(Family) -> bool) -> NodeFacts {
-    let held = |(family, aged): (&_, &AgedFact)| {
-        let held = HeldFact {
-            fact: Arc::clone(&aged.fact.fact),
-            read_at_ms: aged.read_at_ms,
-        };
-        (*family, held)
-    };
-    let facts = view.facts.iter().filter(|(family, _)| is_wanted(**family));
     NodeFacts {
         hearing: view.hearing,
         heard_at_ms: view.heard_at_ms,
         boot_id: view.boot_id.clone(),
         skew_ms: view.skew_ms,
-        facts: facts.map(held).collect::<BTreeMap<_, _>>(),
+        facts: Arc::clone(&view.facts),
     }
 }

@@ -6,7 +6,7 @@
 //! | a node has fallen silent, or is in maintenance | twice a second | twice a second |
 //! | a node was not heard since the start | every 5 s | every 5 s |
 //! | for a minute after anything was found or decided | every 10 s | every second |
-//! | else | every 30 s with a heartbeat, and before each verdict | with the rules |
+//! | else, also after new measures | every 30 s with a heartbeat, and before each verdict | with the rules |
 
 use super::{LOOK_AGAIN_MS, LOOK_EVERY_MS};
 
@@ -31,6 +31,8 @@ pub(super) struct RuleSchedule {
     pub(super) is_waiting: bool,
     /// When the next finding has been there for long enough.
     pub(super) settled_ms: Option<u64>,
+    /// Measures came since the rules ran.
+    has_measures: bool,
     turn_ms: u64,
     rules_ms: u64,
     awake_until_ms: u64,
@@ -59,7 +61,7 @@ impl RuleSchedule {
             || (has_settled && !self.is_current(now_ms))
             || now_ms >= self.rules_ms + AWAKE_RULES_EVERY_MS;
         if runs {
-            self.rules_ms = now_ms;
+            (self.rules_ms, self.has_measures) = (now_ms, false);
         }
         runs
     }
@@ -69,13 +71,18 @@ impl RuleSchedule {
         self.awake_until_ms = now_ms + AWAKE_FOR_MS;
     }
 
+    /// They have waited a minute on their node, and can wait for the next run.
+    pub(super) fn took_measures(&mut self, had_news: bool) {
+        (self.has_news, self.has_measures) = (had_news, true);
+    }
+
     pub(super) fn heard_a_node(&mut self, now_ms: u64) {
         self.has_news |= now_ms >= self.rules_ms + QUIET_EVERY_MS;
     }
 
     /// Whether a verdict can rest on what the rules found last.
     pub(super) fn is_current(&self, now_ms: u64) -> bool {
-        !self.has_news && now_ms < self.rules_ms + LOOK_AGAIN_MS
+        !self.has_news && !self.has_measures && now_ms < self.rules_ms + LOOK_AGAIN_MS
     }
 }
 

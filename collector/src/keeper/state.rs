@@ -205,6 +205,15 @@ impl KeeperState {
             self.send(stream, Message::SendReport(v1::SendReport { why }));
         }
         match arrived.heard {
+            DecodedMessage::Facts(facts) if facts.only_measures => {
+                // What came before them may be news.
+                self.see(now);
+                let had_news = self.rules.schedule.has_news;
+                self.take_facts(&name, facts, arrived.at, arrived.boottime_ms);
+                self.touch(&name);
+                self.see(now);
+                self.rules.schedule.took_measures(had_news);
+            }
             DecodedMessage::Facts(facts) => {
                 self.take_facts(&name, facts, arrived.at, arrived.boottime_ms);
             }
@@ -342,7 +351,7 @@ impl KeeperState {
     /// Brings the views of the nodes up to what was heard.
     fn see(&mut self, now: Now) {
         for name in std::mem::take(&mut self.changed) {
-            if let Some(node) = self.nodes.get(&name) {
+            if let Some(node) = self.nodes.get_mut(&name) {
                 let open = node.stream.as_ref();
                 let lost = open.map_or(0, |stream| self.events.lost(stream.id));
                 let view = node.view(&self.own, self.events.events_kept(&name), lost);

@@ -427,6 +427,7 @@ fn what_makes_no_sense_later_ends_the_stream_by_name() {
         (
             "delta.revision",
             FromAgent::Delta(v1::Delta {
+                only_measures: false,
                 base: 1,
                 revision: 1,
                 facts: vec![],
@@ -460,9 +461,9 @@ fn a_family_that_is_not_understood_has_failed_and_the_stream_goes_on() {
     world.say(stream, report(1, vec![bad, strange, good]));
     assert!(world.ended.is_empty());
     let node = world.node("pve-01");
-    let failed = node.facts[&Family::Links].fact.fact.clone();
+    let failed = node.facts[&Family::Links].fact.clone();
     assert!(failed.standing().failed.is_some());
-    assert!(node.facts[&Family::Lldp].fact.fact.standing().known);
+    assert!(node.facts[&Family::Lldp].fact.standing().known);
     let (node, version) = (name("pve-01"), "0.1.0".to_owned());
     let findings = &world.view().findings;
     let families = vec!["links"];
@@ -486,7 +487,7 @@ fn what_was_read_after_it_was_sent_is_refused_by_name() {
         stream,
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS + 500)]),
     );
-    let fact = world.node("pve-01").facts[&Family::Lldp].fact.fact.clone();
+    let fact = world.node("pve-01").facts[&Family::Lldp].fact.clone();
     let why = fact.standing().failed.unwrap();
     assert!(
         why.contains("1000500 ms") && why.contains("1000000 ms"),
@@ -496,6 +497,7 @@ fn what_was_read_after_it_was_sent_is_refused_by_name() {
 
 fn delta(base: u64, ports: &[&str]) -> FromAgent {
     FromAgent::Delta(v1::Delta {
+        only_measures: false,
         base,
         revision: base + 1,
         facts: vec![known(v1::Family::Lldp, &neighbours(ports), UP_MS)],
@@ -504,7 +506,7 @@ fn delta(base: u64, ports: &[&str]) -> FromAgent {
 
 fn ports(world: &mut World) -> Option<Vec<String>> {
     let aged = world.node("pve-01").facts[&Family::Lldp].clone();
-    let json = aged.fact.fact.to_json();
+    let json = aged.fact.to_json();
     let all: Vec<Neighbour> = serde_json::from_value(json.known()?.clone()).unwrap();
     Some(
         all.into_iter()
@@ -708,6 +710,23 @@ fn the_skew_of_a_clock_is_shown_and_said_from_a_second_on() {
             .findings
             .contains(&FleetFinding::Skewed { node, skew_ms })
     );
+}
+
+#[test]
+fn a_slow_round_trip_neither_invents_a_skew_nor_hides_one() {
+    for skew_ms in [0, 2_500, -2_500] {
+        let mut world = World::new();
+        let stream = world.open(hello("pve-01"));
+        for (number, round_trip_us) in [(1, 0), (2, 4_000_000)] {
+            let sent = v1::Heartbeat {
+                unix_ms: world.now.unix_ms + skew_ms,
+                round_trip_us,
+                ..heartbeat(number, 0)
+            };
+            world.say(stream, FromAgent::Heartbeat(sent));
+            assert_eq!(world.node("pve-01").skew_ms, Some(skew_ms));
+        }
+    }
 }
 
 #[test]

@@ -7,15 +7,15 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
 use model::alert::Alerts;
-use model::cluster::Cluster;
+use model::cluster::{Cluster, HeldFact};
 use model::finding::Finding;
 use model::fleet::{FleetFinding, Hearing};
 use model::incident::Incidents;
 use model::lease::Leases;
-use proto::fact::ReadFact;
+
 use proto::v1;
 
-use super::{CollectorRole, Now};
+use super::CollectorRole;
 use crate::ledger::decision::Revision;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -78,22 +78,10 @@ pub struct NodeView {
     pub skew_ms: Option<i64>,
     /// Of the kernel that runs; empty before the agent spoke.
     pub boot_id: String,
-    pub facts: BTreeMap<Family, AgedFact>,
+    /// When that kernel started, on the collector's monotonic clock.
+    pub booted_at_ms: i64,
+    pub facts: Arc<BTreeMap<Family, HeldFact>>,
     pub events_kept: u64,
     pub dropped: Option<v1::Dropped>,
     pub findings: Vec<FleetFinding>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct AgedFact {
-    pub fact: Arc<ReadFact>,
-    /// On the collector's monotonic clock; it was not read later.
-    pub read_at_ms: i64,
-}
-
-impl AgedFact {
-    pub fn age_ms(&self, now: Now) -> u64 {
-        let age = now.mono_ms.cast_signed().saturating_sub(self.read_at_ms);
-        u64::try_from(age).unwrap_or_default()
-    }
 }

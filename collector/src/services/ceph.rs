@@ -97,7 +97,7 @@ fn may_have_ceph(view: &ClusterView) -> bool {
         .nodes
         .values()
         .filter_map(|node| node.facts.get(&Family::Ceph));
-    let mut facts = ceph.map(|aged| &aged.fact.fact);
+    let mut facts = ceph.map(|aged| &aged.fact);
     facts.any(|fact| **fact != Family::Ceph.absent())
 }
 

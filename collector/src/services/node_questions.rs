@@ -76,7 +76,7 @@ fn with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
     let view = keeper.view();
     let nodes = view.nodes.iter().filter(|(_, node)| {
         let members = node.facts.get(&Family::Members);
-        members.is_some_and(|aged| aged.fact.fact.standing().known)
+        members.is_some_and(|aged| aged.fact.standing().known)
     });
     nodes.map(|(name, _)| name.clone()).collect()
 }

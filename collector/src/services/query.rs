@@ -9,6 +9,7 @@ use facts::report::{Fact, Family};
 use jiff::Timestamp;
 use model::fleet::{FleetFinding, Hearing};
 use prost::Message as _;
+use proto::fact::ReadFact;
 use proto::v1;
 use proto::v1::query_server::{Query, QueryServer};
 use tokio::sync::mpsc;
@@ -99,7 +100,11 @@ impl Query for QueryService {
             .ok_or_else(|| Status::not_found(format!("the cluster has no node {name}")))?;
         let now = keeper.now();
         let facts = node.facts.values().map(|aged| v1::AgedFact {
-            fact: aged.fact.to_wire(),
+            fact: ReadFact {
+                fact: Arc::clone(&aged.fact),
+                read_at_boottime_ms: aged.read_at_ms.abs_diff(node.booted_at_ms),
+            }
+            .to_wire(),
             age_ms: aged.age_ms(now),
         });
         let facts = facts.collect();
@@ -372,7 +377,7 @@ fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
         Hearing::Revoked => v1::Standing::Revoked,
     };
     let aged = node.facts.get(&Family::Corosync);
-    let corosync = aged.and_then(|aged| match &*aged.fact.fact {
+    let corosync = aged.and_then(|aged| match &*aged.fact {
         Fact::Corosync(reading) => reading.known(),
         _ => None,
     });

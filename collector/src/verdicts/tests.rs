@@ -30,7 +30,7 @@ fn cluster(words: &str) -> Cluster {
         };
         let seen = NodeFacts {
             hearing: Hearing::Connected,
-            facts: BTreeMap::from([(Family::Ceph, held)]),
+            facts: Arc::new(BTreeMap::from([(Family::Ceph, held)])),
             ..NodeFacts::never_heard()
         };
         let name = NodeName::new(name).unwrap();

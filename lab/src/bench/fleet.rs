@@ -15,8 +15,8 @@ use super::simulated::{PER_CLUSTER, SimulatedFleet, count};
 
 /// The collector limits the handshakes of one address.
 const PER_MACHINE: usize = 2_200;
-/// New clusters have had their incidents and alerts by then.
-const SETTLE: Duration = Duration::from_secs(150);
+/// New clusters have had their incidents by then, and agents send measures.
+const SETTLE: Duration = Duration::from_secs(90);
 const MEASURE: Duration = Duration::from_secs(30);
 
 pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
@@ -56,7 +56,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
                 &mut rack,
                 &collector,
                 running..next,
-                "--compress",
+                "--lifelike",
             )?);
             running = next;
         }
@@ -69,7 +69,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
             .try_for_each(|fleet| fleet.0.signal(Signal::SIGUSR1))
     };
     toggle_changes()?;
-    sleep(SETTLE / 2);
+    sleep(SETTLE);
     measure(&collector, running, "1 % change each second")?;
 
     fleets.iter().for_each(|fleet| drop(fleet.0.stdout.rest()));
@@ -80,6 +80,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
         .iter()
         .try_for_each(|fleet| fleet.wait_for("all_answered").map(drop))?;
     let back = killed.elapsed();
+    println!("all are back after {back:.0?}");
     toggle_changes()?;
     measure(&collector, running, "just after a restart")?;
     let kept = kept_events(&rack, &collector, &fleets)?;

@@ -69,7 +69,7 @@ impl Cluster {
         let seen = NodeFacts {
             hearing: Hearing::Connected,
             heard_at_ms: Some(now.mono_ms),
-            facts: Family::ALL.iter().filter_map(held).collect(),
+            facts: Arc::new(Family::ALL.iter().filter_map(held).collect()),
             ..NodeFacts::never_heard()
         };
         let mut cluster = Self::default();

@@ -33,7 +33,8 @@ pub struct NodeFacts {
     pub boot_id: String,
     /// Of its wall clock against the collector's; positive: ahead.
     pub skew_ms: Option<i64>,
-    pub facts: BTreeMap<Family, HeldFact>,
+    /// Shared until a fact or its age changes: most heartbeats change neither.
+    pub facts: Arc<BTreeMap<Family, HeldFact>>,
 }
 
 impl NodeFacts {
@@ -41,7 +42,9 @@ impl NodeFacts {
     pub fn is_same_but_ages(&self, other: &Self) -> bool {
         let [own, others] =
             [self, other].map(|node| node.facts.values().map(|held| Arc::as_ptr(&held.fact)));
-        self.hearing == other.hearing && self.boot_id == other.boot_id && own.eq(others)
+        self.hearing == other.hearing
+            && self.boot_id == other.boot_id
+            && (Arc::ptr_eq(&self.facts, &other.facts) || own.eq(others))
     }
 
     pub fn never_heard() -> Self {
@@ -50,7 +53,7 @@ impl NodeFacts {
             heard_at_ms: None,
             boot_id: String::new(),
             skew_ms: None,
-            facts: BTreeMap::new(),
+            facts: Arc::default(),
         }
     }
 }

@@ -234,7 +234,7 @@ impl World {
                 let fact = Arc::clone(fact);
                 (*family, HeldFact { fact, read_at_ms })
             });
-            seen.facts = held.collect();
+            seen.facts = Arc::new(held.collect());
         }
         self.cluster.apply(name, seen, self.now);
     }

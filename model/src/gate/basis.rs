@@ -193,7 +193,7 @@ fn node_to_json(
         facts,
     } = &node.seen;
     let mut held_facts = BTreeMap::new();
-    for (family, held) in facts {
+    for (family, held) in facts.iter() {
         let fact = piece(BasisPiece::Fact(&held.fact))?;
         let read_at_ms = held.read_at_ms;
         held_facts.insert(*family, HeldJson { read_at_ms, fact });
@@ -222,7 +222,7 @@ fn node_from_json(name: NodeName, json: Value) -> Result<Node, Error> {
         heard_at_ms: json.heard_at_ms,
         boot_id: json.boot_id,
         skew_ms: json.skew_ms,
-        facts,
+        facts: Arc::new(facts),
     };
     let past = json.past;
     Ok(Node { name, seen, past })

@@ -487,7 +487,7 @@ impl Stream {
                 .is_some_and(|before| std::sync::Arc::ptr_eq(&before.fact, &held.fact))
         };
         let has_news = is_new || !facts.iter().all(is_same);
-        self.seen.facts = facts;
+        self.seen.facts = facts.into();
         self.seen.hearing = Hearing::Connected;
         self.seen.heard_at_ms = Some(now.mono_ms);
         self.seen.boot_id = node_report::boot_id(node);
@@ -497,7 +497,7 @@ impl Stream {
 
     /// All of it was read again.
     fn says_the_same(&mut self, now: Now) {
-        for held in self.seen.facts.values_mut() {
+        for held in std::sync::Arc::make_mut(&mut self.seen.facts).values_mut() {
             held.read_at_ms = now.mono_ms.cast_signed();
         }
         self.seen.heard_at_ms = Some(now.mono_ms);

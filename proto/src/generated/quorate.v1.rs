@@ -1475,6 +1475,9 @@ pub struct Delta {
     /// Each family that changed, as a whole.
     #[prost(message, repeated, tag = "3")]
     pub facts: ::prost::alloc::vec::Vec<Fact>,
+    /// Only measures changed: counters and time stamps that go on by themselves. The rules need not run at once.
+    #[prost(bool, tag = "4")]
+    pub only_measures: bool,
 }
 /// Sent at the pace of Welcome, whether or not anything changed. No heartbeat is no news: never good news.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -48,7 +48,7 @@ const MOST_HEARTBEATS: usize = 64;
 pub(super) struct Part {
     pub(super) events_per_second: f64,
     pub(super) flaps: bool,
-    pub(super) compresses: bool,
+    pub(super) is_lifelike: bool,
     /// While it is set, one agent in a hundred changes each second.
     pub(super) is_changing: Arc<AtomicBool>,
     /// From the first stream on; without it they never end.
@@ -74,6 +74,8 @@ pub(super) struct Agent {
     tally: Arc<Tally>,
     spool: Spool,
     instance: Vec<u8>,
+    /// Agents do not send their measures all at once.
+    phase: u64,
     authority: Option<v1::Authority>,
     /// Events owed, in parts of one.
     owed: f64,
@@ -118,6 +120,7 @@ impl Agent {
             instance: std::iter::repeat_with(|| fastrand::u8(..))
                 .take(16)
                 .collect(),
+            phase: fastrand::u16(..).into(),
             authority: None,
             owed: 0.0,
             counted: Counted::default(),
@@ -221,8 +224,8 @@ impl Agent {
         };
         sender.send(message(Said::Hello(hello))?).await?;
         let mut client = FleetClient::new(channel);
-        let pack = if self.part.compresses {
-            proto::codec::pack
+        let pack = if self.part.is_lifelike {
+            report::pack
         } else {
             std::convert::identity
         };
@@ -334,6 +337,13 @@ impl Agent {
         }
         self.tally.add(&mut self.counted);
         course.heartbeats += 1;
+        if self.part.is_lifelike
+            && course.heartbeats >= 30
+            && let Some(measures) =
+                report::measures(&self.facts, course.heartbeats + self.phase, boottime_ms()?)
+        {
+            self.tell_change(course, Some(measures), true)?;
+        }
         if course.sent.len() < MOST_HEARTBEATS {
             course.sent.push_back((course.heartbeats, Instant::now()));
         }
@@ -415,19 +425,25 @@ impl Agent {
     fn move_cable(&mut self, course: &mut Course) -> Result<()> {
         course.is_pulled = !course.is_pulled;
         let change = report::cable(&self.facts, !course.is_pulled, boottime_ms()?, unix_ms()?);
-        self.tell_change(course, change)
+        self.tell_change(course, change, false)
     }
 
     fn tell_carrier(&mut self, course: &mut Course) -> Result<()> {
         let change = report::flap(&self.facts, course.carrier, boottime_ms()?, unix_ms()?);
-        self.tell_change(course, change)
+        self.tell_change(course, change, false)
     }
 
-    fn tell_change(&mut self, course: &mut Course, change: Option<v1::Fact>) -> Result<()> {
+    fn tell_change(
+        &mut self,
+        course: &mut Course,
+        change: Option<v1::Fact>,
+        only_measures: bool,
+    ) -> Result<()> {
         let delta = v1::Delta {
             base: course.revision,
             revision: course.revision + 1,
             facts: change.into_iter().collect(),
+            only_measures,
         };
         course.revision += 1;
         self.counted.deltas += 1;

@@ -8,6 +8,7 @@
 mod agent;
 mod audit;
 mod enrol;
+mod renumber;
 mod report;
 mod spool;
 mod tally;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use facts::identity::ClusterId;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -69,9 +71,9 @@ pub struct Options {
     /// Each agent's bond loses a port now and then, and has it again
     #[arg(long)]
     pull_cables: bool,
-    /// Compresses each message, as real agents do
+    /// As in a real cluster: each node has a report of its own, sends measures now and then, and compresses
     #[arg(long)]
-    compress: bool,
+    lifelike: bool,
     /// Asks the collector, with an operator's file, for its incidents again and again; prints them whenever they changed
     #[arg(long, value_name = "FILE")]
     watch_incidents: Option<PathBuf>,
@@ -107,9 +109,13 @@ pub fn run(options: &Options) -> Result<()> {
     );
     let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()?;
+    // Lifelike fleets run several side by side.
+    let mut builder = if options.lifelike {
+        Builder::new_current_thread()
+    } else {
+        Builder::new_multi_thread()
+    };
+    let runtime = builder.enable_all().build()?;
     let done = runtime.block_on(live(options));
     // Its connections may be waiting for a collector that is not there.
     runtime.shutdown_timeout(Duration::from_secs(1));
@@ -129,7 +135,7 @@ async fn live(options: &Options) -> Result<()> {
     let names = names(options)?;
     let tally = Arc::new(Tally::new(options.agents, options.print_acks));
     let enrolled = enrol::all(options, names, &tally).await?;
-    let facts = report::facts()?;
+    let reports = reports(options)?;
     tally.begin();
     let mut agents = JoinSet::new();
     let is_changing = Arc::new(AtomicBool::new(false));
@@ -142,11 +148,12 @@ async fn live(options: &Options) -> Result<()> {
             toggled.fetch_not(Ordering::Relaxed);
         }
     });
-    for (number, enrolled) in enrolled.into_iter().enumerate() {
+    for (number, (enrolled, facts)) in enrolled.into_iter().zip(reports.iter().cycle()).enumerate()
+    {
         let part = agent::Part {
             events_per_second: options.events_per_second,
             flaps: options.flap && number == 0,
-            compresses: options.compress,
+            is_lifelike: options.lifelike,
             is_changing: Arc::clone(&is_changing),
             pulls_cables: options.pull_cables,
             flaps_for: options.flap_for.map(Duration::from_secs),
@@ -154,7 +161,7 @@ async fn live(options: &Options) -> Result<()> {
             version: options.agent_version.clone(),
             claims_node: options.claim_node.clone(),
         };
-        let agent = Agent::new(enrolled, Arc::clone(&facts), part, &tally)?;
+        let agent = Agent::new(enrolled, Arc::clone(facts), part, &tally)?;
         agents.spawn(agent.live());
     }
     let mut told_to_end = signal(SignalKind::terminate())?;
@@ -177,6 +184,17 @@ async fn live(options: &Options) -> Result<()> {
     agents.shutdown().await;
     tally.summary();
     Ok(())
+}
+
+/// One for each node of a cluster, or one for all.
+fn reports(options: &Options) -> Result<Vec<Arc<[proto::v1::Fact]>>> {
+    let nodes = if options.lifelike {
+        options.per_cluster
+    } else {
+        1
+    };
+    let seats = (1..=nodes).map(|id| options.lifelike.then_some(renumber::Seat { id, nodes }));
+    seats.map(report::facts).collect()
 }
 
 /// A node of the fleet, before it has a certificate.
@@ -236,7 +254,7 @@ mod tests {
 
     #[test]
     fn the_report_is_one_that_an_agent_could_send() {
-        let facts = report::facts().unwrap();
+        let facts = report::facts(None).unwrap();
         assert!(facts.len() > 10, "{} families", facts.len());
     }
 }

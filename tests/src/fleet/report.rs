@@ -1,27 +1,30 @@
 //! The report of a simulated agent: one that a real agent made of a captured node (`quorate-agent snapshot --json`).
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context as _, Result};
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use proto::fact::ReadFact;
-use proto::v1;
+use proto::v1::{self, agent_message::Message};
 use serde_json::{Map, Value};
+
+use super::renumber::Seat;
 
 const REPORT: &str = include_str!("../../fixtures/report.json");
 /// A card of the report, whose carrier comes and goes.
 pub(super) const FLAPPING: usize = 2;
 
 /// Every family of the report, with its age in place of the moment when it was read.
-pub(super) fn facts() -> Result<Arc<[v1::Fact]>> {
+pub(super) fn facts(seat: Option<Seat>) -> Result<Arc<[v1::Fact]>> {
     let report: Map<String, Value> = serde_json::from_str(REPORT)?;
     let mut facts = Vec::new();
     for family in Family::ALL.iter().copied() {
         let Some(reading) = report.get(family.key()) else {
             continue;
         };
-        let reading: Reading<Value> = serde_json::from_value(reading.clone())?;
+        let reading = seat.map_or_else(|| Ok(reading.clone()), |seat| seat.renumber(reading))?;
+        let reading: Reading<Value> = serde_json::from_value(reading)?;
         let fact =
             fact(family, reading).with_context(|| format!("{} of the report", family.key()))?;
         let read = ReadFact {
@@ -53,6 +56,20 @@ pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
         fact.read_at_boottime_ms = now_ms;
     }
     facts
+}
+
+/// What a quiet agent sends with this heartbeat, because time stamps and counters go on: a small family each minute, and
+/// corosync's map each quarter of an hour.
+pub(super) fn measures(facts: &[v1::Fact], heartbeat: u64, now_ms: u64) -> Option<v1::Fact> {
+    let every = [(450, v1::Family::Cmap), (30, v1::Family::Quorumtool)];
+    let (_, family) = every
+        .into_iter()
+        .find(|(every, _)| heartbeat.is_multiple_of(*every))?;
+    let fact = facts.iter().find(|fact| fact.family() == family)?;
+    Some(v1::Fact {
+        read_at_boottime_ms: now_ms,
+        ..fact.clone()
+    })
 }
 
 /// The same link loses its carrier, or has it again.
@@ -114,4 +131,27 @@ pub(super) fn event(number: u64) -> String {
     format!(
         r#"{{"time":"2026-11-21T04:46:28.688291Z","boot_id":"52612c4798404c46a92227f771b61824","cursor":"s=07954a91510941d584fa7cc3d37fbaf6;i={number:x}","identifier":"kernel","priority":6,"message":"bond0: (slave eno0): link status definitely down (event {number})","meaning":"port_lost"}}"#
     )
+}
+
+/// Compresses as an agent does. Real agents do that on their own machines, so equal reports of one second share the work.
+pub(super) fn pack(message: v1::AgentMessage) -> v1::AgentMessage {
+    static PACKED: Mutex<Vec<(v1::AgentMessage, v1::AgentMessage)>> = Mutex::new(Vec::new());
+    let Some(Message::Report(report)) = &message.message else {
+        return proto::codec::pack(message);
+    };
+    let is_same = |plain: &v1::AgentMessage| {
+        let Some(Message::Report(known)) = &plain.message else {
+            return false;
+        };
+        let [own, other] = [report, known].map(|of| of.facts.iter().map(|fact| &fact.state));
+        known.revision == report.revision && own.eq(other)
+    };
+    let mut known = PACKED.lock().unwrap_or_else(PoisonError::into_inner);
+    known.retain(|(plain, _)| plain.boottime_ms + 1_000 > message.boottime_ms);
+    if let Some((_, packed)) = known.iter().find(|(plain, _)| is_same(plain)) {
+        return packed.clone();
+    }
+    let packed = proto::codec::pack(message.clone());
+    known.push((message, packed.clone()));
+    packed
 }

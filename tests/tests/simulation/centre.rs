@@ -207,7 +207,7 @@ impl Centre {
             let Some(seen) = view.nodes.get(&node.name) else {
                 continue;
             };
-            for (family, aged) in &seen.facts {
+            for (family, aged) in seen.facts.iter() {
                 let latest_ms = node.read_ms[family].cast_signed();
                 let believed_ms = self.began_ms.cast_signed() + aged.read_at_ms;
                 assert!(

@@ -154,7 +154,7 @@ fn shown_down(view: &ClusterView) -> BTreeSet<Thing> {
         let Some(aged) = node.facts.get(&Family::Bonds) else {
             continue;
         };
-        let Fact::Bonds(reading) = &*aged.fact.fact else {
+        let Fact::Bonds(reading) = &*aged.fact else {
             continue;
         };
         for bond in reading.known().into_iter().flatten() {

@@ -223,10 +223,13 @@ fn measures_wait_for_their_minute_and_go_together() {
         heartbeat(&mut session, f64::from(beat) * 2.0);
     }
     heartbeat(&mut session, 60.0);
-    assert_eq!(delta(&mut session, 60.0).facts.len(), 1);
+    let sent = delta(&mut session, 60.0);
+    assert_eq!((sent.facts.len(), sent.only_measures), (1, true));
     session.update_fact(read(free_memory(5), at(61.0)));
     assert!(message(&mut session, 61.0).is_none());
     assert!(session.wakes_at() <= Duration::from_secs(62));
+    session.update_fact(read(neighbours(1), at(61.0)));
+    assert!(!delta(&mut session, 61.0).only_measures);
 }
 
 #[test]

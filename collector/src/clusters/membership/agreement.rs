@@ -116,7 +116,7 @@ fn is_quorate(node: &NodeView, now: Now) -> bool {
     let Some(aged) = node.facts.get(&Family::Corosync) else {
         return false;
     };
-    match &*aged.fact.fact {
+    match &*aged.fact {
         Fact::Corosync(reading) => {
             let quorate = reading.known().and_then(|corosync| corosync.quorate);
             aged.age_ms(now) <= QUORATE_FOR_MS && quorate == Some(true)
@@ -133,7 +133,7 @@ fn nodelist(node: &NodeView, now: Now) -> Option<(u64, BTreeSet<NodeName>)> {
     }
     let Fact::CorosyncConf(Reading::Known {
         value, problems, ..
-    }) = &*aged.fact.fact
+    }) = &*aged.fact
     else {
         return None;
     };

@@ -4,13 +4,13 @@ use facts::corosync::Corosync;
 use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles, Totem};
 use facts::reading::{Problem, Reading};
 use facts::report::{Fact, Family};
+use model::cluster::HeldFact;
 use model::fleet::Hearing;
-use proto::fact::ReadFact;
 
 use super::*;
 use crate::identity::nodelist::Nodelist;
 use crate::keeper::CollectorRole;
-use crate::keeper::view::{AgedFact, ClusterView, NodeView};
+use crate::keeper::view::{ClusterView, NodeView};
 
 const ALL: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
 const LEFT: [&str; 2] = ["pve-01", "pve-02"];
@@ -30,12 +30,8 @@ fn set(list: &[&str]) -> BTreeSet<NodeName> {
     list.iter().copied().map(name).collect()
 }
 
-fn aged(fact: Fact, age_ms: i64) -> AgedFact {
-    let fact = ReadFact {
-        fact: Arc::new(fact),
-        read_at_boottime_ms: 1,
-    };
-    AgedFact {
+fn aged(fact: Fact, age_ms: i64) -> HeldFact {
+    HeldFact {
         fact: Arc::new(fact),
         read_at_ms: now().mono_ms.cast_signed() - age_ms,
     }
@@ -114,7 +110,8 @@ fn node(says: &Says) -> Arc<NodeView> {
         agent_version: String::new(),
         skew_ms: None,
         boot_id: String::new(),
-        facts,
+        booted_at_ms: 0,
+        facts: Arc::new(facts),
         events_kept: 0,
         dropped: None,
         findings: Vec::new(),

@@ -7,13 +7,13 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
+use model::cluster::HeldFact;
 use model::fleet::Hearing;
 use model::lease::Leases;
-use proto::fact::ReadFact;
 
 use super::*;
 use crate::access::refusal::RefusalReason;
-use crate::keeper::view::{AgedFact, ClusterView, NodeView};
+use crate::keeper::view::{ClusterView, NodeView};
 use crate::keeper::{CollectorRole, Now};
 use crate::ledger::decision::Revision;
 use crate::services::alerts::ReceiverHealth;
@@ -35,15 +35,13 @@ fn node((hearing, votes, ago_ms): Says) -> Arc<NodeView> {
         expected_votes: Some(3),
         ..Corosync::default()
     });
-    let aged = |corosync| AgedFact {
-        fact: Arc::new(ReadFact {
-            fact: Arc::new(Fact::Corosync(Reading::Known {
-                value: corosync,
-                at: Timestamp::UNIX_EPOCH,
-                problems: Vec::new(),
-            })),
-            read_at_boottime_ms: 1,
-        }),
+    let aged = |corosync| HeldFact {
+        fact: Arc::new(Fact::Corosync(Reading::Known {
+            value: corosync,
+            at: Timestamp::UNIX_EPOCH,
+            problems: Vec::new(),
+        })),
+
         read_at_ms: (NOW.mono_ms - ago_ms).cast_signed(),
     };
     let facts = corosync.map(|corosync| (Family::Corosync, aged(corosync)));
@@ -53,7 +51,8 @@ fn node((hearing, votes, ago_ms): Says) -> Arc<NodeView> {
         agent_version: String::new(),
         skew_ms: None,
         boot_id: String::new(),
-        facts: facts.into_iter().collect(),
+        booted_at_ms: 0,
+        facts: Arc::new(facts.into_iter().collect()),
         events_kept: 0,
         dropped: None,
         findings: Vec::new(),

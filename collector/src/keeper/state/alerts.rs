@@ -62,7 +62,7 @@ impl KeeperState {
             return;
         }
         let (name, found) = (self.cluster_name(), self.rules.findings());
-        let quorum = self.rules.quorum_line(now);
+        let quorum = self.rules.quorum_line();
         for _ in 0..ROUNDS {
             let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
             else {

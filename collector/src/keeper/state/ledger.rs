@@ -44,7 +44,7 @@ impl KeeperState {
             }
             self.touch(&name);
         }
-        for stream in self.events.to_begin_anew(now) {
+        for stream in self.events.streams_to_restart(now) {
             self.end(stream, StreamRefusal::EventsNotTaken);
         }
         self.ask_ledger(now);

@@ -139,6 +139,7 @@ fn heartbeat(number: u64) -> FromAgent {
 
 fn delta(base: u64) -> FromAgent {
     FromAgent::Delta(v1::Delta {
+        only_measures: false,
         base,
         revision: base + 1,
         facts: vec![v1::Fact {
@@ -324,4 +325,24 @@ async fn it_is_remembered_when_a_node_was_heard() {
         .clone();
     last_heard.write(&view, keeper.now()).unwrap();
     assert!(last_heard.read(&cluster()).into_keys().eq([node]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_heartbeat_is_in_the_view_within_a_second_and_before_a_verdict() {
+    let keeper = keeper(Arc::default(), None);
+    let mut agent = Agent::connect(&keeper, "pve-01").await;
+    // Long enough for the cluster to become quiet.
+    for number in 1..=80 {
+        let sent_ms = keeper.now().mono_ms;
+        agent.say(heartbeat(number)).await;
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        if number % 8 == 0 {
+            keeper.refresh().await;
+        } else {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        let heard = keeper.view().nodes.values().next().unwrap().heard_at_ms;
+        assert_eq!(heard, Some(sent_ms));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }

@@ -17,7 +17,7 @@ fn heavy(family: v1::Family, bytes: usize) -> v1::Fact {
 }
 
 fn failed(node: &NodeView, family: Family) -> String {
-    let standing = node.facts[&family].fact.fact.standing();
+    let standing = node.facts[&family].fact.standing();
     standing.failed.unwrap_or_default().to_owned()
 }
 
@@ -38,7 +38,7 @@ fn huge_facts_under_many_names_fill_neither_the_collector_nor_the_place_of_other
 
     let view = world.view();
     let facts = view.nodes.values().flat_map(|node| node.facts.values());
-    let kept = facts.map(|aged| match &*aged.fact.fact {
+    let kept = facts.map(|aged| match &*aged.fact {
         fact if fact.standing().failed.is_some() => fact.standing().failed.unwrap().len(),
         _ => 0,
     });
@@ -47,9 +47,7 @@ fn huge_facts_under_many_names_fill_neither_the_collector_nor_the_place_of_other
     expect!["dropped: the facts of this node would take 43 MiB of memory, and the limit is 32 MiB"]
         .assert_eq(&failed(&view.nodes[&name("pve-02")], Family::Ovs));
     let own = &view.nodes[&name("pve-01")];
-    assert!(
-        matches!(&*own.facts[&Family::Lldp].fact.fact, Fact::Lldp(said) if said.known().is_some())
-    );
+    assert!(matches!(&*own.facts[&Family::Lldp].fact, Fact::Lldp(said) if said.known().is_some()));
     assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3]);
 }
 
@@ -64,7 +62,7 @@ fn a_short_text_that_takes_much_memory_is_not_read() {
     let node = world.node("pve-01");
     expect!["dropped: this family would take 20 MiB of memory, and the limit is 16 MiB"]
         .assert_eq(&failed(&node, Family::Links));
-    assert!(node.facts[&Family::Lldp].fact.fact.standing().known);
+    assert!(node.facts[&Family::Lldp].fact.standing().known);
 
     let many = vec![v1::Fact::default(); MANY];
     world.say(stream, report(2, many));

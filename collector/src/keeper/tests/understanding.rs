@@ -205,3 +205,38 @@ fn a_node_that_is_gone_or_sent_away_takes_its_incidents_with_it_and_one_not_hear
     again.advance(SETTLED_MS);
     assert_eq!(open(&mut again), [2, 3]);
 }
+
+#[test]
+fn measures_wait_for_the_next_run_of_the_rules_but_no_verdict_misses_them() {
+    for is_asked in [false, true] {
+        let mut world = World::new();
+        let stream = world.open(hello("pve-01"));
+        world.say(
+            stream,
+            report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
+        );
+        world.advance(100);
+        let facts = vec![bond_of(&world)];
+        world.say(
+            stream,
+            FromAgent::Delta(v1::Delta {
+                base: 1,
+                revision: 2,
+                facts,
+                only_measures: true,
+            }),
+        );
+        world.advance(100);
+        assert!(!is_found(&mut world));
+        if is_asked {
+            world.state.refresh(world.now);
+        } else {
+            for number in 1..=16 {
+                world.say(stream, FromAgent::Heartbeat(heartbeat(number, 2)));
+                world.view();
+                world.advance(2_000);
+            }
+        }
+        assert!(is_found(&mut world));
+    }
+}

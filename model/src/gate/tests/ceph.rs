@@ -287,7 +287,10 @@ fn what_a_node_does_not_tell_of_ceph_is_unknown_and_of_a_silent_one_the_others_t
     let limit = limit_ms(Family::Ceph).cast_signed();
     let node = world.cluster.nodes.get_mut(&name("pve-05")).unwrap();
     let seen = &mut std::sync::Arc::make_mut(node).seen;
-    seen.facts.get_mut(&Family::Ceph).unwrap().read_at_ms -= limit + 1;
+    std::sync::Arc::make_mut(&mut seen.facts)
+        .get_mut(&Family::Ceph)
+        .unwrap()
+        .read_at_ms -= limit + 1;
     expect(
         &reboot(&world, "pve-05"),
         Answer::Unknown,

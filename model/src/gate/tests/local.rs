@@ -13,7 +13,7 @@ const NODE: &str = "pve-03";
 fn word(world: &World) -> NodeReport {
     let mut report = NodeReport::never_heard();
     let at = Timestamp::from_millisecond(world.now.unix_ms - 1_000).unwrap();
-    for (family, held) in &world.cluster.nodes[&name(NODE)].seen.facts {
+    for (family, held) in world.cluster.nodes[&name(NODE)].seen.facts.iter() {
         let fact = match held.fact.to_json() {
             Reading::Known {
                 value, problems, ..

@@ -222,7 +222,8 @@ fn renamed(world: &World) -> (World, impl Fn(&NodeName) -> NodeName) {
     other.now = world.now;
     for (name, node) in &world.cluster.nodes {
         let mut seen = node.seen.clone();
-        let conf = seen.facts.get_mut(&facts::report::Family::CorosyncConf);
+        let conf =
+            std::sync::Arc::make_mut(&mut seen.facts).get_mut(&facts::report::Family::CorosyncConf);
         if let Some(held) = conf
             && let facts::report::Fact::CorosyncConf(conf) = &*held.fact
         {

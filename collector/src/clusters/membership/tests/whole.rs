@@ -126,9 +126,11 @@ impl Agent {
         self.revision += 1;
         let node = node(says);
         let facts = node.facts.values().map(|aged| {
-            let mut fact = aged.fact.to_wire().unwrap();
-            fact.read_at_boottime_ms = self.boottime_ms;
-            fact
+            let read = proto::fact::ReadFact {
+                fact: Arc::clone(&aged.fact),
+                read_at_boottime_ms: self.boottime_ms,
+            };
+            read.to_wire().unwrap()
         });
         let report = v1::Report {
             revision: self.revision,

@@ -64,7 +64,7 @@ impl Names {
         other.site = self.of_any(&world.site);
         for (name, node) in &world.cluster.nodes {
             let mut seen = node.seen.clone();
-            for held in seen.facts.values_mut() {
+            for held in std::sync::Arc::make_mut(&mut seen.facts).values_mut() {
                 held.fact = Arc::new(self.fact(&held.fact));
             }
             other.cluster.apply(&self.of(id_of(name)), seen, world.now);

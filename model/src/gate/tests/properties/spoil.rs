@@ -97,9 +97,7 @@ impl Spoiling {
                 let limit = limit_ms(family).cast_signed();
                 let read_at_ms = world.now.mono_ms.cast_signed() - limit - 1;
                 let node = world.cluster.nodes.get_mut(&name).unwrap();
-                std::sync::Arc::make_mut(node)
-                    .seen
-                    .facts
+                std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).seen.facts)
                     .get_mut(&family)
                     .unwrap()
                     .read_at_ms = read_at_ms;

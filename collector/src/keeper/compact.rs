@@ -1,0 +1,57 @@
+//! Makes a fact small before it is kept. Half of a report is corosync's map, whose keys and texts many nodes have in common.
+
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+
+use facts::cmap::CmapPool;
+use facts::reading::Reading;
+use facts::report::{Fact, Family};
+
+static POOL: LazyLock<Mutex<CmapPool>> = LazyLock::new(Mutex::default);
+
+/// One for each family: a node without Ceph says the same as every other one.
+static ABSENT: LazyLock<Vec<Arc<Fact>>> = LazyLock::new(|| {
+    Family::ALL
+        .iter()
+        .map(|family| Arc::new(family.absent()))
+        .collect()
+});
+
+pub(super) fn compact(fact: &Fact) -> Arc<Fact> {
+    if let Some(absent) = ABSENT.iter().find(|absent| ***absent == *fact) {
+        return Arc::clone(absent);
+    }
+    // Lists grow in steps while they are parsed; a copy has no spare room.
+    let mut fact = fact.clone();
+    if let Fact::Cmap(Reading::Known { value, .. }) = &mut fact {
+        value.share(&mut POOL.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+    Arc::new(fact)
+}
+
+#[cfg(test)]
+mod tests {
+    use facts::report::Family;
+
+    use super::*;
+
+    fn kept(json: &str) -> Arc<Fact> {
+        let fact = Arc::new(
+            Family::Cmap
+                .known(json, jiff::Timestamp::UNIX_EPOCH, Vec::new())
+                .unwrap(),
+        );
+        let kept = compact(&fact);
+        assert_eq!(kept, fact);
+        kept
+    }
+
+    #[test]
+    fn equal_texts_are_kept_once() {
+        let both = [r#"{"name":"lab","id":1}"#, r#"{"name":"lab","id":2}"#].map(kept);
+        let [one, other] = both.each_ref().map(|fact| match &**fact {
+            Fact::Cmap(map) => map.known()?.text("name"),
+            _ => None,
+        });
+        assert!(std::ptr::eq(one.unwrap(), other.unwrap()));
+    }
+}
