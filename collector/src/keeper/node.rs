@@ -69,6 +69,8 @@ pub(super) struct NodeState {
     skew_ms: Option<i64>,
     /// The same by its whole reports, which come before its first heartbeat, and less exactly.
     reported_skew_ms: Option<i64>,
+    /// The same at the last quick round trip of this boot; 0 before.
+    exact_skew_ms: i64,
     hears_nothing_s: Option<u64>,
     dropped: Option<v1::Dropped>,
     pub(super) before: Option<Timestamp>,
@@ -96,6 +98,7 @@ impl NodeState {
             is_alone_in_contest: false,
             skew_ms: None,
             reported_skew_ms: None,
+            exact_skew_ms: 0,
             hears_nothing_s: None,
             dropped: None,
             before: None,
@@ -122,6 +125,7 @@ impl NodeState {
                 self.facts.clear();
                 self.published = None;
                 self.not_understood.clear();
+                self.exact_skew_ms = 0;
                 let clock = BootClock::new(now.mono_ms, greeting.boottime_ms);
                 self.boot = Some((greeting.boot_id.clone(), clock));
             }
@@ -254,13 +258,15 @@ impl NodeState {
             .map(|(_, clock)| clock.waited_ms(now.mono_ms, sent_boottime_ms));
         let least_ms = heartbeat.unix_ms.saturating_add(waited.unwrap_or_default()) - now.unix_ms;
         let round_trip_ms = i64::from(heartbeat.round_trip_us / 1000);
-        self.skew_ms = Some(if round_trip_ms <= SLOW_ROUND_TRIP_MS {
-            least_ms + round_trip_ms / 2
+        if round_trip_ms > SLOW_ROUND_TRIP_MS {
+            self.skew_ms = Some(self.exact_skew_ms.clamp(least_ms, least_ms + round_trip_ms));
         } else {
-            self.skew_ms
-                .unwrap_or_default()
-                .clamp(least_ms, least_ms + round_trip_ms)
-        });
+            let skew_ms = least_ms + round_trip_ms / 2;
+            self.skew_ms = Some(skew_ms);
+            if heartbeat.round_trip_us > 0 {
+                self.exact_skew_ms = skew_ms;
+            }
+        }
         let unanswered_ms = u64::from(heartbeat.unanswered_ms);
         self.hears_nothing_s =
             (unanswered_ms > HEARS_NOTHING_AFTER_MS).then_some(unanswered_ms / 1000);

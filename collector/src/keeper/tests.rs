@@ -717,7 +717,7 @@ fn a_slow_round_trip_neither_invents_a_skew_nor_hides_one() {
     for skew_ms in [0, 2_500, -2_500] {
         let mut world = World::new();
         let stream = world.open(hello("pve-01"));
-        for (number, round_trip_us) in [(1, 0), (2, 4_000_000)] {
+        for (number, round_trip_us) in [(1, 300), (2, 4_000_000)] {
             let sent = v1::Heartbeat {
                 unix_ms: world.now.unix_ms + skew_ms,
                 round_trip_us,

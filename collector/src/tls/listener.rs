@@ -38,7 +38,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(3);
 /// Connections that the kernel holds for us, and that are through and wait for tonic.
 const BACKLOG: u32 = 4_096;
 const THROUGH: usize = 256;
-/// Handshakes of one address in a minute: twice what 2,000 agents on one machine need that lose the collector and look for it.
+/// Handshakes of one address in a minute: an agent that is sent away tries ten times in that time.
 const MOST_IN_A_MINUTE: u32 = 12_000;
 /// After an error of `accept` that is not of one connection: no descriptors, no memory.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
