@@ -125,7 +125,7 @@ pub(crate) enum ClientError {
     #[error("this machine cannot open connections")]
     Runtime(#[source] io::Error),
     #[error(
-        "no collector answers: {}; check the address, and `systemctl status quorate-collector` on that machine",
+        "cannot reach Quorate's server (the collector): {}. Check the address, and run `systemctl status quorate-collector` on that machine",
         because(tried)
     )]
     Unreachable { tried: Vec<AddressError> },

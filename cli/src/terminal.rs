@@ -38,8 +38,8 @@ pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
     let mut cause = error.source();
     while let Some(error) = cause {
         let said = error.to_string();
-        // Some libraries print their cause themselves.
-        if !text.ends_with(&said) {
+        // Some libraries print their cause themselves, and tonic's own words say nothing.
+        if !text.ends_with(&said) && said != "transport error" {
             text = format!("{text}: {said}");
         }
         cause = error.source();

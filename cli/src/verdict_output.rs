@@ -27,7 +27,17 @@ pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
     verdict.sentence + "\n"
 }
 
+/// A verdict to act on now: its notes are short.
 pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
+    lines(verdict, false, width)
+}
+
+/// A verdict of the past: its notes have their evidence and advice.
+pub(crate) fn render_replayed(verdict: &v1::Verdict, width: Option<usize>) -> String {
+    lines(verdict, true, width)
+}
+
+fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> String {
     let style = match verdict.answer() {
         v1::Answer::Go => GOOD,
         v1::Answer::Warn => DOUBTFUL,
@@ -43,24 +53,30 @@ pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     for (place, reason) in verdict.reasons.iter().enumerate() {
         // Another line has said it already; and beside a no, what would be well sounds like a yes.
-        let says_more = |other: &v1::Reason| {
-            let rest = other.sentence.strip_prefix(&reason.sentence);
-            rest.is_some_and(|rest| rest.starts_with(':'))
-        };
+        let says_it = |other: &v1::Reason| other.sentence.ends_with(&reason.sentence);
         let is_news = may
             && !verdict.sentence.contains(&reason.sentence)
-            && !verdict.reasons.iter().any(says_more);
+            && !verdict.reasons.iter().take(place).any(says_it);
         if reason.weight() != v1::Weight::Note || is_news {
             if place > 0 || !verdict.sentence.contains(&reason.sentence) {
                 text.push_str(&reason_line(reason, width));
             }
-            text.push_str(&evidence_and_remedy(reason, width));
+            if is_replayed || reason.weight() != v1::Weight::Note {
+                text.push_str(&evidence(reason, width));
+            }
+            // This advice is about setting up Quorate, not about the work at hand.
+            if is_replayed || reason.kind != "collector-place-unknown" {
+                text.push_str(&remedy(reason, width));
+            }
         }
     }
-    let valid = format!("valid for {} s", verdict.valid_ms / 1_000);
+    let valid = format!(
+        "start within {} s, or check again",
+        verdict.valid_ms / 1_000
+    );
     let replay = format!("details: quorate replay {}", terminal::foreign(&verdict.id));
     let last = [
-        (may && verdict.valid_ms > 0, valid),
+        (may && !is_replayed && verdict.valid_ms > 0, valid),
         (!verdict.id.is_empty(), replay),
     ];
     let last = last
@@ -87,13 +103,18 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
     format!("{style}{}{style:#}\n", wrapped.trim_end())
 }
 
-fn evidence_and_remedy(reason: &v1::Reason, width: Option<usize>) -> String {
+fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
     let mut text = String::new();
     for seen in &reason.evidence {
         let age = terminal::age(seen.age_ms);
         let line = format!("    seen on {}: {} ({age} ago)", seen.node, seen.words);
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
     }
+    text
+}
+
+fn remedy(reason: &v1::Reason, width: Option<usize>) -> String {
+    let mut text = String::new();
     let remedies = [("", &reason.remedy), ("To undo: ", &reason.way_back)];
     for (before, words) in remedies.iter().filter(|(_, words)| !words.is_empty()) {
         let line = format!("    {before}{}", terminal::foreign(words));

@@ -79,7 +79,7 @@ impl Query for Collector {
         let named = request.into_inner().failures.into_iter();
         let named: Vec<String> = named.map(|failure| format!("{:?}", failure.part)).collect();
         Ok(Response::new(v1::WhatIfResponse {
-            sentence: format!("{} fail", named.join(" and ")),
+            sentence: format!("If {} fail, this follows.", named.join(" and ")),
             rank: v1::Rank::NoMargin.into(),
             worst: v1::Rank::Fencing.into(),
             trace: vec!["because of this".to_owned()],
@@ -366,13 +366,14 @@ fn the_collector_is_asked_with_the_file_in_the_home_directory() {
     expect![[r#"
         pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed, can lose none (pve-01 says so)
           ! pve-02 was never heard
-          1 open incident; details: `quorate incidents NUMBER`
+          1 open incident; details: `quorate incidents 7`
           #7 critical: what is wrong in 7 (1 effect)
                                      LINK 0
           NODE    HEARD     QUORATE  1 2     BONDS
           pve-01  0 s ago   yes      . +     unknown
           pve-02  no agent  unknown  ? .     unknown
-          corosync links: + connected; ? unknown
+          corosync links, from the row's node to the column's node:
+            + connected; ? unknown; . itself
     "#]]
     .assert_eq(&shown);
     assert!(!shown.contains('\x1b'), "colours in a pipe: {shown:?}");
@@ -488,14 +489,18 @@ fn a_collector_that_is_not_there_and_one_of_another_ca_give_no_answer() {
     let output = quorate(dir.path(), &["--identity", file]);
     check_no_answer(
         &output,
-        &["no collector answers", &nobody.to_string(), "refused"],
+        &[
+            "cannot reach Quorate's server",
+            &nobody.to_string(),
+            "refused",
+        ],
     );
     let impostor = serve(&foreign).to_string();
     let output = quorate(dir.path(), &["--identity", file, "--collector", &impostor]);
     check_no_answer(
         &output,
         &[
-            "no collector answers",
+            "cannot reach Quorate's server",
             &impostor,
             "invalid peer certificate",
         ],
@@ -509,7 +514,7 @@ fn a_certificate_that_the_collector_does_not_take_gives_no_answer() {
     let address = serve(&foreign).to_string();
     let file = identity(dir.path(), std::slice::from_ref(&address), &own, &foreign);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
-    check_no_answer(&output, &["no collector answers", &address]);
+    check_no_answer(&output, &["cannot reach Quorate's server", &address]);
 }
 
 #[test]
@@ -663,10 +668,11 @@ fn what_if_tells_the_outcome_why_and_what_is_not_known() {
     check_answer(
         &["what-if", "--down", "pve-01,pve-02", "--network", "0"],
         &expect![[r#"
-            Some(Node("pve-01")) and Some(Node("pve-02")) and Some(Network(0)) fail
-              in short: runs on, with nothing in reserve; perhaps fencing
+            If Some(Node("pve-01")) and Some(Node("pve-02")) and Some(Network(0)) fail:
+              result: the cluster has no spare vote; at worst, HA resets nodes (fencing)
               - because of this
               ? whether that
+            Only a simulation: nothing was changed. It covers quorum and fencing, not guest traffic or storage.
         "#]],
     );
     check_answer(

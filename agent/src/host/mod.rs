@@ -483,8 +483,12 @@ pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
     let mut said = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
-        said.push_str(": ");
-        said.push_str(&error.to_string());
+        let words = error.to_string();
+        // Some libraries print their cause themselves, and tonic's own words say nothing.
+        if !said.ends_with(&words) && words != "transport error" {
+            said.push_str(": ");
+            said.push_str(&words);
+        }
         cause = error.source();
     }
     said

@@ -179,7 +179,11 @@ fn ask(
 }
 
 fn one(args: &Args, answer: &v1::LeaseAnswer) -> (u8, String) {
-    let given = answer.verdict.clone().unwrap_or_default();
+    // A maintenance outlasts its verdict: nobody has to start within seconds.
+    let given = v1::Verdict {
+        valid_ms: 0,
+        ..answer.verdict.clone().unwrap_or_default()
+    };
     let code = verdict_output::code(&given);
     if args.json {
         return (code, answer.json.clone() + "\n");
@@ -189,12 +193,30 @@ fn one(args: &Args, answer: &v1::LeaseAnswer) -> (u8, String) {
     if let Some(lease) = answer.lease.as_ref().filter(|_| answer.is_done) {
         text.push_str(&render(lease, width));
         if matches!(args.what, MaintenanceCommand::Begin(_)) {
-            let next = "Start your work now: Quorate has moved no guests and reboots nothing. Others get NO-GO until \
-                        the maintenance ends; `quorate maintenance list` shows its state.";
-            text.push_str(&terminal::wrap(next, 0, width));
+            text.push_str(&next_steps(lease, width));
         }
     }
     (code, text)
+}
+
+/// What to do after `begin`, and how the maintenance ends.
+fn next_steps(lease: &v1::Lease, width: Option<usize>) -> String {
+    let settles_s = lease.settles_ms / 1_000;
+    let (when, target) = match lease.nodes.first() {
+        Some(node) => ("after the reboot", node.clone()),
+        None => (
+            "after the switch was down",
+            format!("--switch {}", lease.switch),
+        ),
+    };
+    let lines = [
+"Start your work now: Quorate moves no guests and reboots nothing. Others get NO-GO meanwhile.".to_owned(),
+format!("The maintenance ends by itself {when}, once all is healthy for {settles_s} s."),
+format!("To end it without a reboot: `quorate maintenance end {target} --not-rebooted`"),
+];
+    lines
+        .map(|line| terminal::wrap(&terminal::foreign(&line), 2, width))
+        .concat()
 }
 
 fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
@@ -242,7 +264,7 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
         return text;
     }
     for missing in &lease.missing {
-        let line = format!("  still open: {}", terminal::foreign(missing));
+        let line = format!("  not finished: {}", terminal::foreign(missing));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
     if let Some(well_ms) = lease.well_for_ms {

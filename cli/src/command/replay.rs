@@ -33,7 +33,7 @@ Examples:
 A saved verdict holds guest names, addresses and journal lines. Read it before you attach it to a bug report.
 
 Exit codes:
-   0  this version says the same, or they are listed
+   0  this version judges the same (wording aside), or they are listed
    2  this version says something else
    3  UNKNOWN: no collector that answers, or no such verdict
   64  wrong usage")]
@@ -135,7 +135,8 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
     let kept: StoredVerdict = serde_json::from_str(&text).map_err(ReplayError::NoVerdict)?;
     let basis = Basis::from_json(kept.basis.clone()).map_err(ReplayError::NoVerdict)?;
     let now = basis.judge();
-    let is_same = serde_json::to_value(&now).is_ok_and(|now| now == kept.verdict);
+    let is_same =
+        serde_json::to_value(&now).is_ok_and(|now| judgement(&now) == judgement(&kept.verdict));
     let code = if is_same { 0 } else { OTHERWISE };
     let text = if args.json {
         let StoredVerdict {
@@ -158,6 +159,16 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
         render(&kept, now, is_same).map_err(ReplayError::NoVerdict)?
     };
     Ok((code, text))
+}
+
+/// The answer, and each reason's kind, weight and subject: a verdict without its wording.
+fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
+    let reasons = verdict["reasons"].as_array().into_iter().flatten();
+    let mut reasons: Vec<_> = reasons
+        .map(|reason| ["kind", "weight", "subject"].map(|key| reason[key].to_string()))
+        .collect();
+    reasons.sort_unstable();
+    (&verdict["answer"], reasons)
 }
 
 /// Only a new file, that nobody else may read: it holds what the nodes told.
@@ -192,7 +203,7 @@ fn render(kept: &StoredVerdict, now: Verdict, is_same: bool) -> Result<String, s
         text.push_str(&then(&kept.verdict, width));
         text.push_str(&format!("version {version} says otherwise:\n"));
     }
-    text.push_str(&verdict_output::render(
+    text.push_str(&verdict_output::render_replayed(
         &proto::verdict::message(now)?,
         width,
     ));
@@ -208,4 +219,27 @@ fn then(given: &Value, width: Option<usize>) -> String {
     let lines = std::iter::once(of(given, "sentence")).chain(reasons);
     let lines = lines.map(|line| terminal::wrap(&terminal::foreign(&line), 4, width));
     lines.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wording_is_no_part_of_the_judgement() {
+        let reason = json!({"kind": "a", "weight": "note", "subject": "b", "sentence": "c"});
+        let then = json!({"answer": "GO", "sentence": "d", "reasons": [reason]});
+        for (changed, is_same) in [
+            ("/sentence", true),
+            ("/reasons/0/sentence", true),
+            ("/answer", false),
+            ("/reasons/0/kind", false),
+            ("/reasons/0/weight", false),
+            ("/reasons/0/subject", false),
+        ] {
+            let mut now = then.clone();
+            *now.pointer_mut(changed).unwrap() = json!("other");
+            assert_eq!(judgement(&now) == judgement(&then), is_same, "{changed}");
+        }
+    }
 }

@@ -21,7 +21,7 @@ Examples:
   quorate what-if --switch sw-a --mute
   quorate what-if --nic pve-03/eno1,pve-04/eno1 --json
 
-Below the outcome, `-` marks a reason and `?` marks missing information.
+Below the outcome, `-` marks a consequence and `?` marks missing information.
 
 Exit codes:
    0  the failure was simulated
@@ -112,12 +112,21 @@ fn failures(args: &Args) -> Vec<v1::Failure> {
 
 fn render(played: &v1::WhatIfResponse, width: Option<usize>) -> String {
     let style = rank::style(played.worst());
-    let sentence = terminal::wrap(&terminal::foreign(&played.sentence), 2, width);
-    let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
+    // The sentence begins with what fails. The trace has all the rest, a line each.
+    let premise = match played.sentence.split_once(", ") {
+        Some((premise, _)) if premise.starts_with("If ") => premise,
+        _ if played.sentence.starts_with("Now ") => "Now",
+        _ => &played.sentence,
+    };
+    let mut text = terminal::wrap(&format!("{}:", terminal::foreign(premise)), 2, width);
+    let mut result = format!("  result: {}", result_words(played.rank()));
+    if played.worst() != played.rank() {
+        let _ = write!(result, "; at worst, {}", result_words(played.worst()));
+    }
     let _ = writeln!(
         text,
-        "  in short: {}",
-        rank::both(played.rank(), played.worst())
+        "{style}{}{style:#}",
+        terminal::wrap(&result, 4, width).trim_end()
     );
     for line in &played.trace {
         text.push_str(&terminal::wrap(
@@ -133,5 +142,18 @@ fn render(played: &v1::WhatIfResponse, width: Option<usize>) -> String {
             width,
         ));
     }
-    text
+    let scope = "Only a simulation: nothing was changed. It covers quorum and fencing, not guest traffic or storage.";
+    text + &terminal::wrap(scope, 0, width)
+}
+
+fn result_words(rank: v1::Rank) -> &'static str {
+    match rank {
+        v1::Rank::Unspecified => "unknown",
+        v1::Rank::Nothing => "nothing changes",
+        v1::Rank::RedundancyLost => "the cluster has less redundancy",
+        v1::Rank::NoMargin => "the cluster has no spare vote",
+        v1::Rank::QuorumLostForSome => "part of the cluster loses quorum",
+        v1::Rank::Fencing => "HA resets nodes (fencing)",
+        v1::Rank::QuorumLostEverywhere => "no node has quorum",
+    }
 }

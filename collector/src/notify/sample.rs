@@ -31,7 +31,7 @@ pub(crate) const SAMPLES: &[Sample] = &[
 
 pub(crate) fn switch_down() -> Message {
     Message {
-        quorum: "8 of 8 votes, 5 needed, can lose 3".to_owned(),
+        quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
         evidence: vec![
             "pve-01: eno2: no carrier, 4 s ago".to_owned(),
             "pve-02: eno2: no carrier, 4 s ago".to_owned(),
@@ -52,7 +52,7 @@ pub(crate) fn switch_down() -> Message {
 
 pub(crate) fn node_down() -> Message {
     Message {
-        quorum: "7 of 8 votes, 5 needed, can lose 2".to_owned(),
+        quorum: "7 of 8 votes, 5 needed, can lose 2 nodes".to_owned(),
         evidence: vec!["pve-01: pve-03 is not in the membership, 31 s ago".to_owned()],
         ..sample(
             "corosync-node-left",
@@ -80,7 +80,7 @@ pub(crate) fn quorum_lost() -> Message {
 
 pub(crate) fn bond_degraded() -> Message {
     Message {
-        quorum: "8 of 8 votes, 5 needed, can lose 3".to_owned(),
+        quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
         evidence: vec!["pve-04: bond0: eno2 MII Status: down, 2 s ago".to_owned()],
         ..sample(
             "bond-degraded",

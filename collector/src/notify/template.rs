@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(body["loud"], true);
         assert_eq!(body["seen"][0], "pve-01: eno2: no carrier, 4 s ago");
         let text = body["text"].as_str().unwrap();
-        expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3)"].assert_eq(text);
+        expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3 nodes)"].assert_eq(text);
     }
 
     #[test]

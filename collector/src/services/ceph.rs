@@ -145,7 +145,7 @@ async fn ask(
             Ok(Ok(json)) => serde_json::from_str::<OkToStop>(&json)
                 .map_err(|error| format!("cannot read the answer of {node}: {error}")),
             Ok(Err(none)) => Err(none.to_string()),
-            Err(_) => Err(format!("{node} did not answer in time")),
+            Err(_) => Err(format!("the Ceph query via {node} timed out")),
         };
         match said {
             Err(reason) => why.push(reason),

@@ -27,7 +27,7 @@ pub(super) fn hide_people(
 fn hide<'a>(leases: &[Lease], texts: impl IntoIterator<Item = &'a mut String>) {
     for text in texts {
         for lease in leases {
-            // `maintenance 4 of pve-02: reboot, begun by anna at 14:02 UTC (kernel update), planned until 15:02 UTC`
+            // `maintenance of pve-02: reboot, begun by anna at 14:02 UTC (kernel update), planned until 15:02 UTC`
             // Some rules leave out its beginning.
             let personal = lease
                 .sentence
@@ -58,7 +58,7 @@ mod tests {
     #[test]
     fn a_maintenance_is_told_without_its_people() {
         let details = "reboot, begun by anna at 2026-11-21 14:02 UTC (back for ben), planned until 2026-11-21 15:02 UTC";
-        let sentence = format!("maintenance 4 of pve-02: {details}");
+        let sentence = format!("maintenance of pve-02: {details}");
         let leases = [Lease {
             owner: "operator/anna".to_owned(),
             state: "broken".to_owned(),

@@ -144,8 +144,16 @@ impl Message {
                 lines.push(MessageLine { label, words });
             }
         };
-        line("since", self.since());
-        line("quorum", self.quorum.clone());
+        line(
+            if self.kind.is_end() { "began" } else { "since" },
+            self.since(),
+        );
+        line(
+            "quorum",
+            self.quorum
+                .replace("not quorate: ", "lost, ")
+                .replace("quorate: ", "OK, "),
+        );
         // Nothing is to be done or proved any more.
         if !self.kind.is_end() {
             let label = match self.kind {

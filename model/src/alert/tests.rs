@@ -162,7 +162,7 @@ impl World {
                 findings: &findings,
                 cluster_name: "pve",
                 cluster_id: "0b9d3a52-6a36",
-                quorum: "quorate: 8 of 8 votes, 5 needed, can lose 3",
+                quorum: "quorate: 8 of 8 votes, 5 needed, can lose 3 nodes",
                 unix_ms: self.now,
                 is_handed_back: false,
             };
@@ -658,7 +658,7 @@ fn a_week_ends_with_one_message_also_when_all_was_well() {
     let expect = "\
         WEEKLY pve: 7 days: 1 alert, 1 short fault that ended by itself\n\
         since: 2027-01-18 08:00:00 UTC\n\
-        quorum: quorate: 8 of 8 votes, 5 needed, can lose 3\n\
+        quorum: OK, 8 of 8 votes, 5 needed, can lose 3 nodes\n\
         note: weak point: corosync-single-link of the cluster\n\
         note: ended by itself: bond0 of pve-02 has 1 of 2 ports";
     assert_eq!(week.text(), expect);

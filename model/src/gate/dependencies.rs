@@ -43,7 +43,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
         }
         (None, Some(_)) => None,
         (None, None) => {
-            let sentence = "if Quorate's own server (the collector) depends on what you take down, monitoring pauses meanwhile";
+            let sentence = "monitoring pauses if this also takes down Quorate's own server";
             let sentence = sentence.to_owned();
             Some(
                 Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, sentence)

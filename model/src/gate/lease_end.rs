@@ -32,12 +32,9 @@ pub fn end(scene: &Scene<'_>, leases: &Leases, part: &Part, ending: LeaseEnding<
     reasons.splice(0..0, not_its_owner(lease, ending.by));
     let names = lease.names();
     match reasons.first() {
-        None => Verdict::done(&format!("maintenance {} of {names} is over", lease.number)),
+        None => Verdict::done(&format!("the maintenance of {names} is over")),
         Some(first) => {
-            let more = match reasons.len() {
-                1 => String::new(),
-                count => format!(" (and {} more)", count - 1),
-            };
+            let more = super::verdict::more_reasons(reasons.len() - 1);
             let sentence = format!(
                 "cannot end the maintenance of {names} yet: {}{more}",
                 first.sentence
@@ -51,11 +48,7 @@ pub fn end(scene: &Scene<'_>, leases: &Leases, part: &Part, ending: LeaseEnding<
 pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> Verdict {
     match held_lease(scene, leases, part) {
         Ok(Some(lease)) => {
-            let sentence = format!(
-                "maintenance {} of {} was ended by force",
-                lease.number,
-                lease.names()
-            );
+            let sentence = format!("the maintenance of {} was ended by force", lease.names());
             Verdict::done(&sentence)
         }
         Ok(None) => {

@@ -55,7 +55,7 @@ fn is_own(case: &Case<'_>, lease: &Lease) -> bool {
 fn held(lease: &Lease) -> Reason {
     let sentence = format!("other work is under way: {}", lease.sentence());
     Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(format!(
-        "Wait until it is over: `quorate maintenance list` shows why {} is not ready. If it was abandoned, use \
+        "Wait until it is over: `quorate maintenance list` shows why {} is not ready. If it was abandoned, end it by force with \
          `quorate maintenance break`.",
         lease.names()
     ))

@@ -83,20 +83,32 @@ pub(super) fn worse<'a>(
     found.iter().filter(counts)
 }
 
+/// A family of [`READ`] in an admin's words.
+fn topic(family: Family) -> &'static str {
+    match family {
+        Family::Links => "network interfaces",
+        Family::CorosyncConf => "corosync.conf",
+        Family::Members => "cluster membership",
+        Family::Ha => "HA state",
+        Family::Tasks => "running tasks",
+        other => other.key(),
+    }
+}
+
 /// Of a node asked about its own grounds say what is needed, but for corosync.
 fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let counts = |family: &Family| *family == Family::Corosync || !case.is_target(node.name());
     let is_known = |family: Family| node.fact(family).is_some_and(|fact| fact.standing().known);
     let families = READ.into_iter().filter(counts);
     let unread = families.filter(|family| !is_known(*family) && !case.is_absent(node, *family));
-    let keys: Vec<&str> = unread.map(Family::key).collect();
-    if keys.is_empty() {
+    let topics: Vec<&str> = unread.map(topic).collect();
+    if topics.is_empty() {
         return None;
     }
     let name = node.name();
     let sentence = format!(
         "{name} has sent no recent data on {}, so that was not checked",
-        enumerated(keys)
+        enumerated(topics)
     );
     let subject = Thing::Node(name.clone());
     Some(

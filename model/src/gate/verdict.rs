@@ -296,6 +296,15 @@ impl Verdict {
     }
 }
 
+/// The end of a sentence that names only the first reason.
+pub(super) fn more_reasons(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        1 => " (and 1 more reason)".to_owned(),
+        _ => format!(" (and {count} more reasons)"),
+    }
+}
+
 fn heaviest(reasons: &[Reason]) -> Option<ReasonKind> {
     reasons.first().map(|reason| reason.kind)
 }
@@ -310,10 +319,7 @@ fn sentence(
     let first = |weight| {
         let mut of_weight = reasons.iter().filter(|reason| reason.weight == weight);
         let first = of_weight.next().map(|reason| reason.sentence.clone());
-        let more = match of_weight.count() {
-            0 => String::new(),
-            more => format!(" (and {more} more)"),
-        };
+        let more = more_reasons(of_weight.count());
         first.map(|first| first + &more).unwrap_or_default()
     };
     let votes = || votes.map_or_else(String::new, ToString::to_string);

@@ -109,11 +109,15 @@ fn played(case: &Case<'_>, before: Option<u32>, reasons: &mut Vec<Reason>) -> Op
 fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
     let is_one = case.request.nodes.len() == 1 && case.request.things.is_empty();
     let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
-    let sentence = format!("if another node fails meanwhile, quorum is lost: {enough}");
+    let sentence = "if another node fails meanwhile, quorum is lost".to_owned();
     if is_usual {
         Reason::note(ReasonKind::NoMargin, Thing::Margin, sentence)
     } else {
-        Reason::warning(ReasonKind::NoMargin, Thing::Margin, sentence)
+        Reason::warning(
+            ReasonKind::NoMargin,
+            Thing::Margin,
+            format!("{enough}; {sentence}"),
+        )
     }
 }
 

@@ -18,6 +18,8 @@ pub struct PartitionVotes {
     pub needed: Option<u32>,
     pub expected: Option<u32>,
     members: Vec<u32>,
+    /// Some member has several votes.
+    has_heavy_member: bool,
     /// Who says so.
     pub nodes: Vec<NodeName>,
 }
@@ -38,6 +40,7 @@ impl PartitionVotes {
             needed: corosync.quorum,
             expected: corosync.expected_votes,
             members,
+            has_heavy_member: false,
             nodes: Vec::new(),
         })
     }
@@ -63,7 +66,7 @@ impl PartitionVotes {
     }
 }
 
-/// `8 of 8 votes, 5 needed, can lose 3`
+/// `8 of 8 votes, 5 needed, can lose 3 nodes`
 impl fmt::Display for PartitionVotes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let quorate = if self.quorate {
@@ -87,7 +90,13 @@ impl fmt::Display for PartitionVotes {
         };
         match (self.quorate, votes.checked_sub(needed)) {
             (true, Some(0)) => f.write_str(", can lose none"),
-            (true, Some(left)) => write!(f, ", can lose {left}"),
+            (true, Some(left)) => {
+                let is_one_each =
+                    u32::try_from(self.members.len()) == Ok(votes) && !self.has_heavy_member;
+                let unit = if is_one_each { "node" } else { "vote" };
+                let plural = if left == 1 { "" } else { "s" };
+                write!(f, ", can lose {left} {unit}{plural}")
+            }
             (false, None) => write!(f, ", {} too few", needed - votes),
             // Either it waits for all nodes to come, or its numbers are older than its word.
             (false, Some(_)) => f.write_str(", but corosync still reports no quorum"),
@@ -97,15 +106,27 @@ impl fmt::Display for PartitionVotes {
 }
 
 pub(super) fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
+    let mut has_heavy_member = false;
     let mut words: BTreeMap<PartitionVotes, Vec<NodeName>> = BTreeMap::new();
     for node in cluster.fresh(now) {
+        let members = node
+            .corosync()
+            .and_then(|corosync| corosync.members.as_ref());
+        has_heavy_member |= members
+            .into_iter()
+            .flatten()
+            .any(|member| member.votes > Some(1));
         if let Some(word) = PartitionVotes::from_node(&node) {
             words.entry(word).or_default().push(node.name().clone());
         }
     }
     let said = words.into_iter().rev();
-    said.map(|(word, nodes)| PartitionVotes { nodes, ..word })
-        .collect()
+    said.map(|(word, nodes)| PartitionVotes {
+        has_heavy_member,
+        nodes,
+        ..word
+    })
+    .collect()
 }
 
 #[cfg(test)]
@@ -145,14 +166,14 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                quorate: 8 of 8 votes, 5 needed, can lose 3 (all 8 nodes agree)
+                quorate: 8 of 8 votes, 5 needed, can lose 3 nodes (all 8 nodes agree)
             "#]],
         );
         world.hearing("pve-03", Hearing::Silent);
         check(
             &world,
             &expect![[r#"
-                quorate: 8 of 8 votes, 5 needed, can lose 3 (reported by 7 of 8 nodes)
+                quorate: 8 of 8 votes, 5 needed, can lose 3 nodes (reported by 7 of 8 nodes)
             "#]],
         );
     }

@@ -344,14 +344,9 @@ impl Lease {
         }
     }
 
-    /// `maintenance 4 of pve-02: ` and the [details](Self::details).
+    /// `maintenance of pve-02: ` and the [details](Self::details).
     pub fn sentence(&self) -> String {
-        format!(
-            "maintenance {} of {}: {}",
-            self.number,
-            self.names(),
-            self.details()
-        )
+        format!("maintenance of {}: {}", self.names(), self.details())
     }
 
     /// `reboot, begun by root@pve-02 at 14:02 UTC (kernel update), planned until 15:02 UTC`

@@ -26,7 +26,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .takes(nodes)
         .settles_in(0)
         .remedy(format!(
-            "`quorate maintenance list` shows why {names} is not ready. If it was abandoned, end it with `quorate maintenance break`."
+            "`quorate maintenance list` shows why {names} is not ready. If it was abandoned, end it by force with `quorate maintenance break`."
         ));
     vec![found]
 }

@@ -42,6 +42,6 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         let why = "pve-03 is already down or cut off; this would be the second node".to_owned();
         step(&mut world, LeaseStep::Withdrawn { why });
-        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; maintenance 1 of pve-02: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; maintenance of pve-02: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -7,6 +7,7 @@ use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use facts::ha::Armed;
 use facts::name::NodeName;
+use facts::reading::NO_ANSWER;
 use facts::report::Family;
 
 /// An upgrade starts it anew within a second or two.
@@ -67,6 +68,8 @@ fn finding(node: &FreshNode<'_>, why: &str, armed: Option<Armed>) -> Finding {
 }
 
 fn described(name: &NodeName, why: &str, severity: Severity, sentence: String) -> Finding {
+    // Which file the agent tried, or skipped, does not matter.
+    let why = if why.contains(NO_ANSWER) { "/etc/pve does not answer" } else { why };
     Finding::new(severity, Thing::Node(name.clone()), sentence)
         .settles_in(RESTARTS_WITHIN_MS)
         .seen_in(name, Family::Members, why)

@@ -244,6 +244,18 @@ impl WhatIf {
                 ));
             }
         }
+        for loss in outcome
+            .networks
+            .iter()
+            .filter(|loss| !loss.perhaps.is_empty())
+        {
+            let places = loss
+                .perhaps
+                .iter()
+                .filter_map(|name| self.present.place(name));
+            let who = self.who(&NodeMask::from_places(places));
+            trace.push(format!("{who} might lose corosync link {}.", loss.link));
+        }
         for camp in &played.camps {
             let decided = match camp.vote.quorate {
                 Certainty::Yes => "quorate",
@@ -257,6 +269,7 @@ impl WhatIf {
                 self.reason(camp)
             ));
         }
+        trace.extend(self.resets(played).into_iter().map(|clause| clause + "."));
         if let Some(it) = outcome.reforming {
             let mut words = format!(
                 "Writes to /etc/pve pause for {} while the cluster regroups.",

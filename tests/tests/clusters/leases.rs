@@ -360,12 +360,15 @@ fn a_node_that_is_away_for_good_can_be_accepted_until_it_is_there_again() {
     let replayed = ask(&stage, &["replay", id, "--json"]);
     assert_eq!(replayed.status.code(), Some(0), "{}", text(&replayed));
     assert_eq!(json(&replayed)["again"]["sentence"], verdict["sentence"]);
+    assert_eq!(json(&replayed)["again"], json(&replayed)["verdict"]);
     let listed = json(&ask(&stage, &["replay", "--json"]));
     assert_eq!(listed["verdicts"][0]["id"], id);
     let taken = json(&ask(&stage, &begin("pve-02", "disk")));
     let id = taken["verdict"]["id"].as_str().unwrap();
     let replayed = ask(&stage, &["replay", id]);
     assert_eq!(replayed.status.code(), Some(0), "{}", text(&replayed));
+    let replayed = json(&ask(&stage, &["replay", id, "--json"]));
+    assert_eq!(replayed["again"], replayed["verdict"]);
     give_up(&stage, &held(&stage).unwrap());
 
     stage.rack.start_node("pve-03").unwrap();

@@ -308,7 +308,7 @@ async fn where_nobody_answers_it_is_said_when_a_collector_listens() {
         token: stage.collector.token(),
     };
     let why = stage.join(&invitation, false).await.unwrap_err();
-    expect!["cannot reach the collector at ADDRESS. Check that it runs, and that no firewall blocks the port. The port is open only while a token is valid (`quorate-collector token create`): no connection to ADDRESS: transport error: Connection refused (os error 111): Connection refused (os error 111)"].assert_eq(&masked(&why));
+    expect!["cannot reach the collector at ADDRESS. Check that it runs, and that no firewall blocks the port. The port is open only while a token is valid (`quorate-collector token create`): no connection to ADDRESS: Connection refused (os error 111)"].assert_eq(&masked(&why));
 }
 
 #[tokio::test]

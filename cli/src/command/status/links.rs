@@ -8,6 +8,8 @@ use crate::terminal::{self, BAD, DOUBTFUL, PLAIN};
 
 /// Longer ends of names do not stand above a column of one letter; nodes are counted then.
 const MAX_LABEL: usize = 3;
+/// More broken pairs of nodes on one link are summed up.
+const MAX_PAIRS: usize = 3;
 
 /// One letter: what the row's node says of the column's, held against what that says of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,8 +40,8 @@ impl LinkMark {
         match self {
             Self::Connected => "+",
             Self::Disconnected => "-",
-            Self::OnlyThere => ">",
-            Self::OnlyBack => "<",
+            Self::OnlyThere => "<",
+            Self::OnlyBack => ">",
             Self::Unknown => "?",
             Self::NotConfigured => " ",
             Self::Same => ".",
@@ -54,16 +56,16 @@ impl LinkMark {
         }
     }
 
-    fn legend(self) -> Option<&'static str> {
-        Some(match self {
+    fn legend(self) -> &'static str {
+        match self {
             Self::Connected => "+ connected",
             Self::Disconnected => "- not connected",
-            Self::OnlyThere => "> one-way: the node in this row hears the other, but is not heard",
-            Self::OnlyBack => "< one-way: the node in this row does not hear the other",
+            Self::OnlyThere => "< only receives",
+            Self::OnlyBack => "> only sends",
             Self::Unknown => "? unknown",
             Self::NotConfigured => "blank: no such link",
-            Self::Same => return None,
-        })
+            Self::Same => ". itself",
+        }
     }
 }
 
@@ -130,6 +132,9 @@ impl<'a> MatrixView<'a> {
     /// What its letters mean, as far as they occur.
     pub(super) fn legend(&self) -> Vec<&'static str> {
         let count = self.matrix.nodes.len();
+        if count < 2 {
+            return Vec::new();
+        }
         let mut marks: Vec<LinkMark> = Vec::new();
         for ways in &self.matrix.links {
             for from in 0..count {
@@ -138,7 +143,45 @@ impl<'a> MatrixView<'a> {
         }
         marks.sort_unstable();
         marks.dedup();
-        marks.into_iter().filter_map(LinkMark::legend).collect()
+        marks.into_iter().map(LinkMark::legend).collect()
+    }
+
+    /// The connections that are down or one-way, in sentences.
+    pub(super) fn faults(&self) -> Vec<String> {
+        self.matrix
+            .links
+            .iter()
+            .flat_map(|ways| self.faults_of(ways))
+            .collect()
+    }
+
+    fn faults_of(&self, ways: &LinkWays) -> Vec<String> {
+        let (link, nodes) = (ways.link, &self.matrix.nodes);
+        let mut faults = Vec::new();
+        for (from, one) in nodes.iter().enumerate() {
+            for (to, other) in nodes.iter().enumerate().skip(from + 1) {
+                let fault = match (self.mark(ways, from, to), self.mark(ways, to, from)) {
+                    (LinkMark::OnlyBack, _) => format!("one-way: {one} does not hear {other}"),
+                    (LinkMark::OnlyThere, _) => format!("one-way: {other} does not hear {one}"),
+                    (LinkMark::Disconnected, _) | (_, LinkMark::Disconnected) => {
+                        format!("down between {one} and {other}")
+                    }
+                    _ => continue,
+                };
+                faults.push(([one, other], format!("link {link} is {fault}")));
+            }
+        }
+        let count = faults.len();
+        if count <= MAX_PAIRS {
+            return faults.into_iter().map(|(_, sentence)| sentence).collect();
+        }
+        let common = nodes
+            .iter()
+            .find(|node| faults.iter().all(|(pair, _)| pair.contains(node)));
+        vec![match common {
+            Some(node) => format!("link {link} is broken between {node} and {count} other nodes"),
+            None => format!("link {link} is broken between {count} pairs of nodes"),
+        }]
     }
 
     /// Each row in words, for a terminal that is too narrow for the matrix.

@@ -66,14 +66,25 @@ fn legend(matrix: &MatrixView<'_>, width: usize) -> String {
     if legend.is_empty() {
         return String::new();
     }
-    let line = format!("  corosync links: {}", legend.join("; "));
-    if line.len() <= width {
-        return line + "\n";
+    let mut lines = vec![
+        "  corosync links, from the row's node to the column's node:".to_owned(),
+        format!("    {}", legend.join("; ")),
+    ];
+    let faults = matrix.faults();
+    lines.extend(
+        faults
+            .iter()
+            .map(|fault| format!("  {}", terminal::foreign(fault))),
+    );
+    if !faults.is_empty() {
+        lines.push(
+            "    If these nodes are up, check their cables, switch ports and firewalls.".to_owned(),
+        );
     }
-    let lines = legend
+    lines
         .iter()
-        .map(|mark| terminal::wrap(&format!("    {mark}"), INDENT, Some(width)));
-    terminal::wrap("  corosync links:", INDENT, Some(width)) + &lines.collect::<String>()
+        .map(|line| terminal::wrap(line, INDENT * 2, Some(width)))
+        .collect()
 }
 
 /// The links for themselves, and what there is to say of nodes.

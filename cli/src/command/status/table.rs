@@ -18,6 +18,8 @@ use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD};
 
 /// What is shown of a cluster's id beside its name.
 const ID_CHARS: usize = 8;
+/// More unconfirmed warnings than this are only counted.
+const MAX_UNCONFIRMED: usize = 3;
 const SHA256: &str = "sha256-";
 
 pub(super) fn of_status(answered: &StatusAnswer, width: usize) -> String {
@@ -105,7 +107,15 @@ fn votes(status: &v1::ClusterStatus, width: usize, text: &mut String) {
             (line, DOUBTFUL)
         }
     };
-    let whole = terminal::wrap(&format!("{title}: {first}"), INDENT, Some(width));
+    let whole = format!("{title}: {first}");
+    let wrap = |line: &str| terminal::wrap(line, INDENT, Some(width));
+    // A long line breaks before the parenthesis, not inside it.
+    let whole = match first.rsplit_once(" (") {
+        Some((votes, whose)) if whole.chars().count() > width => {
+            wrap(&format!("{title}: {votes}")) + &wrap(&format!("  ({whose}"))
+        }
+        _ => wrap(&whole),
+    };
     match whole.strip_prefix(&format!("{title}: ")) {
         Some(rest) => {
             let rest = rest.trim_end();
@@ -145,17 +155,20 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         1 => "  1 open incident".to_owned(),
         many => format!("  {many} open incidents"),
     };
-    if !causes.is_empty() {
-        line.push_str("; details: `quorate incidents NUMBER`");
+    if let Some(worst) = causes.first() {
+        let _ = write!(line, "; details: `quorate incidents {}`", worst.number);
     }
     text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     if status.incident_steps_waiting > 0 {
         let line = "  ! newer changes are not shown: the collector has not saved them yet";
         push(text, line, INDENT * 2, width, DOUBTFUL);
     }
+    let are_few = causes.iter().filter(|one| !one.is_found).count() <= MAX_UNCONFIRMED;
     // What is worst is told also if it cannot be looked at.
     let is_told = |one: &&v1::Incident| {
-        one.is_found || !matches!(one.severity(), v1::Severity::Info | v1::Severity::Warning)
+        are_few
+            || one.is_found
+            || !matches!(one.severity(), v1::Severity::Info | v1::Severity::Warning)
     };
     let (told, not_found): (Vec<&v1::Incident>, Vec<&v1::Incident>) =
         causes.into_iter().partition(is_told);
@@ -179,13 +192,10 @@ fn is_weak_point(one: &v1::Incident) -> bool {
 }
 
 fn not_found_now(count: usize, width: usize, text: &mut String) {
-    let line = match count {
-        0 => return,
-        1 => "  1 just ended or lacks fresh data: `quorate incidents` shows it".to_owned(),
-        many => {
-            format!("  {many} just ended or lack fresh data: `quorate incidents` shows them")
-        }
-    };
+    if count == 0 {
+        return;
+    }
+    let line = format!("  {count} just ended or without fresh data: see `quorate incidents`");
     push(text, &line, INDENT * 2, width, DOUBTFUL);
 }
 
@@ -208,7 +218,7 @@ fn incident(one: &v1::Incident, effects: usize, width: usize, text: &mut String)
     let said = [
         (one.acknowledgement.is_some(), " (acknowledged)"),
         (one.silence.is_some(), " (silenced)"),
-        (!one.is_found, " (unconfirmed)"),
+        (!one.is_found, " (last known state)"),
     ];
     line.extend(
         said.iter()

@@ -225,7 +225,8 @@ async fn who_does_not_answer_is_not_waited_for_and_another_one_is_asked() {
     let before = Instant::now();
     let answers = stage.ask().await;
     let why = answers[1].said.clone().unwrap_err();
-    expect!["pve-03 did not answer in time; pve-02 did not answer in time"].assert_eq(&why);
+    expect!["the Ceph query via pve-03 timed out; the Ceph query via pve-02 timed out"]
+        .assert_eq(&why);
     assert!(before.elapsed() <= ALL_NODES + Duration::from_millis(10));
 }
 

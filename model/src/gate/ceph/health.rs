@@ -80,7 +80,7 @@ fn complaint(name: &str, check: &HealthCheck) -> Reason {
     if is_usual && *severity == HealthStatus::Warn {
         return Reason::note(ReasonKind::CephHealth, subject, sentence);
     }
-    let remedy = "Run `ceph health detail`, and fix that first if you can: Ceph has less redundancy while a node is down.";
+    let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
     Reason::warning(ReasonKind::CephHealth, subject, sentence).remedy(remedy)
 }
 

@@ -100,8 +100,19 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
 /// Ceph's yes to one question as a note, or what stands against it.
 fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
     let names = case.request.names();
+    // Proxmox names a monitor or an MDS after its node.
+    let daemons = if question.ids.iter().map(String::as_str).eq(case
+        .request
+        .nodes
+        .iter()
+        .map(facts::name::NodeName::as_str))
+    {
+        question.to_string()
+    } else {
+        format!("{question} on {names}")
+    };
     let missing = |kind, why: String| {
-        let sentence = format!("Ceph has not confirmed that {question} on {names} can stop: {why}");
+        let sentence = format!("Ceph has not confirmed that {daemons} can stop: {why}");
         Reason::missing(kind, subject(case), sentence).remedy(by_hand(question))
     };
     if question.ids.len() > MOST_DAEMONS {
@@ -121,17 +132,20 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
         }
         AnswerState::None(why) => missing(ReasonKind::CephNoAnswer, why),
         AnswerState::No(answer, said) => {
-            let sentence = format!(
-                "Ceph says that {question} on {names} cannot stop now: {}",
-                words(said)
-            );
+            let sentence = format!("Ceph says that {daemons} cannot stop now: {}", words(said));
             let (remedy, way_back) = way_out(question.what);
             let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), sentence);
             let reason = reason.seen([evidence(case, answer, "not ok to stop")]);
             reason.remedy(remedy).way_back(way_back)
         }
         AnswerState::Yes(answer) => {
-            let sentence = format!("Ceph says that {question} on {names} can stop");
+            let sentence = match question.what {
+                CephDaemons::Mon => format!("Ceph keeps its own quorum without {daemons}"),
+                CephDaemons::Osd => {
+                    format!("Ceph I/O goes on without {daemons}, but with less redundancy")
+                }
+                CephDaemons::Mds => format!("CephFS stays available without {daemons}"),
+            };
             let reason = Reason::note(ReasonKind::CephOk, subject(case), sentence);
             reason.seen([evidence(case, answer, "ok to stop")])
         }

@@ -125,7 +125,7 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
     let mut world = with_ceph();
     let not_asked = reboot(&world, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
-    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not confirmed that monitor pve-03 on pve-03 can stop: it was not asked yet (ok-to-stop) (and 1 more)"].assert_eq(&not_asked.sentence);
+    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not confirmed that monitor pve-03 can stop: it was not asked yet (ok-to-stop) (and 1 more reason)"].assert_eq(&not_asked.sentence);
     yes(&mut world, CephDaemons::Osd, &["4", "5"]);
     expect(
         &reboot(&world, "pve-03"),
@@ -136,8 +136,8 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
     let verdict = reboot(&world, "pve-03");
     expect(&verdict, Answer::Go, ReasonKind::CephOk);
     expect![[r#"
-        Ceph says that monitor pve-03 on pve-03 can stop
-        Ceph says that OSDs 4 and 5 on pve-03 can stop"#]]
+        Ceph keeps its own quorum without monitor pve-03
+        Ceph I/O goes on without OSDs 4 and 5 on pve-03, but with less redundancy"#]]
     .assert_eq(&sentences(&verdict, ReasonKind::CephOk).join("\n"));
     // Each for itself is not both together.
     yes(&mut world, CephDaemons::Osd, &["6", "7"]);

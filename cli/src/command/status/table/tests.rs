@@ -154,9 +154,9 @@ fn what_is_known_or_silenced_is_told_and_says_so() {
     let text = plain(vec![cluster], 80);
     expect![[r#"
         pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
-          2 open incidents; details: `quorate incidents NUMBER`
+          2 open incidents; details: `quorate incidents 4`
           #4 critical: switch sw-a is gone (acknowledged)
-          #5 critical: switch sw-b is gone (silenced) (unconfirmed)
+          #5 critical: switch sw-b is gone (silenced) (last known state)
           NODE    HEARD    QUORATE  BONDS
           pve-01  1 s ago  yes      bond0 2/2 802.3ad
     "#]]
@@ -203,7 +203,8 @@ fn eight_healthy_nodes_fit_on_eighty_columns() {
               pve-06  1 s ago  yes      + + + + + . + +  + + + + + . + +  bond0 2/2 802.3ad
               pve-07  1 s ago  yes      + + + + + + . +  + + + + + + . +  bond0 2/2 802.3ad
               pve-08  1 s ago  yes      + + + + + + + .  + + + + + + + .  bond0 2/2 802.3ad
-              corosync links: + connected
+              corosync links, from the row's node to the column's node:
+                + connected; . itself
         "#]],
     );
 }
@@ -291,28 +292,27 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
               not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
               this collector is a read-only observer; deciding collector: unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
-              2 open incidents; details: `quorate incidents NUMBER`
+              2 open incidents; details: `quorate incidents 4`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
                                                   LINK 0           LINK 1
               NODE    HEARD              QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  CLOCK          DROPPED    BONDS
               pve-01  1 s ago            yes      . + + + + + + -  . + + + + + + -  2400 ms ahead  12 events  bond0 2/2 802.3ad
-              pve-02  1 s ago            yes      + . + + + + + -  + . + < + + + -  within 100 ms  nothing    bond0 2/2 802.3ad
+              pve-02  1 s ago            yes      + . + + + + + -  + . + > + + + -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-03  1 s ago            yes      + + . + + + + -  + + . + + + + -  within 100 ms  nothing    bond0 1/2 802.3ad:
                                                                                                               eno2 down
-              pve-04  1 s ago            yes      + + + . + + + -  + > + . + + + -  within 100 ms  nothing    unknown: permission
+              pve-04  1 s ago            yes      + + + . + + + -  + < + . + + + -  within 100 ms  nothing    unknown: permission
                                                                                                               denied
               pve-05  silent, 3 min ago  unknown  ? ? ? ? . ? ? ?  ? ? ? ? . ? ? ?  within 100 ms  nothing    unknown: the node does
                                                                                                               not report
               pve-06  1 s ago            yes      + + + + + . + -  + + + + + . + -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-07  1 s ago            yes      + + + + + + . -  + + + + + + . -  within 100 ms  nothing    bond0 2/2 802.3ad
               pve-08  1 s ago            no       - - - - - - - .  - - - - - - - .  within 100 ms  nothing    bond0 2/2 802.3ad
-              corosync links:
-                + connected
-                - not connected
-                > one-way: the node in this row hears the other, but is not heard
-                < one-way: the node in this row does not hear the other
-                ? unknown
+              corosync links, from the row's node to the column's node:
+                + connected; - not connected; < only receives; > only sends; ? unknown; . itself
+              link 0 is broken between pve-08 and 7 other nodes
+              link 1 is broken between 8 pairs of nodes
+                If these nodes are up, check their cables, switch ports and firewalls.
         "#]],
     );
 }
@@ -327,25 +327,25 @@ fn on_eighty_columns_the_same_is_set_apart() {
               not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
               this collector is a read-only observer; deciding collector: unknown
               ! pve-05 has not been heard for 3 min\u{1b}[2J
-              2 open incidents; details: `quorate incidents NUMBER`
+              2 open incidents; details: `quorate incidents 4`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
                       LINK 0    LINK 1
               NODE    12345678  12345678
               pve-01  .++++++-  .++++++-
-              pve-02  +.+++++-  +.+<+++-
+              pve-02  +.+++++-  +.+>+++-
               pve-03  ++.++++-  ++.++++-
-              pve-04  +++.+++-  +>+.+++-
+              pve-04  +++.+++-  +<+.+++-
               pve-05  ????.???  ????.???
               pve-06  +++++.+-  +++++.+-
               pve-07  ++++++.-  ++++++.-
               pve-08  -------.  -------.
-              corosync links:
-                + connected
-                - not connected
-                > one-way: the node in this row hears the other, but is not heard
-                < one-way: the node in this row does not hear the other
-                ? unknown
+              corosync links, from the row's node to the column's node:
+                + connected; - not connected; < only receives; > only sends; ? unknown; .
+                itself
+              link 0 is broken between pve-08 and 7 other nodes
+              link 1 is broken between 8 pairs of nodes
+                If these nodes are up, check their cables, switch ports and firewalls.
               pve-01: its clock is 2400 ms ahead; lost 12 events
               pve-03: bond0 1/2 802.3ad: eno2 down
               pve-04: bonds unknown: permission denied
@@ -374,7 +374,7 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
               NODE    12345678901234567890123456789012  12345678901234567890123456789012
               pve-01  .++++++++++++++++++++++++++++++?  .+++++++++++++++++++++++++++++++
               pve-02  +.++++++++++++++++++++++++++++++  +.++++++++++++++++++++++++++++++
-              pve-03  ++.+++++++++++++++++++++++++++++  ++.+++++++++++++++++++++++++++>+
+              pve-03  ++.+++++++++++++++++++++++++++++  ++.+++++++++++++++++++++++++++<+
               pve-04  +++.++++++++++++++++++++++++++++  +++.++++++++++++++++++++++++++++
               pve-05  ++++.+++++++++++++++++++++++++++  ++++.+++++++++++++++++++++++++++
               pve-06  +++++.++++++++++++++++++++++++++  +++++.++++++++++++++++++++++++++
@@ -402,13 +402,12 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
               pve-28  +++++++++++++++++++++++++++.++++  +++++++++++++++++++++++++++.++++
               pve-29  ++++++++++++++++++++++++++++.+++  ++++++++++++++++++++++++++++.+++
               pve-30  +++++++++++++++++++++++++++++.++  +++++++++++++++++++++++++++++.++
-              pve-31  ++++++++++++++++++++++++++++++.+  ++<+++++++++++++++++++++++++++.+
+              pve-31  ++++++++++++++++++++++++++++++.+  ++>+++++++++++++++++++++++++++.+
               pve-32  +++++++++++++++++++++++++++++++.  +++++++++++++++++++++++++++++++.
-              corosync links:
-                + connected
-                > one-way: the node in this row hears the other, but is not heard
-                < one-way: the node in this row does not hear the other
-                ? unknown
+              corosync links, from the row's node to the column's node:
+                + connected; < only receives; > only sends; ? unknown; . itself
+              link 1 is one-way: pve-31 does not hear pve-03
+                If these nodes are up, check their cables, switch ports and firewalls.
               pve-07: bond0 1/2 802.3ad: eno2 down
               the other 31 nodes are reporting and quorate, all 62 ports of their bonds are
                 up
@@ -436,8 +435,9 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
             pve (0b9d3a52):
               quorate: 3 of
               3 votes, 2
-              needed (all 3
-              nodes agree)
+              needed
+              (all 3 nodes
+              agree)
               no open
                 incident
                       LINK 0
@@ -447,23 +447,34 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
               pve-03  +?.
                       LINK 1
               NODE    123
-              pve-01  .<+
-              pve-02  >.+
+              pve-01  .>+
+              pve-02  <.+
               pve-03  ++.
               corosync
-              links:
-                + connected
-                > one-way:
-              the node in
-              this row hears
-              the other, but
-              is not heard
-                < one-way:
-              the node in
-              this row does
-              not hear the
-              other
-                ? unknown
+                links, from
+                the row's
+                node to the
+                column's
+                node:
+                + connected;
+                < only
+                receives; >
+                only sends;
+                ? unknown; .
+                itself
+              link 1 is
+                one-way:
+                pve-01 does
+                not hear
+                pve-02
+                If these
+                nodes are
+                up, check
+                their
+                cables,
+                switch ports
+                and
+                firewalls.
               all 3 nodes
                 are
                 reporting
@@ -492,7 +503,8 @@ fn names_that_do_not_end_alike_are_numbered() {
                1 alpha  1 s ago  yes      . +     . + +   bond0 2/2 802.3ad
                2 beta   1 s ago  yes      + . +   + . +   bond0 2/2 802.3ad
                3 gamma  1 s ago  yes        + .   + + .   bond0 2/2 802.3ad
-              corosync links: + connected; blank: no such link
+              corosync links, from the row's node to the column's node:
+                + connected; blank: no such link; . itself
         "#]],
     );
 }
@@ -517,7 +529,8 @@ fn a_node_without_an_agent_has_a_row_all_the_same() {
               pve-01  1 s ago   yes      . + +   . + +   bond0 2/2 802.3ad
               pve-02  no agent  unknown  ? . ?   ? . ?   unknown
               pve-03  1 s ago   yes      + + .   + + .   bond0 2/2 802.3ad
-              corosync links: + connected; ? unknown
+              corosync links, from the row's node to the column's node:
+                + connected; ? unknown; . itself
         "#]],
     );
 }
@@ -542,7 +555,8 @@ fn a_reading_that_is_too_old_is_unknown() {
               NODE    HEARD    QUORATE  1 2     1 2     BONDS
               pve-01  1 s ago  unknown  . ?     . ?     bond0 2/2 802.3ad
               pve-02  1 s ago  unknown  ? .     ? .     bond0 2/2 802.3ad
-              corosync links: ? unknown
+              corosync links, from the row's node to the column's node:
+                ? unknown; . itself
         "#]],
     );
 }
@@ -585,7 +599,8 @@ fn several_clusters_of_one_name_are_told_apart_and_none_is_said() {
               NODE    HEARD    QUORATE  1 2     1 2     BONDS
               pve-01  1 s ago  yes      . +     . +     bond0 2/2 802.3ad
               pve-02  1 s ago  yes      + .     + .     bond0 2/2 802.3ad
-              corosync links: + connected
+              corosync links, from the row's node to the column's node:
+                + connected; . itself
 
             pve (0f0f0f0f): votes unknown
               no open incident
