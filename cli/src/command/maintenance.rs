@@ -191,9 +191,15 @@ fn one(args: &Args, answer: &v1::LeaseAnswer) -> (u8, String) {
     let width = terminal::width();
     let mut text = verdict_output::render(&given, width);
     if let Some(lease) = answer.lease.as_ref().filter(|_| answer.is_done) {
-        text.push_str(&render(lease, width));
         if matches!(args.what, MaintenanceCommand::Begin(_)) {
-            text.push_str(&next_steps(lease, width));
+            // That the node has not rebooted yet is no news now.
+            let new = v1::Lease {
+                missing: Vec::new(),
+                ..lease.clone()
+            };
+            text += &(render(&new, width) + &next_steps(lease, width));
+        } else {
+            text.push_str(&render(lease, width));
         }
     }
     (code, text)
@@ -202,20 +208,27 @@ fn one(args: &Args, answer: &v1::LeaseAnswer) -> (u8, String) {
 /// What to do after `begin`, and how the maintenance ends.
 fn next_steps(lease: &v1::Lease, width: Option<usize>) -> String {
     let settles_s = lease.settles_ms / 1_000;
-    let (when, target) = match lease.nodes.first() {
-        Some(node) => ("after the reboot", node.clone()),
+    let (first, target) = match lease.nodes.first() {
+        Some(node) => (
+            "Move its guests yourself: this is not Proxmox's HA maintenance mode.",
+            node.clone(),
+        ),
         None => (
-            "after the switch was down",
+            "Prepare your work: Quorate changes nothing there.",
             format!("--switch {}", lease.switch),
         ),
     };
+    let name = target.trim_start_matches('-');
     let lines = [
-"Start your work now: Quorate moves no guests and reboots nothing. Others get NO-GO meanwhile.".to_owned(),
-format!("The maintenance ends by itself {when}, once all is healthy for {settles_s} s."),
-format!("To end it without a reboot: `quorate maintenance end {target} --not-rebooted`"),
-];
+        format!("{name} is reserved for you. Other admins get NO-GO meanwhile."),
+        format!("  1. {first}"),
+        "  2. Reboot it if `quorate maintenance list` still says \"granted\".".to_owned(),
+        format!("  3. The maintenance ends by itself once all is healthy for {settles_s} s."),
+        "After the planned end it goes on, with a warning.".to_owned(),
+        format!("To cancel it: `quorate maintenance end {target} --not-rebooted`"),
+    ];
     lines
-        .map(|line| terminal::wrap(&terminal::foreign(&line), 2, width))
+        .map(|line| terminal::wrap(&terminal::foreign(&line), 5, width))
         .concat()
 }
 
