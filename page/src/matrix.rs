@@ -245,7 +245,7 @@ const SMALL: u32 = 11;
 const TOP: u32 = 18;
 
 fn one_way(from: &str, to: &str) -> String {
-    format!("{from} reaches {to}, but not the other way round")
+    format!("{from} hears {to}, but not the other way round")
 }
 
 #[derive(Default)]
