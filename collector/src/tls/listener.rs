@@ -12,7 +12,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -32,16 +32,21 @@ use crate::identity::Identities;
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// Handshakes that begin in one round of all tasks. Thousands at once would all miss their deadline, and agents that are
 /// connected would seem silent.
-const BEGUN_A_ROUND: usize = 16;
+const BEGUN_A_ROUND: usize = 8;
+/// Connections that wait for that.
+const MOST_WAITING: usize = 16_384;
 /// A client that has waited longer is sent away before it costs anything.
-const LONGEST_WAIT: Duration = Duration::from_secs(3);
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
 /// Connections that the kernel holds for us, and that are through and wait for tonic.
 const BACKLOG: u32 = 4_096;
 const THROUGH: usize = 256;
-/// Handshakes of one address in a minute: an agent that is sent away tries ten times in that time.
+/// Handshakes of one address in a minute: an agent that is refused makes ten.
 const MOST_IN_A_MINUTE: u32 = 12_000;
 /// After an error of `accept` that is not of one connection: no descriptors, no memory.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
+
+/// A connection before its handshake, and when it came.
+type WaitingClient = (TcpStream, SocketAddr, Instant);
 
 /// Somebody who may come in.
 #[derive(Debug)]
@@ -184,7 +189,6 @@ struct TlsListener<H: Admission> {
     refusals: Arc<Refusals>,
     handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
     of_late: Mutex<RateLimit>,
-    turns: Semaphore,
     through: mpsc::Sender<Connection<H::Guest>>,
 }
 
@@ -204,30 +208,52 @@ pub fn open<H: Admission>(
         refusals,
         handshakes: Mutex::new(Handshakes::new(MOST, MOST_OF_ONE)),
         of_late: Mutex::new(RateLimit::new(MOST_IN_A_MINUTE)),
-        turns: Semaphore::new(BEGUN_A_ROUND),
         through: sender,
     });
     Incoming {
         through,
-        accepting: tokio::spawn(door.accept(listener)),
+        accepting: tokio::spawn(async move {
+            let (queue, waiting) = mpsc::channel(MOST_WAITING);
+            tokio::join!(door.accept(listener, queue), door.pace(waiting));
+        }),
     }
 }
 
 impl<H: Admission> TlsListener<H> {
-    async fn accept(self: Arc<Self>, listener: TcpListener) {
+    async fn accept(&self, listener: TcpListener, queue: mpsc::Sender<WaitingClient>) {
         loop {
             match listener.accept().await {
-                Ok((_, address)) if self.is_too_often(address) => {
-                    self.refusals
-                        .refuse(RefusalReason::TooManyHandshakes, address, "");
+                Ok((tcp, address)) => {
+                    if queue.try_send((tcp, address, Instant::now())).is_err() {
+                        self.refusals.refuse(RefusalReason::GaveWay, address, "");
+                    }
                 }
-                Ok((tcp, address)) => self.begin(tcp, address),
                 Err(error) if is_of_one_connection(&error) => {}
                 Err(error) => {
                     tracing::error!("cannot accept a connection: {error}");
                     let oldest = self.handshakes().drop_oldest();
                     self.give_way(oldest);
                     sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Only handshakes that begin take a turn, and count against their address.
+    async fn pace(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
+        let mut begun = 0;
+        // Outside of tokio's budget, which a flood of connections uses up in `accept`.
+        while let Some((tcp, address, came)) = tokio::task::unconstrained(waiting.recv()).await {
+            if came.elapsed() > LONGEST_WAIT {
+                self.refusals.refuse(RefusalReason::GaveWay, address, "");
+            } else if self.is_too_often(address) {
+                self.refusals
+                    .refuse(RefusalReason::TooManyHandshakes, address, "");
+            } else {
+                self.begin(tcp, address);
+                begun = (begun + 1) % BEGUN_A_ROUND;
+                if begun == 0 {
+                    tokio::task::yield_now().await;
                 }
             }
         }
@@ -266,11 +292,6 @@ impl<H: Admission> TlsListener<H> {
     }
 
     async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
-        let Ok(turn) = timeout(LONGEST_WAIT, self.turns.acquire()).await else {
-            return self.refusals.refuse(RefusalReason::GaveWay, address, "");
-        };
-        tokio::task::yield_now().await;
-        drop(turn);
         // Whoever does not get its packets at once waits longer, and is let in all the same.
         let _ = tcp.set_nodelay(true);
         let tls = match timeout(HANDSHAKE, Box::pin(self.tls.accept(tcp))).await {
