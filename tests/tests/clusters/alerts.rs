@@ -180,7 +180,7 @@ fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
     collector.configure(&rack, &toml).unwrap();
     expect_log(&collector, "reloaded receivers");
     let mut random = fastrand::Rng::with_seed(seed);
-    let _mended = break_and_mend(&rack, &mut collector, kills, &mut random);
+    let _mended = break_and_mend(&rack, &mut collector, &hooks[0], kills, &mut random);
     let waited = wait_until("the end of all of it to have arrived", TOLD_WITHIN, || {
         Ok(is_all_told(&collector, &rack).then_some(()))
     });
@@ -224,6 +224,7 @@ fn is_all_told(collector: &Collector, rack: &Rack) -> bool {
 fn break_and_mend(
     rack: &Rack,
     collector: &mut Collector,
+    hook: &Hook,
     kills: u64,
     random: &mut fastrand::Rng,
 ) -> Program {
@@ -247,12 +248,16 @@ fn break_and_mend(
         .unwrap();
     // The next start has the agents with all their ports.
     for _ in 0..kills {
-        // What it finds is told after three seconds.
+        // What it finds is an incident after three seconds.
         std::thread::sleep(Duration::from_millis(random.u64(1_500..6_000)));
         collector.kill().unwrap();
         collector.run(rack).unwrap();
     }
-    std::thread::sleep(Duration::from_secs(6));
+    // A warning is told only when it has lasted a minute, and the cables are pulled at random.
+    wait_until("four incidents to be told", TOLD_WITHIN, || {
+        Ok((check_order(hook).len() >= 4).then_some(()))
+    })
+    .unwrap();
     breaking.signal(Signal::SIGTERM).unwrap();
     let mended = rack.start(collector.station(), FLEET, &words).unwrap();
     // Near the moment at which all of it is over.
