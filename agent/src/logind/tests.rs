@@ -134,5 +134,5 @@ async fn without_a_bus_it_is_said_why() {
     let LogindEvent::Blind(why) = blind else {
         panic!("{blind:?}");
     };
-    expect!["cannot follow systemd-logind (cannot reach the system bus at unix:path=/nonexistent/bus: Failed to connect to address `unix:path=/nonexistent/bus`: No such file or directory (os error 2): No such file or directory (os error 2)): the agent reports a shutdown only after it has begun."].assert_eq(&why);
+    expect!["cannot follow systemd-logind (cannot reach the system bus at unix:path=/nonexistent/bus: Failed to connect to address `unix:path=/nonexistent/bus`: No such file or directory (os error 2)): the agent reports a shutdown only after it has begun."].assert_eq(&why);
 }
