@@ -5,7 +5,12 @@
     clippy::print_stderr,
     reason = "it talks to a developer"
 )]
-#![allow(clippy::unwrap_used, reason = "the world it looks at is its own")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "the world it looks at is its own"
+)]
+#![allow(clippy::disallowed_methods, reason = "a benchmark needs a clock")]
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
