@@ -222,9 +222,11 @@ fn next_steps(lease: &v1::Lease, width: Option<usize>) -> String {
     let lines = [
         format!("{name} is reserved for you. Other admins get NO-GO meanwhile."),
         format!("  1. {first}"),
-        "  2. Reboot it if `quorate maintenance list` still says \"granted\".".to_owned(),
-        format!("  3. The maintenance ends by itself once all is healthy for {settles_s} s."),
-        "After the planned end it goes on, with a warning.".to_owned(),
+        "  2. Reboot it, unless `quorate maintenance list` shows a new problem.".to_owned(),
+        format!(
+            "  3. The maintenance ends by itself once {name} is back and healthy for {settles_s} s."
+        ),
+        "If you take longer than planned, it stays yours, and Quorate sends a warning.".to_owned(),
         format!("To cancel it: `quorate maintenance end {target} --not-rebooted`"),
     ];
     lines

@@ -74,8 +74,8 @@ fn described(name: &NodeName, why: &str, severity: Severity, sentence: String) -
         .settles_in(RESTARTS_WITHIN_MS)
         .seen_in(name, Family::Members, why)
         .remedy(format!(
-            "Run `systemctl restart pve-cluster` on {name} now; guests keep running. If that hangs: `systemctl kill -s \
-             KILL pve-cluster`, `umount -l /etc/pve`, `systemctl start pve-cluster`. Until `ls /etc/pve/nodes` works \
+            "Run `systemctl restart pve-cluster` on {name} now. If that takes over 15 s: `systemctl kill -s \
+             KILL pve-cluster`, `umount -l /etc/pve`, `systemctl start pve-cluster`. None of these stops a guest. Until `ls /etc/pve/nodes` works \
              there, do not reboot any node or restart corosync or the HA services."
         ))
 }

@@ -171,7 +171,7 @@ impl WhatIf {
         let unarmed = with(lose(Certainty::No), |armed| armed == Armed::No);
         if !unarmed.is_empty() {
             clauses.push(format!(
-                "{} will keep running (no HA watchdog armed, so no fencing)",
+                "{} will keep running with a read-only /etc/pve (only nodes with active HA are fenced)",
                 self.who(&unarmed)
             ));
         }

@@ -181,7 +181,7 @@ fn both_switches_leave_every_node_alone_and_the_armed_ones_reset_themselves() {
     armed(&mut world, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
     let outcome = play(&world, both);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; six nodes (pve-01 to pve-06) reset themselves (HA fencing) 45 s or more after corosync reports the loss; pve-07 and pve-08 will keep running (no HA watchdog armed, so no fencing)."].assert_eq(&outcome.sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; six nodes (pve-01 to pve-06) reset themselves (HA fencing) 45 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
     assert!(
@@ -215,7 +215,7 @@ fn half_of_eight_behind_each_switch_cannot_go_on_without_the_other() {
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
     let outcome = play_at(&world, &site, [Failure::dark(switch("left"))]);
-    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running (no HA watchdog armed, so no fencing)."].assert_eq(&outcome.sentence);
+    expect!["If switch left dies, pve-01, pve-02, pve-03 and pve-04 lose corosync link 0; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
 
@@ -450,7 +450,7 @@ fn a_node_that_is_down_is_not_lost_once_more() {
         &world,
         [Failure::dark(node("pve-03")), Failure::dark(node("pve-03"))],
     );
-    expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running (no HA watchdog armed, so no fencing)."]
+    expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."]
         .assert_eq(&next.sentence);
 }
 

@@ -74,12 +74,10 @@ fn legend(matrix: &MatrixView<'_>, width: usize) -> String {
     lines.extend(
         faults
             .iter()
-            .map(|fault| format!("  {}", terminal::foreign(fault))),
+            .map(|fault| format!("  now: {}", terminal::foreign(fault))),
     );
     if !faults.is_empty() {
-        lines.push(
-            "    If these nodes are up, check their cables, switch ports and firewalls.".to_owned(),
-        );
+        lines.push("    Check these nodes, their cables, switch ports and firewalls.".to_owned());
     }
     lines
         .iter()

@@ -218,7 +218,7 @@ fn incident(one: &v1::Incident, effects: usize, width: usize, text: &mut String)
     let said = [
         (one.acknowledgement.is_some(), " (acknowledged)"),
         (one.silence.is_some(), " (silenced)"),
-        (!one.is_found, " (last known state)"),
+        (!one.is_found, " (seen earlier)"),
     ];
     line.extend(
         said.iter()

@@ -156,7 +156,7 @@ fn what_is_known_or_silenced_is_told_and_says_so() {
         pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
           2 open incidents; details: `quorate incidents 4`
           #4 critical: switch sw-a is gone (acknowledged)
-          #5 critical: switch sw-b is gone (silenced) (last known state)
+          #5 critical: switch sw-b is gone (silenced) (seen earlier)
           NODE    HEARD    QUORATE  BONDS
           pve-01  1 s ago  yes      bond0 2/2 802.3ad
     "#]]
@@ -310,9 +310,9 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
               pve-08  1 s ago            no       - - - - - - - .  - - - - - - - .  within 100 ms  nothing    bond0 2/2 802.3ad
               corosync links, from the row's node to the column's node:
                 + connected; - not connected; < only receives; > only sends; ? unknown; . itself
-              link 0 is broken between pve-08 and 7 other nodes
-              link 1 is broken between 8 pairs of nodes
-                If these nodes are up, check their cables, switch ports and firewalls.
+              now: link 0 is broken between pve-08 and 7 other nodes
+              now: link 1 is broken between 8 pairs of nodes
+                Check these nodes, their cables, switch ports and firewalls.
         "#]],
     );
 }
@@ -343,9 +343,9 @@ fn on_eighty_columns_the_same_is_set_apart() {
               corosync links, from the row's node to the column's node:
                 + connected; - not connected; < only receives; > only sends; ? unknown; .
                 itself
-              link 0 is broken between pve-08 and 7 other nodes
-              link 1 is broken between 8 pairs of nodes
-                If these nodes are up, check their cables, switch ports and firewalls.
+              now: link 0 is broken between pve-08 and 7 other nodes
+              now: link 1 is broken between 8 pairs of nodes
+                Check these nodes, their cables, switch ports and firewalls.
               pve-01: its clock is 2400 ms ahead; lost 12 events
               pve-03: bond0 1/2 802.3ad: eno2 down
               pve-04: bonds unknown: permission denied
@@ -406,8 +406,8 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
               pve-32  +++++++++++++++++++++++++++++++.  +++++++++++++++++++++++++++++++.
               corosync links, from the row's node to the column's node:
                 + connected; < only receives; > only sends; ? unknown; . itself
-              link 1 is one-way: pve-31 does not hear pve-03
-                If these nodes are up, check their cables, switch ports and firewalls.
+              now: link 1 is one-way: pve-31 does not hear pve-03
+                Check these nodes, their cables, switch ports and firewalls.
               pve-07: bond0 1/2 802.3ad: eno2 down
               the other 31 nodes are reporting and quorate, all 62 ports of their bonds are
                 up
@@ -462,15 +462,13 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
                 only sends;
                 ? unknown; .
                 itself
-              link 1 is
+              now: link 1 is
                 one-way:
                 pve-01 does
                 not hear
                 pve-02
-                If these
-                nodes are
-                up, check
-                their
+                Check these
+                nodes, their
                 cables,
                 switch ports
                 and
