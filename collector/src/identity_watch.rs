@@ -19,6 +19,9 @@ use crate::identity::{Identities, IdentityError};
 use crate::tls::OwnCertificate;
 use crate::tls::connections::Connections;
 
+/// Part of a log line that tests wait for.
+pub const CONNECTION_CLOSED: &str = "its connection was closed";
+
 /// A revoked node speaks on for so long at most.
 const PACE: Duration = Duration::from_millis(200);
 /// Tokens expire without anybody writing.
@@ -91,8 +94,8 @@ impl IdentityWatch {
     ) -> Result<(), IdentityError> {
         self.refusals.flush();
         for address in self.connections.close_expired(wall) {
-            let more = "its connection was closed";
-            self.refusals.refuse(RefusalReason::Expired, address, more);
+            self.refusals
+                .refuse(RefusalReason::Expired, address, CONNECTION_CLOSED);
         }
         let version = version(&seen.database)?;
         let has_changed = version != seen.version;
@@ -125,7 +128,7 @@ impl IdentityWatch {
     fn close_revoked(&self) -> Result<(), IdentityError> {
         for serial in self.identities.revoked_among(&self.connections.owners())? {
             for address in self.connections.close(&serial) {
-                let more = format!("its connection was closed (certificate {serial})");
+                let more = format!("{CONNECTION_CLOSED} (certificate {serial})");
                 self.refusals.refuse(RefusalReason::Revoked, address, more);
             }
         }

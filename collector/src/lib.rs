@@ -34,6 +34,9 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use command::{alert_test, check_config, init, key, node, operator, run, token};
 use exit::{NO_ANSWER, USAGE, chain, print_error};
 
+pub use command::run::RELOADED;
+pub use identity_watch::CONNECTION_CLOSED;
+
 /// Collects the reports of Proxmox VE nodes, sends alerts, and answers `quorate`.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-collector", version, after_help = exit::EXIT_CODES)]

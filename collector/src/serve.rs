@@ -24,6 +24,11 @@ use crate::tls::connections::Connections;
 use crate::tls::listener::{self, EnrolmentAdmission, PeerAdmission};
 use crate::tls::{OwnCertificate, for_strangers, server, with_certificates};
 
+// Log lines that tests wait for.
+pub const LISTENING_ON: &str = "listening for agents and people on";
+pub const ENROLMENT_OPEN_ON: &str = "enrolment is open on";
+pub const ENROLMENT_CLOSED: &str = "enrolment is closed: there is no valid token";
+
 /// Of agents and people, together and of one certificate: an agent has one, and one more while it renews.
 const MOST_CONNECTIONS: usize = 60_000;
 const MOST_OF_A_CERTIFICATE: usize = 16;
@@ -184,7 +189,7 @@ impl Collector {
             },
             self.identities.id()
         );
-        tracing::info!("listening for agents and people on {}", self.fleet);
+        tracing::info!("{LISTENING_ON} {}", self.fleet);
         let incoming = listener::open(
             self.listener,
             tls,
@@ -233,12 +238,12 @@ impl Enrolment {
             match listener::bind(self.address) {
                 Ok(listener) => {
                     failed = 0;
-                    tracing::info!("enrolment is open on {}", self.address);
+                    tracing::info!("{ENROLMENT_OPEN_ON} {}", self.address);
                     tokio::select! {
                         () = self.answer(listener) => {}
                         _ = is_open.wait_for(|is_open| !*is_open) => {}
                     }
-                    tracing::info!("enrolment is closed: there is no valid token");
+                    tracing::info!("{ENROLMENT_CLOSED}");
                 }
                 Err(error) => {
                     failed += 1;

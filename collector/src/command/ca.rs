@@ -299,13 +299,13 @@ mod tests {
         let idle = says(false);
         expect!["nothing; to replace the CA, run `quorate-collector ca rotate`"].assert_eq(idle);
         identities.rotate(now).unwrap();
-        assert_eq!(says(false), "`quorate-collector ca switch`");
+        expect!["`quorate-collector ca switch`"].assert_eq(says(false));
         expect![
             "fix what is listed as not ready; `quorate-collector ca switch` is refused until then"
         ]
         .assert_eq(says(true));
         identities.switch(false, now).unwrap();
-        assert_eq!(says(false), "`quorate-collector ca retire`");
+        expect!["`quorate-collector ca retire`"].assert_eq(says(false));
         expect!["wait for the agents to renew their certificates; `quorate-collector ca retire` is refused until then"].assert_eq(says(true));
         identities.retire(false, now).unwrap();
         assert_eq!(says(false), idle);

@@ -47,6 +47,10 @@ use crate::services::routes::routes;
 use crate::verdicts::{VERDICTS, Verdicts};
 use crate::web::Web;
 
+/// A log line that tests wait for.
+pub const RELOADED: &str =
+    "reloaded receivers, routes and the heartbeat; other settings need a restart";
+
 /// At the end: for messages that are on their way, and until their arrival is on the disk.
 const LAST_WORD: Duration = Duration::from_secs(3);
 const WRITTEN_DOWN: Duration = Duration::from_millis(100);
@@ -291,9 +295,7 @@ async fn reload(
         let read = place.read().map_err(anyhow::Error::from);
         match read.and_then(|config| config.orders()) {
             Ok(orders) => {
-                tracing::info!(
-                    "reloaded receivers, routes and the heartbeat; other settings need a restart"
-                );
+                tracing::info!("{RELOADED}");
                 give.send(orders).await?;
                 systemd.ready("Reloaded the configuration");
             }

@@ -65,20 +65,24 @@ async fn ask(can_write: bool, method: Method, path: &str, accept: &str) -> Answe
 
 #[tokio::test]
 async fn a_ledger_that_cannot_be_written_makes_it_not_ready_and_not_dead() {
-    for (can_write, code, words) in [(true, 200, "ready: "), (false, 503, "not ready: ")] {
+    let mut bodies = String::new();
+    for (can_write, code) in [(true, 200), (false, 503)] {
         let ready = ask(can_write, Method::GET, "/readyz", "*/*").await;
         assert_eq!(ready.status, code);
-        assert!(ready.body.starts_with(words), "{}", ready.body);
         assert_eq!(ready.body.lines().count(), 1);
         let alive = ask(can_write, Method::GET, "/healthz", "*/*").await;
-        assert_eq!(
-            (alive.status.as_u16(), alive.body.as_str()),
-            (200, "alive: the collector answers\n")
-        );
+        assert_eq!(alive.status, 200);
+        bodies.extend([ready.body, alive.body]);
         let metrics = ask(can_write, Method::GET, "/metrics", "*/*").await;
         let line = format!("\nquorate_ledger_writable {}\n", u8::from(can_write));
         assert!(metrics.body.contains(&line), "{}", metrics.body);
     }
+    expect![[r#"
+        ready: the ledger can be written
+        alive: the collector answers
+        not ready: cannot write the ledger, so events are not saved and maintenance cannot begin; see the collector's log
+        alive: the collector answers
+    "#]].assert_eq(&bodies);
 }
 
 #[tokio::test]

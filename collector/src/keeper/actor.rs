@@ -27,6 +27,10 @@ use crate::keeper::handle::OwingClusters;
 use crate::ledger::decision::LedgerRecord;
 use crate::ledger::{AppendOutcome, Ledger, LedgerError, Snapshot};
 
+// Log lines that tests look for.
+pub const LEDGER_FAILS: &str = "the ledger cannot be written";
+pub const LEDGER_IS_BACK: &str = "the ledger can be written again";
+
 /// Messages taken before commands, time and the ledger are looked at again.
 const MESSAGES_A_ROUND: usize = 64;
 /// An append or a look that takes longer counts as not answered.
@@ -427,9 +431,9 @@ impl Actor {
         match trouble {
             Some(why) => tracing::error!(
                 %cluster,
-                "the ledger cannot be written: {why}; events are not acknowledged, and reports stay in memory only"
+                "{LEDGER_FAILS}: {why}; events are not acknowledged, and reports stay in memory only"
             ),
-            None => tracing::info!(%cluster, "the ledger can be written again"),
+            None => tracing::info!(%cluster, "{LEDGER_IS_BACK}"),
         }
     }
 

@@ -204,38 +204,34 @@ pub(super) fn quoted(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
-    #[track_caller]
-    fn version(agent: &str, expect: &str) {
-        let text = check_version(agent, "1.4.0")
-            .map_or_else(|refusal| refusal.to_string(), |()| "taken".to_owned());
-        assert!(text.contains(expect), "{text}");
+    fn refusal(agent: &str) -> String {
+        check_version(agent, "1.4.0").unwrap_err().to_string()
     }
 
     #[test]
     fn agents_of_the_same_version_up_to_two_minors_older_and_one_newer_are_taken() {
-        version("1.4.0", "taken");
-        version("1.4.7", "taken");
-        version("1.3.0", "taken");
-        version("1.2.9", "taken");
-        version("1.5.0-rc.1", "taken");
+        for agent in ["1.4.0", "1.4.7", "1.3.0", "1.2.9", "1.5.0-rc.1"] {
+            assert_eq!(check_version(agent, "1.4.0"), Ok(()));
+        }
     }
 
     #[test]
     fn agents_that_are_too_old_or_too_new_are_refused_by_name_with_what_to_do() {
-        version("1.1.0", "1.1.0 is not compatible with collector 1.4.0");
-        version("1.1.0", "upgrade the agent");
-        version("0.4.0", "upgrade the agent");
-        version("1.6.0", "1.6.0 is not compatible with collector 1.4.0");
-        version("1.6.0", "upgrade the collector first");
-        version("2.4.0", "upgrade the collector first");
+        expect![[r#"
+            agent 1.1.0 is not compatible with collector 1.4.0: upgrade the agent. An agent can be two minor versions older, or one newer
+            agent 0.4.0 is not compatible with collector 1.4.0: upgrade the agent. An agent can be two minor versions older, or one newer
+            agent 1.6.0 is not compatible with collector 1.4.0: upgrade the collector first. An agent can be two minor versions older, or one newer
+            agent 2.4.0 is not compatible with collector 1.4.0: upgrade the collector first. An agent can be two minor versions older, or one newer"#]].assert_eq(&["1.1.0", "0.4.0", "1.6.0", "2.4.0"].map(refusal).join("\n"));
     }
 
     #[test]
     fn what_is_no_version_is_refused_by_name() {
         let long = format!("1.4.{}", "0".repeat(MAX_VERSION_BYTES));
-        for nonsense in [
+        let nonsense = [
             "",
             "1.4",
             "1..0",
@@ -244,10 +240,16 @@ mod tests {
             "1.4.0 ",
             "-1.4.0",
             &long,
-        ] {
-            version(nonsense, "hello.agent.version: \"");
-            version(nonsense, "is not MAJOR.MINOR.PATCH");
-        }
+        ];
+        expect![[r#"
+            hello.agent.version: "" is not MAJOR.MINOR.PATCH
+            hello.agent.version: "1.4" is not MAJOR.MINOR.PATCH
+            hello.agent.version: "1..0" is not MAJOR.MINOR.PATCH
+            hello.agent.version: "one.four.0" is not MAJOR.MINOR.PATCH
+            hello.agent.version: "1.4.x" is not MAJOR.MINOR.PATCH
+            hello.agent.version: "1.4.0 " is not MAJOR.MINOR.PATCH
+            hello.agent.version: "-1.4.0" is not MAJOR.MINOR.PATCH
+            hello.agent.version: "1.4.0000000000000000000000000000000000000000000000000000000000000000" is not MAJOR.MINOR.PATCH"#]].assert_eq(&nonsense.map(refusal).join("\n"));
     }
 
     /// The collector of a release takes the agents of the one before and after it, and of two before: at 0.1 there is

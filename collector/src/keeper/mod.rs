@@ -30,6 +30,7 @@ mod rule_schedule;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use actor::{LEDGER_FAILS, LEDGER_IS_BACK};
 pub use model::cluster::Now;
 
 /// Given by the collector to each stream, once; a later stream has a higher one.

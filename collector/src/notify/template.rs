@@ -140,7 +140,7 @@ mod tests {
         let body = made(text, "application/json; charset=utf-8").unwrap();
         let body: Json = serde_json::from_str(&body).unwrap();
         assert_eq!(body["loud"], true);
-        assert_eq!(body["seen"][0], "pve-01: eno2: no carrier, 4 s ago");
+        assert_eq!(body["seen"][0], message(MessageKind::Opened).evidence[0]);
         let text = body["text"].as_str().unwrap();
         expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3 nodes)"].assert_eq(text);
     }

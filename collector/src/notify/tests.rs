@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use expect_test::expect_file;
+use expect_test::{expect, expect_file};
 use model::alert::{Message, MessageKind};
 use model::finding::Severity;
 use serde_json::Value as Json;
@@ -312,7 +312,8 @@ fn a_phone_shows_the_headline_first_and_it_is_said_once() {
     for (name, ..) in ROWS {
         let message = message(MessageKind::Opened);
         let request = open(name).request(&sending(&message, None)).unwrap();
-        let start = "CRITICAL test: this is a test: switch sw-b is down:";
+        // Some chats cut a title, or escape its brackets.
+        let start = &message.headline()[..50];
         let text = match &request {
             ChatRequest::Http(http) => http.body.clone(),
             ChatRequest::Mail(mail) => String::from_utf8_lossy(&mail.formatted)
@@ -346,8 +347,11 @@ fn what_is_not_recorded_says_so_in_its_last_line() {
             ChatRequest::Mail(mail) => String::from_utf8_lossy(&mail.formatted).into_owned(),
             ChatRequest::Command(command) => command.input.clone(),
         };
-        let is_told =
-            text.contains("ledger cannot be written") || text.contains("\"recorded\":false");
+        let last = parts::lines(&sending).pop().unwrap();
+        assert!(!message.lines().contains(&last));
+        // Some chats escape an apostrophe.
+        let is_told = last.words.split('\'').all(|part| text.contains(part))
+            || text.contains("\"recorded\":false");
         assert!(is_told, "{name}: {text}");
     }
 }
@@ -412,10 +416,20 @@ fn what_can_be_edited_is_edited_and_what_cannot_is_not_said_twice() {
 
 #[test]
 fn the_samples_say_that_they_are_a_test() {
+    expect![[r#"
+        this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03)
+        this is a test: pve-03 is down or cut off: 7 of 8 votes left, can lose 2 more
+        this is a test: no quorum: 4 votes, 5 needed; pve-01, pve-02 will reset themselves at about 14:04:22 UTC
+        this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down
+    "#]].assert_eq(
+        &SAMPLES
+            .iter()
+            .map(|(_, make)| make().sentence + "\n")
+            .collect::<String>(),
+    );
     for (name, make) in SAMPLES {
         let message = make();
         assert_eq!(message.cluster, "test", "{name}");
-        assert!(message.sentence.starts_with("this is a test: "), "{name}");
         assert_eq!(&message.rule, name);
     }
     assert_eq!(

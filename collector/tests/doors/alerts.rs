@@ -90,11 +90,8 @@ async fn an_operator_silences_everybody_sees_it_and_an_operator_ends_it() {
     assert_eq!(json["outcome"], "done");
     assert_eq!(json["silence"]["id"], 1);
     assert_eq!(json["acknowledgement"], Value::Null);
-    let line = house.log.line("asked to silence ").await;
-    for part in [
-        "quorate://all/operator/anna at 127.0.0.1:",
-        &answer.sentence,
-    ] {
+    let line = house.log.line(&answer.sentence).await;
+    for part in ["audit=", "quorate://all/operator/anna", "127.0.0.1:"] {
         assert!(line.contains(part), "{line}");
     }
 
@@ -212,10 +209,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
     check_not_allowed(grafana.silence(silence("bond-*", "")).await);
     check_not_allowed(grafana.expire(expire()).await);
     check_not_allowed(grafana.acknowledge(acknowledge(1)).await);
-    house
-        .log
-        .line("quorate.v1.Alerts/Silence is not allowed for the role viewer")
-        .await;
+    house.log.not_allowed("Alerts/Silence", "viewer").await;
 
     let mut node = alerts(&house, &agent).await;
     check_not_allowed(node.silence(as_root(silence("bond-*", ""))).await);
@@ -223,7 +217,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
     check_not_allowed(node.acknowledge(as_root(acknowledge(1))).await);
     house
         .log
-        .line("quorate.v1.Alerts/Expire is not allowed for the role node-operator")
+        .not_allowed("Alerts/Expire", "node-operator")
         .await;
 
     check_not_allowed(node.silence(silence("bond-*", "")).await);
@@ -231,10 +225,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
     check_not_allowed(node.list_silences(list).await);
     let list = v1::ListReceiversRequest::default();
     check_not_allowed(node.list_receivers(list).await);
-    house
-        .log
-        .line("quorate.v1.Alerts/ListReceivers is not allowed for the role agent")
-        .await;
+    house.log.not_allowed("Alerts/ListReceivers", "agent").await;
     assert_eq!(silences(&mut grafana).await.silences, []);
 }
 

@@ -10,6 +10,16 @@ use crate::alerts::{alerts, silence};
 use crate::house::House;
 use crate::program::{collector, complained, done, place_of};
 
+/// The word, or `_` for an id, a date or a time.
+fn masked(word: &str) -> &str {
+    let is_part = |letter: char| letter.is_ascii_hexdigit() || "TZ-:.,;()".contains(letter);
+    if word.len() > 4 && word.chars().all(is_part) {
+        "_"
+    } else {
+        word
+    }
+}
+
 #[tokio::test]
 async fn who_did_what_is_kept_in_a_chain_that_shows_a_change() {
     let house = House::whole(Duty::Authority).await;
@@ -23,24 +33,29 @@ async fn who_did_what_is_kept_in_a_chain_that_shows_a_change() {
     let dir = tempfile::tempdir().unwrap();
     let config = place_of(house.state.path(), dir.path());
     let text = done(&config, &["audit"]);
+    let log: Vec<Value> = serde_json::from_str(&done(&config, &["audit", "--json"])).unwrap();
     let lines: Vec<&str> = text.lines().collect();
-    let expect = [
-        " made the collector",
-        " made the token ",
-        "/node/pve-01 at 127.0.0.1:",
-        " made a certificate for quorate://all/operator/anna: ",
-        "quorate://all/operator/anna at 127.0.0.1:",
-        " revoked the node pve-01 of the cluster \"pve\" ",
-    ];
-    assert_eq!(lines.len(), expect.len(), "{text}");
-    for (line, expect) in lines.iter().zip(expect) {
-        assert!(line.contains(expect), "{line}");
+    assert_eq!(lines.len(), log.len(), "{text}");
+    let mut actions = Vec::new();
+    for (line, entry) in lines.iter().zip(&log) {
+        let did = entry["did"].as_str().unwrap();
+        assert!(line.contains(did), "{line}");
+        actions.push(did.split(' ').map(masked).collect::<Vec<_>>().join(" "));
     }
-    let log: Value = serde_json::from_str(&done(&config, &["audit", "--json"])).unwrap();
+    expect![[r#"
+        made the collector
+        made the token _ for 1 nodes, until _
+        enrolled in the cluster "pve" _ with the token _ _ until _
+        made a certificate for quorate://all/operator/anna: _ until _
+        asked to silence rule bond-*, subject pve-01 of the cluster "pve": done: silence 1: rule bond-*, subject pve-01: until _ _ UTC, by quorate://all/operator/anna: new cables
+        revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n"));
+    for (line, who) in [(lines[2], "/node/pve-01"), (lines[4], "/operator/anna")] {
+        assert!(line.contains(who) && line.contains("127.0.0.1:"), "{line}");
+    }
     let silenced = &log[4];
     assert_eq!(silenced["who"], "quorate://all/operator/anna");
     let hash = silenced["hash"].as_str().unwrap();
-    let line = house.log.line("asked to silence ").await;
+    let line = house.log.line(silenced["did"].as_str().unwrap()).await;
     assert!(
         line.contains("audit=5") && line.contains(&hash[..16]),
         "{line}"

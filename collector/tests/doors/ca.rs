@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use proto::dial::dial;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
+use quorate_collector::CONNECTION_CLOSED;
 
 use crate::house::{Badge, House, csr};
 use quorate_collector::access::refusal::RefusalReason;
@@ -52,7 +53,7 @@ async fn at_each_step_the_running_collector_shows_and_takes_what_the_command_sai
 
     house.identities.retire(true, now).unwrap();
     talk.ended().await;
-    house.log.line("its connection was closed").await;
+    house.log.line(CONNECTION_CLOSED).await;
     assert!(house.stream(&told).await.is_err());
     house.log.refused(RefusalReason::OtherCa).await;
     house.is_well_for(&new).await;

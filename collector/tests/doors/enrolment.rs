@@ -11,6 +11,8 @@ use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use quorate_collector::access::refusal::RefusalReason;
 use quorate_collector::authority::Duty;
+use quorate_collector::identity::enrolment::NotEnrolled;
+use quorate_collector::serve::ENROLMENT_CLOSED;
 use tonic::Code;
 
 use crate::house::{House, OTHER, cluster, csr, request};
@@ -18,15 +20,23 @@ use crate::program::{collector, complained, done, place_of};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
+/// The log says that a token, of whatever id, was refused for this reason.
+async fn check_token_refused(house: &House, why: fn(String) -> NotEnrolled) {
+    let line = house.log.refused(RefusalReason::Token).await;
+    let why = why("*".to_owned()).to_string();
+    assert!(why.split('*').all(|part| line.contains(part)), "{line}");
+}
+
 #[tokio::test]
 async fn a_node_enrols_with_a_token_and_then_speaks() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     house.is_well_for(&badge).await;
-    house
-        .log
-        .line("enrolled in the cluster \"pve\" (0b9d3a52")
-        .await;
+    let line = house.log.line("\"pve\" (0b9d3a52").await;
+    assert!(
+        line.contains("/node/pve-01") && line.contains("audit="),
+        "{line}"
+    );
 }
 
 #[tokio::test]
@@ -37,7 +47,7 @@ async fn the_listener_is_there_only_while_a_token_is_good() {
         .unwrap_err();
     let token = house.token(1).await;
     house.enrol(&token, "pve-01").await.unwrap();
-    house.log.line("enrolment is closed").await;
+    house.log.line(ENROLMENT_CLOSED).await;
     tokio::net::TcpStream::connect(house.enrolment)
         .await
         .unwrap_err();
@@ -57,25 +67,16 @@ async fn a_token_that_is_not_good_is_refused_whyever() {
     house.enrol(&used_up.token, "pve-01").await.unwrap();
     let unknown = JoinToken::mint(good.ca()).unwrap();
     let mut heard = BTreeSet::new();
-    for (token, said) in [
-        (
-            &expired.token,
-            format!("its token {} has expired", expired.id),
-        ),
-        (
-            &used_up.token,
-            format!("its token {} is used up", used_up.id),
-        ),
-        (
-            &revoked.token,
-            format!("its token {} was revoked", revoked.id),
-        ),
-        (&unknown, "its token is not known here".to_owned()),
+    for (token, why) in [
+        (&expired.token, NotEnrolled::ExpiredToken { id: expired.id }),
+        (&used_up.token, NotEnrolled::UsedUpToken { id: used_up.id }),
+        (&revoked.token, NotEnrolled::RevokedToken { id: revoked.id }),
+        (&unknown, NotEnrolled::UnknownToken),
     ] {
         let refused = house.enrol(token, "pve-02").await.unwrap_err();
         assert_eq!(refused.code(), Code::Unauthenticated);
         heard.insert(refused.message().to_owned());
-        let line = house.log.line(&said).await;
+        let line = house.log.line(&why.to_string()).await;
         for part in ["127.0.0.1:", RefusalReason::Token.sentence(), "pve-02"] {
             assert!(line.contains(part), "{line}");
         }
@@ -104,7 +105,7 @@ async fn an_answer_that_was_lost_is_given_again_and_costs_no_second_use() {
     ask().await.unwrap();
     ask().await.unwrap();
     house.enrol(&token, "pve-02").await.unwrap();
-    house.log.line("enrolment is closed").await;
+    house.log.line(ENROLMENT_CLOSED).await;
 }
 
 #[tokio::test]
@@ -142,7 +143,7 @@ async fn a_cluster_whose_ca_was_replaced_is_for_a_person_to_look_at() {
 async fn the_token_of_a_join_file_is_good_for_the_nodes_of_its_cluster() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
-    house.log.line("enrolment is closed").await;
+    house.log.line(ENROLMENT_CLOSED).await;
     let mut fleet = FleetClient::new(house.connect(&badge).await);
     let nodelist = |names: &[&str]| v1::ClusterTokenRequest {
         nodelist: names.iter().map(|name| (*name).to_owned()).collect(),
@@ -223,7 +224,7 @@ async fn a_token_is_for_the_cluster_that_used_it_first() {
 
     let refused = house.enrol(&token, "pve-02").await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    house.log.line("is for another cluster").await;
+    check_token_refused(&house, |id| NotEnrolled::OtherCluster { id }).await;
     house.is_well_for(&there_before).await;
     of_other.node = "lab-02".to_owned();
     house.ask_to_enrol(&token, of_other).await.unwrap();
@@ -258,7 +259,7 @@ async fn what_a_stolen_key_made_goes_with_it() {
     house.token(1).await;
     let refused = house.enrol_approved(&token, "pve-03").await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    house.log.line("was revoked").await;
+    check_token_refused(&house, |id| NotEnrolled::RevokedToken { id }).await;
 }
 
 /// Each certificate and each token is a row in identity.db.
@@ -433,11 +434,5 @@ async fn a_cluster_has_512_nodes_at_most() {
     };
     (0..512).for_each(|number| drop(enrol(number).unwrap()));
     let refused = enrol(512).unwrap_err();
-    assert!(
-        matches!(
-            refused,
-            quorate_collector::identity::enrolment::NotEnrolled::TooMany
-        ),
-        "{refused}"
-    );
+    assert!(matches!(refused, NotEnrolled::TooMany), "{refused}");
 }

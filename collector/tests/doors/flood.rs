@@ -54,7 +54,7 @@ async fn five_thousand_half_open_connections_keep_nobody_out() {
     let gone =
         house.refusals.count(RefusalReason::GaveWay) + house.refusals.count(RefusalReason::TooSlow);
     assert!(gone >= (HALF_OPEN - 3_072) as u64, "{gone}");
-    assert!(house.log.count("refused") < 200);
+    assert!(house.log.count("WARN") < 200);
     assert!(is_over(&mut open[0]).await);
 }
 

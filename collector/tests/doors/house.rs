@@ -25,7 +25,7 @@ use quorate_collector::clusters::keepers::Keepers;
 use quorate_collector::identity::Identities;
 use quorate_collector::keeper::CollectorRole;
 use quorate_collector::ledger::testing::Memory;
-use quorate_collector::serve::{Collector, Listen};
+use quorate_collector::serve::{Collector, ENROLMENT_OPEN_ON, Listen};
 use quorate_collector::services::alerts::{AlertsService, ReceiverHealth};
 use quorate_collector::services::gate::GateService;
 use quorate_collector::services::registrar::Registrar;
@@ -70,10 +70,10 @@ impl io::Write for Log {
 }
 
 impl Log {
-    fn find(&self, what: &str) -> Option<String> {
+    fn find(&self, parts: &[String]) -> Option<String> {
         let text = self.text.lock().unwrap();
         text.lines()
-            .find(|line| line.contains(what))
+            .find(|line| parts.iter().all(|part| line.contains(part)))
             .map(str::to_owned)
     }
 
@@ -91,7 +91,21 @@ impl Log {
     /// The first line that holds this, as soon as there is one.
     #[track_caller]
     pub(crate) fn line(&self, what: &str) -> impl Future<Output = String> {
-        let (log, what) = (self.clone(), what.to_owned());
+        self.line_with(vec![what.to_owned()])
+    }
+
+    /// The first line that refuses this method to this role, as soon as there is one.
+    pub(crate) fn not_allowed(&self, method: &str, role: &str) -> impl Future<Output = String> {
+        let reason = RefusalReason::NotAllowed.sentence().to_owned();
+        self.line_with(vec![
+            reason,
+            format!("quorate.v1.{method}"),
+            format!(" {role}"),
+        ])
+    }
+
+    fn line_with(&self, what: Vec<String>) -> impl Future<Output = String> {
+        let log = self.clone();
         async move {
             let found = timeout(TIMEOUT, async {
                 loop {
@@ -247,7 +261,7 @@ impl House {
             .identities
             .make_token(None, uses, lifetime, Timestamp::now())
             .unwrap();
-        self.log.line("enrolment is open").await;
+        self.log.line(ENROLMENT_OPEN_ON).await;
         new.token
     }
 

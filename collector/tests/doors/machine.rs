@@ -139,17 +139,20 @@ impl Stage {
         })
     }
 
-    async fn refuses(&self, show: impl FnOnce(&mut v1::EnrolRequest), why: &str) {
+    /// The message that refuses it, without the random key.
+    async fn refusal(&self, show: impl FnOnce(&mut v1::EnrolRequest)) -> String {
         let refused = self
             .ask(&KeyPair::generate().unwrap(), show)
             .await
             .unwrap_err();
         assert_eq!(refused.code(), Code::FailedPrecondition);
-        for words in [why, "`quorate-collector node approve pve-04 --key "] {
-            assert!(refused.message().contains(words), "{refused:?}");
-        }
+        let why = refused.message();
+        let (_, key) = why
+            .split_once("`quorate-collector node approve pve-04 --key ")
+            .unwrap();
         let lost = self.house.identities.certificate(&self.lost.chain[0]);
         assert_eq!(lost.unwrap().unwrap().revoked, None, "{why}");
+        why.replace(key.split_once('`').unwrap().0, "KEY")
     }
 }
 
@@ -162,9 +165,7 @@ async fn a_node_that_was_away_for_months_gets_its_name_back_by_itself() {
         *stage.seen.lock().unwrap() = announced(csr);
     };
     // Whoever reported a moment ago may just be booting.
-    stage
-        .refuses(show, "another machine is enrolled as pve-04")
-        .await;
+    expect!["another machine is enrolled as pve-04: if that one stays silent, this one can join in 30 min at most. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(show).await);
 
     let database = stage.house.state.path().join("identity.db");
     let database = rusqlite::Connection::open(database).unwrap();
@@ -245,36 +246,30 @@ async fn whoever_stole_an_agents_key_or_copied_a_disk_gets_no_name() {
     let stolen = |request: &mut v1::EnrolRequest| {
         request.former = stage.former(CLUSTER, &request.certificate_request);
     };
-    stage
-        .refuses(stolen, "it did not sign with a Proxmox VE node key")
-        .await;
+    expect!["cannot verify that this machine is pve-04: it did not sign with a Proxmox VE node key. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(stolen).await);
     // The copied disk holds all keys of all nodes. In the living cluster nobody sees it ask.
     let copied = |request: &mut v1::EnrolRequest| {
         request.machine = proof(&request.certificate_request);
     };
-    stage
-        .refuses(copied, "too few nodes of its cluster confirm")
-        .await;
+    expect!["too few nodes of its cluster confirm that pve-04 joins. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(copied).await);
     // An answer that was heard once is for another key.
     let replayed = |request: &mut v1::EnrolRequest| {
         request.machine = proof(b"another request");
         *stage.seen.lock().unwrap() = announced(&request.certificate_request);
     };
-    stage.refuses(replayed, "does not prove its identity").await;
+    expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(replayed).await);
     let made_up = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
         request.machine = Some(Pve::new().prove(&stage.token, "pve-04", csr));
         *stage.seen.lock().unwrap() = announced(csr);
     };
-    stage.refuses(made_up, "differs from the known CA").await;
+    expect!["cannot verify that this machine is pve-04: its Proxmox VE CA differs from the known CA of its cluster. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(made_up).await);
     let of_another = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
         request.machine = Some(stage.pve.prove(&stage.token, "pve-01", csr));
         *stage.seen.lock().unwrap() = announced(csr);
     };
-    stage
-        .refuses(of_another, "does not prove its identity")
-        .await;
+    expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(of_another).await);
 }
 
 /// Each of them wants to be heard about pve-04.
@@ -299,9 +294,7 @@ async fn invented_nodes_are_no_witnesses() {
         request.machine = Some(stage.pve.prove(&stage.token, "pve-04", csr));
         *seen.lock().unwrap() = announced(csr);
     };
-    stage
-        .refuses(show, "too few nodes of its cluster confirm")
-        .await;
+    expect!["too few nodes of its cluster confirm that pve-04 joins. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(show).await);
 }
 
 #[tokio::test]

@@ -37,8 +37,11 @@ impl PageServer {
         add(&config, more);
         done(&config, &["init", "--address", "127.0.0.1"]);
         let mut running = Running::start(&config);
-        let line = running.line("the page is at http://127.0.0.1:");
-        let address = line.rsplit(' ').next().unwrap().trim_end_matches('/');
+        let line = running.line("/quorate/");
+        let address = line
+            .split(' ')
+            .find(|word| word.starts_with("http://127.0.0.1:"));
+        let address = address.unwrap().trim_end_matches('/');
         let http = reqwest::Client::builder()
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy();

@@ -6,6 +6,9 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
 use expect_test::expect;
+use quorate_collector::CONNECTION_CLOSED;
+use quorate_collector::access::refusal::RefusalReason;
+use quorate_collector::serve::{ENROLMENT_CLOSED, ENROLMENT_OPEN_ON, LISTENING_ON};
 use serde_json::Value;
 
 pub(crate) fn collector(config: &Path, args: &[&str]) -> Output {
@@ -91,12 +94,9 @@ fn a_collector_whose_port_for_metrics_is_taken_watches_all_the_same() {
     );
     std::fs::write(&config, text).unwrap();
     let mut running = Running::start(&config);
-    let said = running.line("health and metrics disabled");
-    assert!(
-        said.contains(&format!("{address} (`http.listen`")),
-        "{said}"
-    );
-    running.line("listening for agents");
+    let said = running.line("`http.listen`");
+    assert!(said.contains(&address.to_string()), "{said}");
+    running.line(LISTENING_ON);
 }
 
 #[test]
@@ -221,16 +221,16 @@ fn run_listens_until_it_is_told_to_end_and_sees_tokens_made_beside_it() {
     let config = place(dir.path());
     done(&config, &["init", "--address", "127.0.0.1"]);
     let mut running = Running::start(&config);
-    running.line("listening for agents and people on 127.0.0.1:");
-    running.line("enrolment is open on 127.0.0.1:");
+    running.line(&format!("{LISTENING_ON} 127.0.0.1:"));
+    running.line(&format!("{ENROLMENT_OPEN_ON} 127.0.0.1:"));
     let tokens: Value = serde_json::from_str(&done(&config, &["token", "list", "--json"])).unwrap();
     done(
         &config,
         &["token", "revoke", tokens[0]["id"].as_str().unwrap()],
     );
-    running.line("enrolment is closed");
+    running.line(ENROLMENT_CLOSED);
     done(&config, &["token", "create"]);
-    running.line("enrolment is open");
+    running.line(ENROLMENT_OPEN_ON);
     let pid = nix::unistd::Pid::from_raw(running.process.id().try_into().unwrap());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).unwrap();
     assert_eq!(running.process.wait().unwrap().code(), Some(0));
@@ -250,7 +250,7 @@ async fn an_operators_file_opens_the_door_until_it_is_revoked() {
     let config = place(dir.path());
     done(&config, &["init", "--address", "127.0.0.1"]);
     let mut running = Running::start(&config);
-    let line = running.line("listening for agents and people on 127.0.0.1:");
+    let line = running.line(&format!("{LISTENING_ON} 127.0.0.1:"));
     let file: Value = serde_json::from_str(&done(&config, &["operator", "add", "anna"])).unwrap();
     let pem = |key: &str| file[key].as_str().unwrap().as_bytes().to_vec();
     let tls = proto::tls::client(
@@ -269,7 +269,8 @@ async fn an_operators_file_opens_the_door_until_it_is_revoked() {
         "there is no cluster yet"
     );
     done(&config, &["operator", "revoke", "anna"]);
-    running.line("its certificate was revoked: its connection was closed");
+    let line = running.line(CONNECTION_CLOSED);
+    assert!(line.contains(RefusalReason::Revoked.sentence()), "{line}");
     let refused = gate.list_leases(leases()).await.unwrap_err();
     assert_ne!(refused.code(), tonic::Code::NotFound);
 }

@@ -12,6 +12,7 @@ use proto::tls::{ALPN, provider, roots};
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use proto::v1::gate_client::GateClient;
+use quorate_collector::CONNECTION_CLOSED;
 use quorate_collector::access::refusal::RefusalReason;
 use quorate_collector::authority::Duty;
 use quorate_collector::identity::Identities;
@@ -55,7 +56,7 @@ async fn without_a_certificate_nobody_gets_in() {
     config.alpn_protocols = vec![ALPN.to_vec()];
     ask(&house, Arc::new(config)).await.unwrap_err();
     let line = house.log.refused(RefusalReason::NoCertificate).await;
-    assert!(line.contains("refused 127.0.0.1:"), "{line}");
+    assert!(line.contains("127.0.0.1:"), "{line}");
     house.is_well_for(&good).await;
 }
 
@@ -117,7 +118,7 @@ async fn revoking_a_node_ends_its_open_stream_at_once_and_keeps_it_out() {
     house.identities.revoke_node("pve-02", None, now).unwrap();
     open.ended().await;
     let line = house.log.refused(RefusalReason::Revoked).await;
-    assert!(line.contains("its connection was closed"), "{line}");
+    assert!(line.contains(CONNECTION_CLOSED), "{line}");
 
     ask(&house, bad.config()).await.unwrap_err();
     let again = |line: &str| house.log.count(line);

@@ -1,5 +1,6 @@
 //! What a certificate may be used for: the table of roles in the code, in the docs, and at the door.
 
+use expect_test::expect;
 use facts::identity::Role;
 use proto::role::ON_BEHALF_OF;
 use proto::v1;
@@ -132,14 +133,14 @@ async fn root_on_a_node_may_ask_about_all_and_take_a_lease_for_its_own_alone() {
     assert_eq!(own.lease, None);
     house.log.line("root@pve-01 at ").await;
 
+    let mut why = String::new();
     for nodes in [&["pve-02"][..], &["pve-01", "pve-02"]] {
         let refused = gate.begin(as_root(begin(nodes))).await.unwrap_err();
         assert_eq!(refused.code(), Code::PermissionDenied);
+        refused.message().clone_into(&mut why);
     }
-    house
-        .log
-        .line("root@pve-01: pve-01 can do this only for itself, not for pve-02")
-        .await;
+    expect!["pve-01 can do this only for itself, not for pve-02"].assert_eq(&why);
+    house.log.line(&format!("root@pve-01: {why}")).await;
     let end = v1::EndRequest {
         node: "pve-02".to_owned(),
         ..v1::EndRequest::default()
@@ -148,10 +149,7 @@ async fn root_on_a_node_may_ask_about_all_and_take_a_lease_for_its_own_alone() {
     assert_eq!(refused.code(), Code::PermissionDenied);
     let refused = gate.r#break(as_root(v1::BreakRequest::default())).await;
     assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
-    house
-        .log
-        .line("quorate.v1.Gate/Break is not allowed for the role node-operator")
-        .await;
+    house.log.not_allowed("Gate/Break", "node-operator").await;
     house.is_well_for(&badge).await;
 }
 
@@ -167,10 +165,7 @@ async fn an_agent_by_itself_has_no_business_at_the_gate() {
     other.metadata_mut().insert(ON_BEHALF_OF, somebody);
     let refused = gate.check(other).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    house
-        .log
-        .line("quorate.v1.Gate/Check is not allowed for the role agent")
-        .await;
+    house.log.not_allowed("Gate/Check", "agent").await;
 }
 
 #[tokio::test]
@@ -184,10 +179,7 @@ async fn a_viewer_may_look_and_take_nothing() {
     gate.list_leases(leases).await.unwrap();
     let refused = gate.begin(begin(&["pve-01"])).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    let line = house
-        .log
-        .line("quorate.v1.Gate/Begin is not allowed for the role viewer")
-        .await;
+    let line = house.log.not_allowed("Gate/Begin", "viewer").await;
     assert!(line.contains("quorate://all/viewer/grafana"), "{line}");
     let refused = gate.check(as_root(check(&["pve-01"]))).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);

@@ -6,6 +6,7 @@ use proto::v1::fleet_client::FleetClient;
 use proto::v1::query_client::QueryClient;
 use quorate_collector::access::refusal::RefusalReason;
 use quorate_collector::authority::Duty;
+use quorate_collector::keeper::refusal::StreamRefusal;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
@@ -91,7 +92,7 @@ async fn refused(
     let line = house.log.line(why.message()).await;
     let begin = format!("{}: quorate://{CLUSTER}/node/", reason.sentence());
     assert!(
-        line.contains(&begin) && line.contains("refused 127.0.0.1:"),
+        line.contains(&begin) && line.contains("127.0.0.1:"),
         "{line}"
     );
     assert_eq!(house.refusals.count(reason), before + 1);
@@ -160,7 +161,10 @@ async fn nonsense_on_a_stream_and_a_message_that_is_too_large_end_it_and_are_cou
         .unwrap();
     line.say(Message::Hello(hello("pve-01", VERSION))).await;
     assert_eq!(line.ended().await.code(), Code::InvalidArgument);
-    house.log.line("hello comes once").await;
+    house
+        .log
+        .line(&StreamRefusal::SecondHello.to_string())
+        .await;
     assert_eq!(house.refusals.count(RefusalReason::BadRequest), 1);
 
     let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
@@ -285,7 +289,10 @@ async fn a_gate_that_another_collector_contests_is_unknown_until_that_is_settled
         .unwrap();
     let verdict = gate.check(check()).await.unwrap().into_inner();
     assert!(
-        !verdict.sentence.contains("settled"),
+        verdict
+            .reasons
+            .iter()
+            .all(|reason| reason.kind != "authority"),
         "{}",
         verdict.sentence
     );
@@ -300,10 +307,7 @@ async fn root_on_a_node_may_ask_for_its_cluster_and_an_agent_may_not() {
     let asked = v1::GetStatusRequest::default;
     let refused = query.get_status(asked()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    house
-        .log
-        .line("quorate.v1.Query/GetStatus is not allowed for the role agent")
-        .await;
+    house.log.not_allowed("Query/GetStatus", "agent").await;
     let mut as_root = tonic::Request::new(asked());
     let root = "root".parse().unwrap();
     let header = proto::role::ON_BEHALF_OF;

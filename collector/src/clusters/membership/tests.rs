@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use expect_test::expect;
 use facts::corosync::Corosync;
 use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles, Totem};
 use facts::reading::{Problem, Reading};
@@ -166,11 +167,15 @@ fn after(first: Says, second: Says) -> NodelistVotes {
 }
 
 #[track_caller]
-fn says_too_few(counted: &NodelistVotes, expect: &str) {
+fn too_few(first: Says, second: Says) -> TooFew {
+    let counted = after(first, second);
     assert_eq!(counted.agreed, None);
-    let said = counted.too_few.as_ref().map(TooFew::to_string);
-    let said = said.unwrap_or_default();
-    assert!(said.contains(expect), "{said}");
+    counted.too_few.unwrap()
+}
+
+/// Only pve-01 says that pve-03 has left.
+fn one_vote() -> TooFew {
+    too_few(says(4, &LEFT), says(3, &ALL))
 }
 
 #[test]
@@ -203,29 +208,25 @@ fn what_is_old_or_from_a_node_that_is_silent_does_not_count() {
         let mut old = says(4, &LEFT);
         change(&mut old);
         assert_eq!(after(old.clone(), old.clone()), NodelistVotes::default());
-        says_too_few(&after(says(4, &LEFT), old), "only 1 of 3 enrolled nodes");
+        assert_eq!(too_few(says(4, &LEFT), old), one_vote());
     }
 }
 
 #[test]
 fn nodes_that_do_not_agree_change_nothing_and_it_is_said() {
-    says_too_few(
-        &after(says(4, &LEFT), says(3, &ALL)),
-        "the nodelist of pve-01 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed",
-    );
-    says_too_few(
-        &after(says(3, &ALL), says(4, &LEFT)),
-        "the nodelist of pve-02 has no pve-03",
-    );
-    says_too_few(
-        &after(
-            says(4, &["pve-01", "pve-02", "pve-03", "pve-04"]),
-            says(3, &ALL),
-        ),
-        "the nodelist of pve-01 has pve-04, too",
-    );
-    // One that is of another version says another thing.
-    says_too_few(&after(says(4, &LEFT), says(5, &LEFT)), "only 1 of 3");
+    let more = says(4, &["pve-01", "pve-02", "pve-03", "pve-04"]);
+    let cases = [
+        one_vote(),
+        too_few(says(3, &ALL), says(4, &LEFT)),
+        too_few(more, says(3, &ALL)),
+        // One that is of another version says another thing.
+        too_few(says(4, &LEFT), says(5, &LEFT)),
+    ];
+    expect![[r#"
+        the nodelist of pve-01 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector node revoke pve-03`; if not, check /etc/pve/corosync.conf and the agent there
+        the nodelist of pve-02 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector node revoke pve-03`; if not, check /etc/pve/corosync.conf and the agent there
+        the nodelist of pve-01 has pve-04, too: only 1 of 3 enrolled nodes report this list, 2 needed. Check the agents of the other nodes
+        the nodelist of pve-02 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector node revoke pve-03`; if not, check /etc/pve/corosync.conf and the agent there"#]].assert_eq(&cases.map(|case| case.to_string()).join("\n"));
 }
 
 #[test]
@@ -236,7 +237,7 @@ fn a_file_that_was_not_wholly_understood_does_not_count() {
         after(broken.clone(), broken.clone()),
         NodelistVotes::default()
     );
-    says_too_few(&after(says(4, &LEFT), broken), "only 1 of 3");
+    assert_eq!(too_few(says(4, &LEFT), broken), one_vote());
     let twice = says(4, &["pve-01", "pve-02", "pve-02"]);
     assert_eq!(after(twice.clone(), twice), NodelistVotes::default());
     let nobody = says(4, &[]);
@@ -277,7 +278,12 @@ fn one_liar_that_is_heard_alone_changes_nothing() {
         nodes.extend(others.iter().map(|name| (*name, silent.clone())));
         let names: Vec<&str> = nodes.iter().map(|(name, _)| *name).collect();
         let counted = count(&view(&nodes), &known(&names), now());
-        says_too_few(&counted, "quorate-collector node revoke pve-02");
+        assert_eq!(counted.agreed, None);
+        let said = counted.too_few.as_ref().unwrap().to_string();
+        assert!(
+            said.contains("quorate-collector node revoke pve-02"),
+            "{said}"
+        );
     }
 }
 

@@ -1,5 +1,7 @@
 //! Events that are history when they arrive.
 
+use expect_test::expect;
+
 use super::*;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -51,20 +53,22 @@ fn what_a_node_wrote_while_it_was_not_heard_is_told_once_in_the_past_tense() {
     beat(&mut world, stream, 0);
     let at = world.now.unix_ms - 1_800_000;
     world.say(stream, quorum_lost(2, at));
-    let expect = "at 2023-11-14 22:43:20 UTC, reported late: pve-01 lost quorum";
-    assert_eq!(told(&mut world), [expect]);
+    let sentences = told(&mut world);
+    assert_eq!(sentences.len(), 1);
+    expect!["at 2023-11-14 22:43:20 UTC, reported late: pve-01 lost quorum"]
+        .assert_eq(&sentences[0]);
 
     let mut again = World::with(Arc::clone(&world.ledger), 2);
     again.set(2 * HOUR_MS);
     let stream = again.open(hello("pve-01"));
     beat(&mut again, stream, 0);
     again.advance(60_000);
-    assert_eq!(told(&mut again), [expect], "it is in the ledger, once");
+    assert_eq!(told(&mut again), sentences, "it is in the ledger, once");
     let view = again.view();
     assert!(
         view.incidents
             .closed()
-            .any(|one| one.said.sentence == expect)
+            .any(|one| one.said.sentence == sentences[0])
     );
 }
 

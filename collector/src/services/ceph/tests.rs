@@ -234,8 +234,7 @@ async fn who_does_not_answer_is_not_waited_for_and_another_one_is_asked() {
 async fn what_is_no_answer_is_told_as_that_and_asked_again_soon() {
     let stage = Stage::of(Says::TooOften, Says::Nonsense).await;
     let why = stage.ask().await[0].said.clone().unwrap_err();
-    let expect = "pve-02 cannot answer: asked 6 times in 60 s; ask again later; cannot read the answer of pve-03: ";
-    assert!(why.starts_with(expect), "{why}");
+    expect!["pve-02 cannot answer: asked 6 times in 60 s; ask again later; cannot read the answer of pve-03: missing field `what` at line 1 column 2"].assert_eq(&why);
     assert_eq!(stage.heard().len(), 4);
     stage.ask().await;
     assert!(stage.heard().is_empty());

@@ -241,19 +241,23 @@ mod tests {
         let header = || json!({ "alg": "ES256", "kid": "a" });
         assert_eq!(check(&header(), &good()).unwrap(), "anna");
         for (claim, value, expected) in [
-            ("iss", json!("https://evil.example"), "another issuer"),
-            ("aud", json!("other"), "another client"),
-            ("aud", json!(["quorate", "other"]), "another client"),
-            ("azp", json!("other"), "another client"),
-            ("exp", json!(NOW - 61), "expired"),
-            ("nonce", json!("m"), "another login"),
-            ("nonce", Value::Null, "another login"),
-            ("sub", Value::Null, "cannot read"),
+            (
+                "iss",
+                json!("https://evil.example"),
+                IdTokenError::Issuer("https://evil.example".to_owned()),
+            ),
+            ("aud", json!("other"), IdTokenError::Audience),
+            ("aud", json!(["quorate", "other"]), IdTokenError::Audience),
+            ("azp", json!("other"), IdTokenError::Audience),
+            ("exp", json!(NOW - 61), IdTokenError::Expired),
+            ("nonce", json!("m"), IdTokenError::Nonce),
+            ("nonce", Value::Null, IdTokenError::Nonce),
+            ("sub", Value::Null, IdTokenError::Unreadable),
         ] {
             let mut claims = good();
             claims[claim] = value;
             let refused = check(&header(), &claims).unwrap_err().to_string();
-            assert!(refused.contains(expected), "{claim}: {refused}");
+            assert_eq!(refused, expected.to_string(), "{claim}");
         }
     }
 
