@@ -135,7 +135,7 @@ impl Agent {
     /// Runs it, and waits until it has read everything once.
     pub fn start(&mut self, rack: &Rack) -> Result<()> {
         let program = rack.agent(&self.node, &["run"])?;
-        let is_ready = |line: &crate::program::Line| line.text.contains("ready in");
+        let is_ready = |line: &crate::program::Line| is_agent_ready(&line.text);
         program.stderr.expect("ready", TIMEOUT, is_ready)?;
         self.running = Some(program);
         Ok(())
@@ -172,4 +172,11 @@ impl Agent {
         socket.read_to_string(&mut answer)?;
         Ok(serde_json::from_str(&answer)?)
     }
+}
+
+/// Whether this line of an agent's log says that it has read everything once. No other line has a time like `12.3 ms`.
+#[must_use]
+pub fn is_agent_ready(line: &str) -> bool {
+    line.split_once(" ms")
+        .is_some_and(|(before, _)| matches!(before.as_bytes(), [.., b'.', b'0'..=b'9']))
 }

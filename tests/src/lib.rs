@@ -28,7 +28,7 @@ pub mod python;
 mod rack;
 pub mod truth;
 
-pub use agent::{Agent, give_cluster_id, write_pve_keys};
+pub use agent::{Agent, give_cluster_id, is_agent_ready, write_pve_keys};
 pub use binary::{agent_binary, collector_binary, fleet_binary, terminal_binary};
 pub use browser::{Browser, Look};
 pub use cable::{Cable, in_network_of};

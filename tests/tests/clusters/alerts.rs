@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
+use quorate_collector::RELOADED;
 use quorate_tests::{
     Agent, Collector, Delivery, Hook, Program, Rack, Reply, TIMEOUT, give_cluster_id, wait_until,
 };
@@ -83,14 +84,14 @@ fn a_dead_switch_is_one_message_to_each_receiver_and_its_return_another() {
     collector
         .configure(&rack, "[[route]]\nto = [\"nobody\"]\n")
         .unwrap();
-    expect_log(&collector, "unknown receiver");
+    expect_log(&collector, "\"nobody\"");
     let switch = "[[switch]]\nname = \"sw-b\"\nports = [\"*/eth1\"]\n";
     // How fast corosync is on a busy machine is no part of this.
     let route = "[[route]]\nto = [\"*\"]\nrules = [\"switch-*\", \"link-*\", \"node-silent\", \"corosync-[a-km-qs-z]*\", \"corosync-link-*\"]\n";
     collector
         .configure(&rack, &format!("{switch}{receivers}{route}"))
         .unwrap();
-    expect_log(&collector, "reloaded receivers");
+    expect_log(&collector, RELOADED);
     // Switches take effect with the next start.
     collector.end().unwrap();
     collector.run(&rack).unwrap();
@@ -178,7 +179,7 @@ fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
         .collect();
     toml += "[[route]]\nto = [\"*\"]\nrules = [\"bond-*\", \"link-*\"]\n";
     collector.configure(&rack, &toml).unwrap();
-    expect_log(&collector, "reloaded receivers");
+    expect_log(&collector, RELOADED);
     let mut random = fastrand::Rng::with_seed(seed);
     let _mended = break_and_mend(&rack, &mut collector, &hooks[0], kills, &mut random);
     let waited = wait_until("the end of all of it to have arrived", TOLD_WITHIN, || {

@@ -146,7 +146,11 @@ fn the_ca_is_replaced_and_every_node_stays_enrolled() {
         .collector
         .command(&stage.rack, &["backup", BACKUP])
         .unwrap();
-    assert!(said.contains("CA's key"), "{said}");
+    // Without its size.
+    expect![[r#"
+        /var/lib/quorate/backup.tar is a backup of /var/lib/quorate/collector ( bytes). It holds the CA's key: keep it secret.
+        To restore it into an empty state directory: `quorate-collector restore /var/lib/quorate/backup.tar`
+    "#]].assert_eq(&said.replace(char::is_numeric, ""));
 
     stage.ca(&["retire"]).unwrap();
     stage.wait_until_not_ready_are(&[]);

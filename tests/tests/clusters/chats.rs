@@ -1,6 +1,7 @@
 //! The real `quorate-collector alert-test` against a server that takes what each service publishes that it takes, and nothing else.
 //!
 //! Needs python3.
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -74,6 +75,7 @@ impl Stage {
 #[test]
 fn every_service_takes_every_kind_of_message_and_no_secret_is_shown() {
     let stage = Stage::set();
+    let mut endings = BTreeSet::new();
     for (name, receipt) in RECEIPTS {
         for kind in KINDS {
             let mut args = vec![*name, "--kind", kind];
@@ -84,7 +86,15 @@ fn every_service_takes_every_kind_of_message_and_no_secret_is_shown() {
             let said = text(&output);
             assert!(!said.contains("5ecre7"), "{said}");
             let seen = stage.services.seen();
-            if said.contains("cannot edit a sent message") {
+            let ending = said.lines().last().unwrap();
+            if !output.status.success() {
+                let service = name.trim_end_matches("-hook");
+                endings.insert(
+                    ending
+                        .replace(name, "NAME")
+                        .replace(service, "NAME")
+                        .replace(kind, "KIND"),
+                );
                 assert!(
                     receipt.is_empty() && ["changed", "joined"].contains(&kind),
                     "{said}"
@@ -97,15 +107,17 @@ fn every_service_takes_every_kind_of_message_and_no_secret_is_shown() {
                 (Some(0), 1),
                 "{name} {kind}: {said}"
             );
-            assert!(said.contains("\ndelivered"), "{said}");
-            if !receipt.is_empty() {
-                assert!(
-                    said.ends_with(&format!("delivered; its receipt is {receipt}\n")),
-                    "{said}"
-                );
-            }
+            assert!(ending.contains(receipt), "{said}");
+            endings.insert(match *receipt {
+                "" => ending.to_owned(),
+                receipt => ending.replace(receipt, "RECEIPT"),
+            });
         }
     }
+    expect![[r#"
+        delivered
+        delivered; its receipt is RECEIPT
+        error: NAME gets no "KIND" message: NAME cannot edit a sent message without its receipt (--first)"#]].assert_eq(&Vec::from_iter(endings).join("\n"));
 }
 
 #[test]
@@ -115,10 +127,7 @@ fn a_command_is_told_the_same_as_a_webhook_and_gets_its_arguments_as_they_are() 
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     let seen = fs::read_to_string(stage.dir.path().join("seen")).unwrap();
     let (first, told) = seen.split_once('\n').unwrap();
-    assert_eq!(
-        first,
-        "a b|$HOME|warning WARNING test: this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down"
-    );
+    expect!["a b|$HOME|warning WARNING test: this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down"].assert_eq(first);
     let told: Value = serde_json::from_str(told).unwrap();
     assert_eq!(told["incident"]["rule"], "bond-degraded");
     fs::write(
@@ -137,10 +146,11 @@ fn what_is_wrong_is_said_and_what_there_is_is_listed() {
     let stage = Stage::set();
     let listed = stage.test(&[]);
     let said = text(&listed);
-    assert!(
-        said.starts_with("RECEIVER         KIND\nslack            slack\nslack-hook       slack\n"),
-        "{said}"
-    );
+    expect![[r#"
+        RECEIVER         KIND
+        slack            slack
+        slack-hook       slack"#]]
+    .assert_eq(&said.lines().take(3).collect::<Vec<_>>().join("\n"));
     assert_eq!(said.lines().count(), 17);
     let unknown = stage.test(&["slak"]);
     assert_eq!(unknown.status.code(), Some(3));
@@ -162,9 +172,7 @@ fn what_is_wrong_is_said_and_what_there_is_is_listed() {
     let unread = row.replace("'http://127.0.0.1:9/5ecre75ecre7'", "'file:/no/such'");
     fs::write(&dead, unread).unwrap();
     let said = text(&alert_test(&dead, None, &["dead"]).unwrap());
-    let expect =
-        "error: `url` of receiver \"dead\" cannot be read from /no/such: No such file or directory";
-    assert!(said.contains(expect), "{said}");
+    expect![[r#"`url` of receiver "dead" cannot be read from /no/such: No such file or directory (os error 2)"#]].assert_eq(error_of(&said));
 }
 
 #[test]
@@ -212,14 +220,11 @@ fn check_config_reads_the_secrets_of_all_receivers_and_counts_them() {
         template.display()
     );
     fs::write(stage.config(), row).unwrap();
-    let unreachable = text(&check());
-    let expect = "error: `template` of receiver \"sms\" cannot be read from /";
-    assert!(unreachable.starts_with(expect), "{unreachable}");
+    let complaint = || text(&check()).replace(template.to_str().unwrap(), "FILE");
+    expect![[r#"error: `template` of receiver "sms" cannot be read from FILE: No such file or directory (os error 2)"#]].assert_eq(complaint().trim_end());
     fs::write(&template, "{\n\"text\": {{ headlin }}}").unwrap();
-    let wrong = text(&check());
-    let expect = "error: `template` of receiver \"sms\": undefined value (in /";
-    assert!(wrong.starts_with(expect), "{wrong}");
-    assert!(wrong.contains("sms.json:2)"), "{wrong}");
+    expect![[r#"error: `template` of receiver "sms": undefined value (in FILE:2)"#]]
+        .assert_eq(complaint().trim_end());
 }
 
 /// The example of the page, with a line below it that calls it.

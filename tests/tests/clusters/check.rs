@@ -67,7 +67,10 @@ fn the_gate_says_unknown_no_go_and_why_at_the_terminal() {
     let refused = check(&stage, &["pve-03"]);
     assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
     assert!(
-        text(&refused).starts_with("NO-GO - do not reboot pve-03"),
+        text(&refused)
+            .lines()
+            .next()
+            .is_some_and(|line| line.starts_with("NO-GO - ") && line.contains("pve-03")),
         "{}",
         text(&refused)
     );

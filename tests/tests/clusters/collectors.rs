@@ -4,6 +4,7 @@
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::time::Duration;
 
+use proto::broken::BrokenOff;
 use proto::v1::event::Event as Kind;
 use quorate_tests::{
     Agent, Collector, Hook, Journal, Rack, Reply, Speaker, TIMEOUT, give_cluster_id, spoken,
@@ -106,9 +107,9 @@ fn two_collectors_get_everything_and_exactly_one_decides() {
     .unwrap();
     observer.kill().unwrap();
     let said = &agent.program().unwrap().stderr;
-    let broke = said.expect("what happened", TIMEOUT, |line| {
-        line.text.contains("the connection was lost")
-    });
+    let status = tonic::Status::from_error(Box::new(std::fmt::Error));
+    let lost = BrokenOff::from_status(&status).unwrap().to_string();
+    let broke = said.expect("what happened", TIMEOUT, |line| line.text.contains(&lost));
     let broke = broke.unwrap().text;
     assert!(!broke.contains("h2"), "{broke}");
     let before = heard(&decides, &rack).len();

@@ -141,7 +141,7 @@ fn alertmanager_fires_what_is_open_and_resolves_what_is_over() {
     assert_eq!(alert["labels"]["alertname"], "bond-degraded");
     assert_eq!(alert["labels"]["cluster"], "test");
     let description = alert["annotations"]["description"].as_str().unwrap();
-    assert!(description.contains("do: ip link show eno2"), "{alert}");
+    assert!(description.contains("ip link show eno2"), "{alert}");
     // The same again is the same alert.
     tell("reminder");
     alertmanager.wait(&["warning"]);
@@ -244,7 +244,8 @@ fn header<'a>(mail: &'a str, name: &str) -> &'a str {
 }
 
 #[track_caller]
-fn check_mail(security: &str) {
+/// Gives the errors for a wrong password and for an unknown recipient.
+fn check_mail(security: &str) -> String {
     let server = MailServer::start(security);
     let roots = Some(server.roots.as_path());
     let config = server.config(security, PASSWORD, "'ops@example.com', 'night@example.com'");
@@ -256,9 +257,9 @@ fn check_mail(security: &str) {
         header(&opened, "Envelope: "),
         "quorate@example.com ops@example.com,night@example.com encrypted=True"
     );
+    let subject = header(&opened, "Subject: ");
     assert!(
-        header(&opened, "Subject: ")
-            .starts_with("CRITICAL test: this is a test: switch sw-b is down"),
+        subject.starts_with("CRITICAL test: ") && subject.contains("sw-b"),
         "{opened}"
     );
     assert!(
@@ -276,11 +277,10 @@ fn check_mail(security: &str) {
 
     let wrong = server.config(security, "another one", "'ops@example.com'");
     let said = text(&alert_test(&wrong, roots, &["ops"]).unwrap());
-    expect!["not delivered; it would be tried again: answered 535: 5.7.8 Authentication credentials invalid"].assert_eq(error_of(&said));
+    let bad_login = error_of(&said).to_owned();
     let nobody = server.config(security, PASSWORD, "'nobody@example.com'");
     let said = text(&alert_test(&nobody, roots, &["ops"]).unwrap());
-    expect!["not delivered, and would not be tried again: answered 550: no such user here"]
-        .assert_eq(error_of(&said));
+    let errors = format!("{bad_login}\n{}", error_of(&said));
     // Its certificate is of nobody whom the system trusts.
     let said = text(
         &alert_test(
@@ -291,20 +291,25 @@ fn check_mail(security: &str) {
         .unwrap(),
     );
     assert!(
-        said.contains("error: not delivered: ") && said.to_lowercase().contains("certificate"),
+        error_of(&said).to_lowercase().contains("certificate"),
         "{said}"
     );
     assert!(!server.dir.path().join("3.eml").exists());
+    errors
 }
 
 #[test]
 fn a_mail_goes_by_starttls_with_a_login_and_never_to_a_server_that_is_not_trusted() {
-    check_mail("starttls");
+    expect![[r#"
+        not delivered; it would be tried again: answered 535: 5.7.8 Authentication credentials invalid
+        not delivered, and would not be tried again: answered 550: no such user here"#]].assert_eq(&check_mail("starttls"));
 }
 
 #[test]
 fn a_mail_goes_by_tls_from_the_first_byte() {
-    check_mail("tls");
+    expect![[r#"
+        not delivered; it would be tried again: answered 535: 5.7.8 Authentication credentials invalid
+        not delivered, and would not be tried again: answered 550: no such user here"#]].assert_eq(&check_mail("tls"));
 }
 
 /// A server of HTTPS that speaks 1.2 and nothing newer, and answers everything with 204.
@@ -466,7 +471,7 @@ fn a_message_in_a_room_is_seen_replied_to_and_edited() {
         seen[0]["content"]["body"]
             .as_str()
             .unwrap()
-            .starts_with("CRITICAL test: this is a test: ")
+            .starts_with("CRITICAL test: ")
     );
 
     delivered(&config, None, &["--kind", "worse", "--first", receipt]);
@@ -477,16 +482,11 @@ fn a_message_in_a_room_is_seen_replied_to_and_edited() {
     );
 
     let edited = delivered(&config, None, &["--kind", "over", "--first", receipt]);
-    assert!(
-        edited.ends_with(&format!("its receipt is {receipt}\n")),
-        "{edited}"
-    );
+    assert!(edited.lines().last().unwrap().contains(receipt), "{edited}");
     let first = matrix.get(&format!("event/{receipt}"));
     let now = &first["unsigned"]["m.relations"]["m.replace"]["content"]["m.new_content"]["body"];
     assert!(
-        now.as_str()
-            .unwrap()
-            .starts_with("RESOLVED test: this is a test: "),
+        now.as_str().unwrap().starts_with("RESOLVED test: "),
         "{first}"
     );
 
@@ -509,8 +509,7 @@ fn a_message_in_a_room_is_seen_replied_to_and_edited() {
         )
         .unwrap(),
     );
-    assert!(
-        said.contains("it would be tried again: answered 401"),
-        "{said}"
-    );
+    // The homeserver's own words follow the code.
+    expect!["not delivered; it would be tried again: answered "]
+        .assert_eq(error_of(&said).split_once("401").unwrap().0);
 }

@@ -4,6 +4,7 @@
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::collections::BTreeMap;
 
+use expect_test::expect;
 use quorate_tests::{
     Agent, Collector, Journal, Program, Rack, Speaker, TIMEOUT, give_cluster_id, terminal_binary,
     wait_until,
@@ -101,9 +102,9 @@ impl Followed {
         );
     }
 
-    fn wait_for_notice(&self, words: &str) {
-        let is_it = |line: &quorate_tests::Line| line.text.contains(words);
-        self.program.stderr.expect(words, TIMEOUT, is_it).unwrap();
+    fn next_notice(&self) -> String {
+        let line = self.program.stderr.expect("a notice", TIMEOUT, |_| true);
+        line.unwrap().text
     }
 }
 
@@ -144,14 +145,21 @@ fn whoever_follows_gets_every_event_once_while_the_collector_is_killed() {
         program: stage.start(&["events", "-f", "-n", "all"]),
         lines: Vec::new(),
     };
+    // The first notice says that it follows.
+    followed.next_notice();
+    let mut back = Vec::new();
     for _ in 0..KILLS {
         let before = followed.lines.len();
         followed.wait("more events", |lines| lines.len() > before);
         stage.collector.kill().unwrap();
-        followed.wait_for_notice("lost the connection");
+        let lost = followed.next_notice();
         stage.collector.run(&stage.rack).unwrap();
-        followed.wait_for_notice("answers again");
+        back.push(followed.next_notice());
+        assert!(!back.contains(&lost), "{lost}");
     }
+    back.dedup();
+    expect!["the collector at 10.20.0.210:7460 answers again; continuing"]
+        .assert_eq(&back.join("\n"));
     let written: BTreeMap<String, u64> = nodes
         .into_iter()
         .zip(speakers.into_iter().map(|speaker| speaker.stop().unwrap()))

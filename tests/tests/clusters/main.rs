@@ -73,6 +73,16 @@ fn error_of(output: &str) -> &str {
     error.trim_end()
 }
 
+/// A placeholder for a value that a test does not know: see [`has_sentence`].
+const ANY: u64 = 987_654_321;
+
+/// Whether a line of the text has this sentence of the product, with any value in the place of [`ANY`].
+fn has_sentence(text: &str, sentence: &str) -> bool {
+    let any = ANY.to_string();
+    text.lines()
+        .any(|line| sentence.split(&any).all(|part| line.contains(part)))
+}
+
 /// How much is played, or which seed, where the environment says so.
 fn wanted(variable: &str) -> Option<u64> {
     Some(std::env::var(variable).ok()?.parse().unwrap())

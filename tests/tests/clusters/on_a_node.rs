@@ -2,12 +2,11 @@
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::Output;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use expect_test::expect;
 use quorate_tests::truth::Stage;
-use quorate_tests::{Plan, agent_binary, terminal_binary};
+use quorate_tests::{Plan, agent_binary, terminal_binary, wait_until};
 use serde_json::Value;
 
 use super::text;
@@ -47,13 +46,9 @@ fn root_on_a_node_asks_over_its_agent_for_any_node_and_takes_the_lease_of_his_ow
     let other = ask(&stage, "pve-02", &["check", "pve-01", "--json"]);
     let verdict: Value = serde_json::from_slice(&other.stdout).unwrap();
     assert_eq!(other.status.code(), Some(3), "{verdict:#}");
-    assert!(
-        verdict["sentence"]
-            .as_str()
-            .unwrap()
-            .contains("safe to reboot pve-01"),
-        "{verdict:#}"
-    );
+    let sentence = verdict["sentence"].as_str().unwrap();
+    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-01"]
+        .assert_eq(sentence.split(':').next().unwrap());
 
     let foreign = ask(&stage, "pve-02", &begin("pve-01", "not mine"));
     assert_eq!(foreign.status.code(), Some(3), "{}", text(&foreign));
@@ -73,11 +68,9 @@ fn root_on_a_node_asks_over_its_agent_for_any_node_and_takes_the_lease_of_his_ow
     stage.collector.kill().unwrap();
     let gone = ask(&stage, "pve-02", &["check", "pve-02"]);
     assert_eq!(gone.status.code(), Some(3), "{}", text(&gone));
-    assert!(
-        text(&gone).contains("the agent of this node"),
-        "{}",
-        text(&gone)
-    );
+    // The reason follows, and depends on whether the agent has noticed yet.
+    expect!["UNKNOWN - cannot reach Quorate's server (the collector): the agent of this node ("]
+        .assert_eq(text(&gone).split_once("/run/quorate/agent.sock").unwrap().0);
     by_its_own_word(&stage);
 }
 
@@ -90,7 +83,7 @@ fn by_its_own_word(stage: &Stage) {
     let of_kind = |kind: &str| reasons.iter().find(|reason| reason["kind"] == kind);
     assert!(of_kind("votes").is_some(), "{verdict:#}");
     let votes = of_kind("votes").unwrap()["sentence"].as_str().unwrap();
-    assert_eq!(votes, "2 of 3 votes remain, 2 needed");
+    expect!["2 of 3 votes remain, 2 needed"].assert_eq(votes);
     assert!(of_kind("own-word-alone").is_some(), "{verdict:#}");
     let other = ask(stage, "pve-02", &["check", "--local", "pve-01"]);
     assert_eq!(other.status.code(), Some(64), "{}", text(&other));
@@ -122,10 +115,12 @@ fn an_agent_that_guards_reboots_asks_by_itself_and_is_answered() {
     let status = || run(&agent.to_string_lossy(), &["guard-reboot", "status"]);
     expect!["The reboot guard is off."].assert_eq(status().trim_end());
     run("touch", &["/var/lib/quorate/agent/guard-reboot"]);
-    let asked = "Reboots are not blocked now: a reboot would be UNKNOWN";
-    let began = Instant::now();
-    while !status().contains(asked) {
-        assert!(began.elapsed() < TIMEOUT, "{}", status());
-        sleep(Duration::from_millis(500));
-    }
+    let answered = wait_until("a verdict", TIMEOUT, || {
+        Ok(Some(status()).filter(|said| said.contains("UNKNOWN")))
+    });
+    expect![[r#"
+        The reboot guard is on: the agent blocks reboots of this node while the verdict is NO-GO.
+        Reboots are not blocked now: a reboot would be UNKNOWN
+    "#]]
+    .assert_eq(&answered.unwrap_or_else(|_| panic!("{}", status())));
 }

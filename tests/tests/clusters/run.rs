@@ -8,8 +8,9 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use expect_test::expect;
 use nix::sys::signal::Signal;
-use quorate_tests::{Program, Rack, TIMEOUT, wait_until};
+use quorate_tests::{Program, Rack, TIMEOUT, is_agent_ready, wait_until};
 use serde_json::Value;
 
 use super::wanted;
@@ -22,7 +23,7 @@ fn start(rack: &Rack) -> Program {
     let agent = rack.agent(NODE, &["run"]).unwrap();
     let ready = agent
         .stderr
-        .expect("ready", TIMEOUT, |line| line.text.contains("ready in"));
+        .expect("ready", TIMEOUT, |line| is_agent_ready(&line.text));
     ready.unwrap();
     agent
 }
@@ -71,7 +72,8 @@ fn it_gives_up_its_powers_answers_root_and_leaves_nothing_behind() {
     let refused = second
         .stderr
         .expect("refused", TIMEOUT, |line| line.text.contains("error:"));
-    assert!(refused.unwrap().text.contains("another"));
+    expect!["error: the spool /var/lib/quorate/agent/spool is in use: another agent runs here"]
+        .assert_eq(&refused.unwrap().text);
     assert_eq!(second.wait().unwrap().code(), Some(3));
 
     agent.signal(Signal::SIGTERM).unwrap();

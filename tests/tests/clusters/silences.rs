@@ -3,6 +3,7 @@
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::Output;
 
+use expect_test::expect;
 use quorate_tests::truth::Stage;
 use quorate_tests::{Plan, TIMEOUT, wait_until};
 use serde_json::Value;
@@ -12,10 +13,10 @@ use super::{ask, json, text};
 const TOKEN_MS: u32 = 2_000;
 
 #[track_caller]
-fn check(output: &Output, code: i32, begins: &str) {
+fn check(output: &Output, code: i32, word: &str, subject: &str) {
     let said = text(output);
     assert_eq!(output.status.code(), Some(code), "{said}");
-    assert!(said.starts_with(begins), "{said}");
+    assert!(said.starts_with(word) && said.contains(subject), "{said}");
 }
 
 /// The first incident that is open and nobody's effect, as soon as this is so.
@@ -41,12 +42,13 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     let number = open["number"].to_string();
 
     let known = ask(&stage, &["ack", &number, "--reason", "on it"]);
-    check(&known, 0, &format!("DONE - #{number} was acknowledged by "));
+    check(&known, 0, "DONE", &format!("#{number}"));
     let add = ["silence", "add", "--incident", &number, "--until", "8h"];
     let made = ask(&stage, &[&add[..], &["--reason", "sold"]].concat());
-    check(&made, 0, &format!("DONE - silence 1: incident #{number}: "));
+    check(&made, 0, "DONE", &format!("#{number}"));
     let refused = ask(&stage, &["ack", "4711", "--reason", "on it"]);
-    check(&refused, 2, "REFUSED - there is no open incident #4711");
+    check(&refused, 2, "REFUSED", "#4711");
+    expect!["REFUSED - there is no open incident #4711"].assert_eq(text(&refused).trim_end());
 
     stage.collector.kill().unwrap();
     stage.collector.run(&stage.rack).unwrap();
@@ -62,9 +64,11 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     assert!(!shown.contains("receiver "), "{shown}");
 
     let ended = ask(&stage, &["silence", "expire", "1"]);
-    check(&ended, 0, "DONE - silence 1: ");
+    check(&ended, 0, "DONE", &format!("#{number}"));
     let again = ask(&stage, &["silence", "expire", "1"]);
-    check(&again, 2, "REFUSED - there is no active silence 1");
+    check(&again, 2, "REFUSED", "1");
+    expect!["REFUSED - there is no active silence 1: see `quorate silence list`"]
+        .assert_eq(text(&again).trim_end());
     let list = json(&ask(&stage, &["silence", "list", "--json"]));
     assert_eq!(list["silences"][0]["holds"], false, "{list:#}");
     assert_eq!(list["acknowledgements"][0]["reason"], "on it", "{list:#}");

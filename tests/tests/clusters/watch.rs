@@ -3,8 +3,14 @@
 //! Needs root, corosync, iproute2 and util-linux.
 use std::time::Duration;
 
+use facts::change::{self, Change};
+use facts::corosync::Corosync;
+use facts::reading::Reading;
+use facts::report::{Fact, Family};
 use quorate_tests::{Program, Rack, TIMEOUT, wait_until};
 use serde_json::Value;
+
+use crate::{ANY, has_sentence};
 
 const NODE: &str = "pve-02";
 /// Where nobody else lives; the agent's first sign of life is that it tells of this one.
@@ -95,14 +101,22 @@ impl Watch {
     }
 
     fn expect_corosync_failed(&mut self) {
-        self.expect("corosync cannot be read", |line| {
-            line["family"] == "corosync" && sentence(line).contains("cannot be read")
-        });
+        self.expect_change(&Change::failed(Family::Corosync, &ANY.to_string()));
     }
 
     fn expect_corosync_back(&mut self) {
-        self.expect("corosync can be read again", |line| {
-            line["family"] == "corosync" && sentence(line).contains("can be read again")
+        let failed = Family::Corosync.failed(String::new());
+        let known = Fact::Corosync(Reading::Known {
+            value: Corosync::default(),
+            at: jiff::Timestamp::UNIX_EPOCH,
+            problems: Vec::new(),
+        });
+        self.expect_change(&change::changes(&failed, &known)[0]);
+    }
+
+    fn expect_change(&mut self, change: &Change) {
+        self.expect(&change.sentence, |line| {
+            line["family"] == change.family.key() && has_sentence(sentence(line), &change.sentence)
         });
     }
 }

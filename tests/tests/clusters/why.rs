@@ -1,5 +1,8 @@
 //! `quorate why`, from the last lines of real journals through agents and collector. Five nodes go down for five reasons.
 
+use facts::name::NodeName;
+use jiff::Timestamp;
+use model::why::{Cause, Restart, restart_lines};
 use quorate_tests::truth::Stage;
 use quorate_tests::{Journal, Plan, TIMEOUT, wait_until};
 
@@ -7,33 +10,33 @@ use super::{ask, json, text};
 
 const JOINED: &str =
     "- - corosync[1]: [TOTEM ] A new membership (1.5) was formed. Members joined: 1";
-/// A node, the end of its journal, the begin of the next one, and a word of the cause. The files are from Proxmox VE 9.
-const NODES: [(&str, &str, &str, &str); 5] = [
+/// A node, the end of its journal, the begin of the next one, and the cause. The files are from Proxmox VE 9.
+const NODES: [(&str, &str, &str, Cause); 5] = [
     (
         "pve-01",
         "- - corosync[1]: [QUORUM] This node is within the non-primary component and will NOT provide any services.\n\
          - - watchdog-mux[94]: client (PID 197) watchdog is about to expire",
         JOINED,
-        "no quorum",
+        Cause::NoQuorum,
     ),
     (
         "pve-02",
         include_str!("../../fixtures/journal-pmxcfs-hangs.txt"),
         JOINED,
-        "/etc/pve",
+        Cause::HaStuck,
     ),
-    ("pve-03", JOINED, JOINED, "power"),
+    ("pve-03", JOINED, JOINED, Cause::Power),
     (
         "pve-04",
         JOINED,
         "- - systemd-pstore[1]: PStore dmesg-efi-179535620201001 moved to /var/lib/systemd/pstore/",
-        "kernel",
+        Cause::Kernel,
     ),
     (
         "pve-05",
         include_str!("../../fixtures/journal-reboot.txt"),
         JOINED,
-        "on purpose",
+        Cause::Asked,
     ),
 ];
 
@@ -76,13 +79,20 @@ fn each_restart_has_its_cause() {
         stage.rack.start_node(node).unwrap();
         let _journal = boot_and_say(&mut stage, number, begin);
         let story = json(&ask(&stage, &["why", node, "--json"]));
+        let restart = Restart {
+            node: NodeName::new(node).unwrap(),
+            down_at: Timestamp::UNIX_EPOCH,
+            up_at: Timestamp::UNIX_EPOCH,
+            cause,
+        };
+        let (_, expected) = restart_lines(vec![restart]).remove(0);
         let mut sentences = story["lines"]
             .as_array()
             .unwrap()
             .iter()
             .map(|line| line["sentence"].as_str().unwrap());
         assert!(
-            sentences.any(|said| said.starts_with(node) && said.contains(cause)),
+            sentences.any(|said| said.starts_with(&expected)),
             "{story:#}"
         );
     }

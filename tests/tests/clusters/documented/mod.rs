@@ -7,6 +7,7 @@ mod stand;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use quorate_collector::ledger::LedgerError;
 use quorate_tests::documents::{Documented, commands};
 
 use stand::{LEDGER, Stand};
@@ -145,7 +146,12 @@ fn newer_form(stand: &mut Stand) {
     );
     stand.ledger(&raise).unwrap();
     let said = stand.refused_start().unwrap();
-    assert!(said.contains("was written by a newer version"), "{said}");
+    let why = LedgerError::Newer {
+        path: LEDGER.into(),
+        found: newer.into(),
+        known: form.into(),
+    };
+    assert!(said.contains(&why.to_string()), "{said}");
     assert!(said.contains(&format!("ledger.db.form-{form}")), "{said}");
     stand.fill_in("form-N", &format!("form-{form}"));
 }

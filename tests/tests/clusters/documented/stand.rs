@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::Signal;
+use quorate_collector::serve::{ENROLMENT_OPEN_ON, LISTENING_ON};
 use quorate_tests::documents::Documented;
 use quorate_tests::truth::declaration;
 use quorate_tests::{
-    Plan, Program, Rack, TIMEOUT, agent_binary, collector_binary, give_cluster_id, terminal_binary,
-    wait_until,
+    Plan, Program, Rack, TIMEOUT, agent_binary, collector_binary, give_cluster_id, is_agent_ready,
+    terminal_binary, wait_until,
 };
 use serde_json::Value;
 
@@ -242,10 +243,7 @@ impl Stand {
         wait_until("all nodes to be ready", TIMEOUT, || {
             let output = self.shell(place, command)?;
             let said = String::from_utf8_lossy(&output.stdout);
-            let waits = said
-                .split_once("Not ready:")
-                .is_some_and(|(_, who)| who.contains(NODES_BEGIN));
-            Ok((!waits).then_some(output))
+            Ok((!said.contains(NODES_BEGIN)).then_some(output))
         })
     }
 
@@ -330,11 +328,11 @@ impl Stand {
         let is_ready = |line: &quorate_tests::Line| {
             // Nobody types faster than the first collector opens its second port.
             let listens = if self.running.is_empty() {
-                "enrolment is open"
+                ENROLMENT_OPEN_ON
             } else {
-                "listening"
+                LISTENING_ON
             };
-            line.text.contains("ready in") || line.text.contains(listens)
+            is_agent_ready(&line.text) || line.text.contains(listens)
         };
         program.stderr.expect("ready", TIMEOUT, is_ready)?;
         Ok(program)

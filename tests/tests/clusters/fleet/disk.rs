@@ -3,10 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use facts::name::NodeName;
+use model::fleet::FleetFinding;
 use nix::sys::signal::Signal;
+use quorate_collector::keeper::{LEDGER_FAILS, LEDGER_IS_BACK};
+use quorate_collector::ledger::LedgerError;
 use quorate_tests::{Program, TIMEOUT, wait_until};
 
 use super::stage::{Kept, Spool, Stage, acknowledged, is};
+use crate::{ANY, has_sentence};
 
 const AGENTS: usize = 4;
 /// Enrolled, and not started.
@@ -15,12 +20,20 @@ const SILENT: &str = "pve-05";
 const DISK_MIB: u32 = 256;
 /// In a few seconds more than what waits for a ledger.
 const TELL: [&str; 3] = ["--events-per-second", "400", "--print-acks"];
-const NOT_WRITTEN: &str = "the ledger cannot be written";
-const NOT_TAKEN: &str = "are not saved yet";
+
+fn not_written() -> String {
+    let why = ANY.to_string();
+    FleetFinding::LedgerNotWritten { why, waiting: ANY }.to_string()
+}
+
+fn not_taken() -> String {
+    let node = NodeName::new(&ANY.to_string()).unwrap();
+    FleetFinding::EventsNotTaken { node, count: ANY }.to_string()
+}
 
 /// It is known what the disk has when it takes no more.
 fn is_told_while_nothing_can_be_kept(stage: &Stage) {
-    stage.wait_for_finding(NOT_WRITTEN, true);
+    stage.wait_for_finding(&not_written(), true);
     for (service, serves) in [
         ("", false),
         ("quorate.v1.Gate", false),
@@ -34,14 +47,14 @@ fn is_told_while_nothing_can_be_kept(stage: &Stage) {
     assert_eq!(answered(stage, "healthz"), "200");
     let kept = stage.kept();
     assert_eq!(kept.len(), AGENTS, "what was kept can be read");
-    stage.wait_for_finding(NOT_TAKEN, true);
+    stage.wait_for_finding(&not_taken(), true);
     assert_eq!(stage.kept(), kept, "nothing more is kept");
     assert!(
         stage.are_connected(AGENTS),
         "the collector watches from memory"
     );
     let said = stage.collector.program().unwrap().stderr.rest();
-    let times = said.matches(NOT_WRITTEN).count();
+    let times = said.matches(LEDGER_FAILS).count();
     assert_eq!(
         times, 1,
         "it is logged once, and not at every attempt: {said}"
@@ -111,12 +124,12 @@ fn on_a_full_disk_nothing_is_acknowledged_that_is_not_written_and_with_room_all_
     let revoke = ["node", "revoke", SILENT];
     stage.collector.command(&stage.rack, &revoke).unwrap();
     disk.make_room(&stage.rack).unwrap();
-    stage.wait_for_finding(NOT_WRITTEN, false);
+    stage.wait_for_finding(&not_written(), false);
     assert!(stage.collector.is_serving(&stage.rack, "").unwrap());
-    stage.wait_for_finding(NOT_TAKEN, false);
+    stage.wait_for_finding(&not_taken(), false);
     check_exactly_once(&stage, &fleet, &later(&kept, 4_000));
     let said = stage.collector.program().unwrap().stderr.rest();
-    assert!(said.contains("the ledger can be written again"), "{said}");
+    assert!(said.contains(LEDGER_IS_BACK), "{said}");
 }
 
 #[test]
@@ -125,14 +138,14 @@ fn a_collector_that_starts_on_a_full_disk_watches_and_keeps_once_there_is_room()
     stage.enrol(AGENTS);
     let fleet = stage.start(AGENTS, &TELL);
     disk.fill(&stage.rack).unwrap();
-    stage.wait_for_finding(NOT_WRITTEN, true);
+    stage.wait_for_finding(&not_written(), true);
     stage.collector.kill().unwrap();
     stage.collector.run(&stage.rack).unwrap();
     stage.wait_for_connected(AGENTS);
-    stage.wait_for_finding(NOT_WRITTEN, true);
+    stage.wait_for_finding(&not_written(), true);
     let kept = check_acknowledged_is_kept(&stage, &fleet);
     disk.make_room(&stage.rack).unwrap();
-    stage.wait_for_finding(NOT_WRITTEN, false);
+    stage.wait_for_finding(&not_written(), false);
     check_exactly_once(&stage, &fleet, &later(&kept, 2_000));
 }
 
@@ -169,7 +182,7 @@ fn a_collector_that_starts_on_a_disk_that_failed_watches_and_keeps_once_there_is
     disk.fail(&stage.rack).unwrap();
     stage.collector.run(&stage.rack).unwrap();
     stage.wait_for_connected(AGENTS);
-    stage.wait_for_finding(NOT_WRITTEN, true);
+    stage.wait_for_finding(&not_written(), true);
     stage.collector.kill().unwrap();
     disk.put_back(&stage.rack).unwrap();
     stage.collector.run(&stage.rack).unwrap();
@@ -192,24 +205,22 @@ fn with_a_damaged_ledger_the_collector_says_what_to_do_watches_and_acknowledges_
     std::fs::write(&ledger, &bytes).unwrap();
     stage.collector.run(&stage.rack).unwrap();
     let fleet = stage.start(AGENTS, &TELL);
-    stage.wait_for_finding("is damaged", true);
-    stage.wait_for_finding("restore a copy", true);
-    stage.wait_for_finding(NOT_TAKEN, true);
+    let (path, what) = (ANY.to_string().into(), ANY.to_string());
+    let damaged = LedgerError::Damaged { path, what }.to_string();
+    stage.wait_for_finding(&damaged, true);
+    stage.wait_for_finding(&not_taken(), true);
     assert!(stage.are_connected(AGENTS));
     assert!(!stage.collector.is_serving(&stage.rack, "").unwrap());
     let heard = fleet.stdout.rest();
     assert!(acknowledged(&heard).is_empty(), "{heard}");
     let said = stage.collector.program().unwrap().stderr.rest();
-    assert!(
-        said.contains("is damaged") && said.contains("move it away"),
-        "{said}"
-    );
+    assert!(has_sentence(&said, &damaged), "{said}");
     assert_eq!(std::fs::read(&ledger).unwrap(), bytes);
     // What it says to do helps.
     stage.collector.kill().unwrap();
     std::fs::rename(&ledger, ledger.with_extension("damaged")).unwrap();
     stage.collector.run(&stage.rack).unwrap();
-    stage.wait_for_finding(NOT_WRITTEN, false);
+    stage.wait_for_finding(&not_written(), false);
     wait_until("the agents to tell again", TIMEOUT, || {
         Ok((stage.kept().len() == AGENTS).then_some(()))
     })

@@ -6,6 +6,8 @@ use std::path::Path;
 use quorate_tests::{Collector, Disk, Program, Rack, TIMEOUT, wait_until};
 use serde_json::Value;
 
+use crate::has_sentence;
+
 pub(crate) const FLEET: &str = env!("CARGO_BIN_EXE_fleet");
 const PER_CLUSTER: usize = 16;
 
@@ -114,14 +116,18 @@ impl Stage {
     }
 
     /// Waits until the status says something of the kind, or does not any more.
-    pub(crate) fn wait_for_finding(&self, words: &str, is_said: bool) {
+    pub(crate) fn wait_for_finding(&self, sentence: &str, is_said: bool) {
         let mut last = Value::Null;
         let found = wait_until("the status to say it", TIMEOUT, || {
             last = self.collector.status(&self.rack)?;
-            let found = last["clusters"][0]["findings"].to_string().contains(words);
+            let mut findings = last["clusters"][0]["findings"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            let found = findings.any(|one| has_sentence(one.as_str().unwrap(), sentence));
             Ok((found == is_said).then_some(()))
         });
-        assert!(found.is_ok(), "{words} ({is_said}): {last:#}");
+        assert!(found.is_ok(), "{sentence} ({is_said}): {last:#}");
     }
 
     pub(crate) fn wait_for_connected(&self, agents: usize) {

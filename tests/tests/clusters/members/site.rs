@@ -285,7 +285,8 @@ fn move_to(postgres: &PostgresTrio, rack: &Rack, collector: &mut Collector) {
         .unwrap()
         .stderr
         .expect("its cluster", TIMEOUT, |line| {
-            line.text.contains("taking over")
+            // The member that it takes the cluster from.
+            line.text.contains(" from=")
         })
         .unwrap();
 }

@@ -9,9 +9,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use expect_test::expect;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quorate_tests::{TIMEOUT, agent_binary, collector_binary};
+use quorate_collector::serve::LISTENING_ON;
+use quorate_tests::{TIMEOUT, agent_binary, collector_binary, is_agent_ready};
 
 /// As if the unit said `WatchdogSec=3`: a sign of life is due every second.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(3);
@@ -58,6 +60,16 @@ impl Systemd {
                 return came;
             }
         }
+    }
+
+    /// The status after a whole round of the program's loop, counted from now.
+    fn current_status(&self) -> String {
+        let mut came: Vec<String> = std::iter::from_fn(|| self.next(Duration::ZERO)).collect();
+        came.extend(self.expect("WATCHDOG=1"));
+        came.extend(self.expect("WATCHDOG=1"));
+        came.into_iter()
+            .rfind(|told| told.starts_with("STATUS="))
+            .unwrap()
     }
 
     /// All that comes within that time.
@@ -109,6 +121,11 @@ impl Running {
             errors,
             writer,
         }
+    }
+
+    fn wait_for_line(&mut self, is_it: impl Fn(&str) -> bool) -> String {
+        let mut lines = (&mut self.errors).lines().map(Result::unwrap);
+        lines.find(|line| is_it(line)).unwrap()
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
@@ -187,18 +204,20 @@ fn the_agent_is_ready_when_it_answers_gives_signs_of_life_and_says_that_it_ends(
     let systemd = Systemd::new(dir.path());
     let mut command = agent(dir.path());
     systemd.runs(&mut command);
-    let running = Running::start(command);
-    let before = systemd.expect("READY=1");
-    assert!(
-        before[0].starts_with("READY=1\nSTATUS=Reading"),
-        "{before:?}"
-    );
+    let mut running = Running::start(command);
+    expect![[r#"
+        READY=1
+        STATUS=Reading this node for the first time
+    "#]]
+    .assert_eq(&systemd.expect("READY=1")[0]);
     let mut socket = UnixStream::connect(dir.path().join("agent.sock")).unwrap();
     socket.write_all(b"report\n").unwrap();
     let mut report = String::new();
     socket.read_to_string(&mut report).unwrap();
     assert!(report.contains("\"corosync\""), "{report}");
-    systemd.expect("STATUS=Watching this node; not enrolled with any collector");
+    running.wait_for_line(is_agent_ready);
+    expect!["STATUS=Watching this node; not enrolled with any collector"]
+        .assert_eq(systemd.current_status().trim_end());
     systemd.expect_signs(WATCHDOG);
 
     // A second one on the same spool is never ready.
@@ -225,12 +244,8 @@ fn an_agent_whose_loop_stands_still_gives_no_sign_of_life() {
     let mut command = agent(dir.path());
     systemd.runs(&mut command);
     let mut running = Running::start(command);
-    systemd.expect("STATUS=Watching this node");
-    let mut line = String::new();
-    while !line.contains("ready in") {
-        line.clear();
-        assert_ne!(running.errors.read_line(&mut line).unwrap(), 0);
-    }
+    running.wait_for_line(is_agent_ready);
+    systemd.current_status();
     systemd.expect_signs(WATCHDOG);
     running.stop_its_mouth();
     // It complains of this, in vain, in the thread of everything.
@@ -248,17 +263,13 @@ fn the_collector_is_ready_reloads_and_says_that_it_ends() {
     systemd.runs(&mut command);
     let mut running = Running::start(command);
     let before = systemd.expect("READY=1");
-    assert_eq!(before[0], "STATUS=Reading the ledger\n");
-    let ready = before.last().unwrap();
-    assert!(
-        ready.contains("STATUS=Waiting for the first node"),
-        "{ready}"
-    );
-    let mut line = String::new();
-    while !line.contains("listening for agents") {
-        line.clear();
-        assert_ne!(running.errors.read_line(&mut line).unwrap(), 0);
-    }
+    expect!["STATUS=Reading the ledger"].assert_eq(before[0].trim_end());
+    expect![[r#"
+        READY=1
+        STATUS=Waiting for the first node to join
+    "#]]
+    .assert_eq(before.last().unwrap());
+    let line = running.wait_for_line(|line| line.contains(LISTENING_ON));
     let address = line.trim().rsplit(' ').next().unwrap();
     std::net::TcpStream::connect(address).unwrap();
     systemd.expect_signs(WATCHDOG);
@@ -266,11 +277,19 @@ fn the_collector_is_ready_reloads_and_says_that_it_ends() {
     running.signal(Signal::SIGHUP);
     let reloading = systemd.expect("RELOADING=1");
     assert!(reloading.last().unwrap().contains("MONOTONIC_USEC="));
-    systemd.expect("READY=1\nSTATUS=Reloaded the configuration");
+    expect![[r#"
+        READY=1
+        STATUS=Reloaded the configuration
+    "#]]
+    .assert_eq(systemd.expect("READY=1").last().unwrap());
     write(&dir.path().join("collector.toml"), "nonsense = 1\n");
     running.signal(Signal::SIGHUP);
     systemd.expect("RELOADING=1");
-    systemd.expect("READY=1\nSTATUS=Reload failed");
+    expect![[r#"
+        READY=1
+        STATUS=Reload failed: see the log
+    "#]]
+    .assert_eq(systemd.expect("READY=1").last().unwrap());
 
     running.signal(Signal::SIGTERM);
     systemd.expect("STOPPING=1");
