@@ -187,9 +187,9 @@ is_confined() {
 }
 
 # A failure is one message and its end another, and nothing else is said. `check` is asked about a node that it did not happen to.
-fails() { # WORDS RULE SUBJECT SENTENCE STRIKE... -- MEND...
-  local words=$1 rule=$2 subject=$3 sentence=$4 strike=()
-  shift 4
+fails() { # WORDS RULE SUBJECT STRIKE... -- MEND...
+  local words=$1 rule=$2 subject=$3 strike=()
+  shift 3
   while [ "$1" != -- ]; do strike+=("$1"); shift; done
   shift
   until_so 'nothing is wrong, and a reboot of pve-02 is a GO' is_calm
@@ -198,7 +198,7 @@ fails() { # WORDS RULE SUBJECT SENTENCE STRIKE... -- MEND...
   until_so "$words: one message comes" was_told "opened $rule $subject"
   tell "  $(tail -n 1 "/lab/collector/root$received" | jq -r .headline)"
   check 'quorate incidents says it' incident ".rule == \"$rule\" and .subject == \"$subject\" and .closed == null"
-  check 'quorate status says it' status_prints "$sentence"
+  check 'quorate status says it' status_prints "$rule" "$subject"
   sleep "$aftermath_s"
   check 'a reboot of pve-02 is no GO any more' is_no_go_any_more
   tell "  $(quorate check pve-02 | head -n 1)"
@@ -209,7 +209,12 @@ over $rule $subject"
 }
 is_calm() { nothing_is_wrong && answers 0 check pve-02; }
 is_no_go_any_more() { ! answers 0 check pve-02 && ! answers 3 check pve-02; }
-status_prints() { quorate status | tr -s ' \n' ' ' | grep -q "$1"; }
+status_prints() { # RULE SUBJECT: the sentence of this open incident, up to its details
+  local news
+  news=$(quorate incidents --json | jq -er --arg rule "$1" --arg subject "$2" \
+    '[.clusters[0].incidents[] | select(.rule == $rule and .subject == $subject and .closed == null)][0].sentence') &&
+    quorate status | tr -s ' \n' ' ' | grep -qF "${news%%:*}"
+}
 
 spool_of() { ask_agent "$1" report | jq -c '.agent.known.spool'; }
 # shellcheck disable=SC2016 # it is Perl
@@ -292,8 +297,8 @@ if [ "$failed" = 0 ]; then
   join_all
 fi
 if [ "$failed" = 0 ]; then
-  fails 'a port of pve-03 is pulled' bond-degraded pve-03/bond0 'bond0 of pve-03 runs on 1 of 2 ports' set_ports down p3-1 -- set_ports up p3-1
-  fails 'the switch sw-a is killed' switch-down 'switch sw-a' 'switch sw-a is down' set_switch down sw-a -- set_switch up sw-a
+  fails 'a port of pve-03 is pulled' bond-degraded pve-03/bond0 set_ports down p3-1 -- set_ports up p3-1
+  fails 'the switch sw-a is killed' switch-down 'switch sw-a' set_switch down sw-a -- set_switch up sw-a
 fi
 if [ "$failed" = 0 ]; then
   upgrade_all

@@ -37,7 +37,7 @@ ms() { echo \$(((\$(date +%s%N) - began) / 1000000)); }
 systemctl reboot
 status=1
 for _ in \$(seq 600); do
-  if grep -arq 'somebody asked for a reboot' /var/lib/quorate/agent/spool; then
+  if grep -arq '"path":"announced[^]]*"reboot"' /var/lib/quorate/agent/spool; then
     status=0
     break
   fi
