@@ -64,10 +64,7 @@ fn a_captured_node_says_what_the_live_one_says() {
     let captured = agent(&["capture", "--out", path(&out)]);
     let said = String::from_utf8(captured.stdout).unwrap();
     assert_eq!(captured.status.code(), Some(0), "{said}");
-    let hint = format!(
-        "examine it with: quorate-agent snapshot --root {}\n",
-        path(&out)
-    );
+    let hint = format!("quorate-agent snapshot --root {}\n", path(&out));
     assert!(said.ends_with(&hint), "{said}");
 
     let live = agent(&["snapshot", "--json"]);
@@ -136,13 +133,17 @@ fn a_capture_overwrites_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("mine");
     fs::write(&file, "precious").unwrap();
-    let word = "is not an empty directory";
-    for out in [dir.path(), &file] {
+    let [of_dir, of_file] = [dir.path(), &file].map(|out| {
         let refused = agent(&["capture", "--out", path(out)]);
         let said = String::from_utf8(refused.stderr).unwrap();
         assert_eq!(refused.status.code(), Some(3), "{said}");
-        assert!(said.contains(word), "{said}");
-    }
+        said.trim_end().replace(path(out), "OUT")
+    });
+    assert_eq!(of_dir, of_file);
+    expect![
+        "error: OUT exists and is not an empty directory; choose another one, or remove it first"
+    ]
+    .assert_eq(&of_dir);
     assert_eq!(fs::read_to_string(&file).unwrap(), "precious");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
 }

@@ -9,7 +9,7 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use expect_test::expect;
+use expect_test::{Expect, expect};
 
 const ACTIVE_BACKUP: &str =
     include_str!("../../facts/fixtures/bonding/lab-6.12-active-backup-healthy.txt");
@@ -30,13 +30,12 @@ fn check(args: &[&str], code: i32) -> Output {
 }
 
 #[track_caller]
-fn check_refusal(args: &[&str], words: &[&str]) {
+fn check_refusal(args: &[&str], expect: &Expect) {
     let output = check(args, 3);
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.starts_with("error: "), "{said}");
-    for word in words {
-        assert!(said.contains(word), "{word} is not in: {said}");
-    }
+    let root = args.iter().skip_while(|arg| **arg != "--root").nth(1);
+    expect.assert_eq(&said.trim_end().replace(root.unwrap(), "ROOT"));
 }
 
 fn tree(files: &[(&str, &str)]) -> tempfile::TempDir {
@@ -91,18 +90,23 @@ fn a_root_that_is_no_tree_is_refused_with_what_to_do() {
     let missing = dir.path().join("no-such");
     let file = dir.path().join("proc/net/bonding/bond0");
     let empty = tempfile::tempdir().unwrap();
-    let example = "proc/net/bonding/bond0";
     check_refusal(
         &["snapshot", "--root", path(&missing)],
-        &["there is no directory", "docs/agent.md"],
+        &expect![
+            "error: there is no directory ROOT; --root needs one made by `quorate-agent capture --out DIR` (docs/agent.md)"
+        ],
     );
     check_refusal(
         &["snapshot", "--root", path(&file)],
-        &["is not a directory", example, "docs/agent.md"],
+        &expect![
+            "error: ROOT is not a directory. To examine one file, put it at its usual path below a directory, such as DIR/proc/net/bonding/bond0 or DIR/commands/corosync-quorumtool_-s (docs/agent.md)"
+        ],
     );
     check_refusal(
         &["snapshot", "--root", path(empty.path())],
-        &["has no file", example, "docs/agent.md"],
+        &expect![
+            "error: ROOT has no file that the agent reads. Put files at their usual paths, such as ROOT/proc/net/bonding/bond0, and command output into files such as ROOT/commands/corosync-quorumtool_-s (docs/agent.md lists them all)"
+        ],
     );
     let output = check(&["snapshot", "--json", "--root", path(&missing)], 3);
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -128,10 +132,13 @@ fn joining_fails_before_anything_is_done_where_it_was_asked_for_wrongly() {
     check(&["join", "--found", "--token", "x"], 64);
     check(&["join", "a", "--token", "x", "--node", "a/b"], 64);
     let join = |address, token| ["join", "--root", root, address, "--token", token];
-    check_refusal(&join("c", "hello"), &["this is not a join token"]);
+    check_refusal(
+        &join("c", "hello"),
+        &expect!["error: this is not a join token: a token begins with quorate1_"],
+    );
     check_refusal(
         &join("c", "quorate1_AAAA"),
-        &["incomplete", "copy all of it"],
+        &expect!["error: this join token is incomplete or mistyped: copy all of it"],
     );
 }
 
@@ -148,7 +155,7 @@ fn where_there_is_nothing_to_join_or_leave_it_is_so_already() {
     expect!["Nothing to do: there is no such invitation."].assert_eq(said.trim_end());
     check_refusal(
         &["leave", "3f0e", "--root", path(root.path())],
-        &["not enrolled with any collector"],
+        &expect!["error: this node is not enrolled with any collector"],
     );
     assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
 }
@@ -168,7 +175,12 @@ fn guarding_reboots_is_off_until_it_is_enabled_and_refused_where_it_would_bind_n
     expect!["The reboot guard is off."].assert_eq(off.trim_end());
     expect!["The reboot guard is already off."].assert_eq(said("disable").trim_end());
     // Nothing below this root says that it is systemd's.
-    check_refusal(&["guard-reboot", "enable", "--root", root], &["systemd"]);
+    check_refusal(
+        &["guard-reboot", "enable", "--root", root],
+        &expect![
+            "error: systemd does not report its version: a block inhibitor might not stop root"
+        ],
+    );
     assert_eq!(said("status"), off);
     let state = Path::new(root).join("var/lib/quorate/agent");
     fs::create_dir_all(&state).unwrap();

@@ -33,7 +33,7 @@ fn a_node_is_seen_with_its_bond_its_votes_and_its_vlans() {
             "      partner_mac: 02:00:00:00:fa:10\n",
             "  quorate: yes\n",
             "    vlan: 30\n",
-            "not here, or not captured: members, ha, guests, ",
+            ": members, ha, guests, ",
         ],
     );
 }

@@ -128,13 +128,9 @@ fn the_default_file_need_not_be_there_but_a_named_one_must() {
     assert!(Config::read(Some(dir.path())).is_err());
     std::fs::write(&named, b"socket = '/a'\nstate_dir = '\xff'\n").unwrap();
     let error = Config::read(Some(&named)).unwrap_err();
-    assert_eq!(
-        crate::host::error_chain(&error)
-            .rsplit_once(": ")
-            .unwrap()
-            .1,
-        "line 2 is not UTF-8"
-    );
+    let said = crate::host::error_chain(&error);
+    expect!["cannot read the configuration FILE: line 2 is not UTF-8"]
+        .assert_eq(&said.replace(named.to_str().unwrap(), "FILE"));
     std::fs::write(&named, "socket = '/a'\n").unwrap();
     assert_eq!(Config::read(Some(&named)).unwrap().socket, Path::new("/a"));
     if !Path::new(DEFAULT_FILE).exists() {

@@ -258,6 +258,8 @@ pub(super) fn into_text(bytes: Vec<u8>) -> String {
 mod tests {
     use std::os::unix::fs::symlink;
 
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -291,7 +293,7 @@ mod tests {
         assert!(read(&dir.path().join("no/such")).unwrap().is_none());
         let error = read(dir.path()).unwrap_err();
         let cause = std::error::Error::source(&error).unwrap().to_string();
-        assert_eq!(cause, "it is a directory");
+        expect!["it is a directory"].assert_eq(&cause);
     }
 
     #[test]

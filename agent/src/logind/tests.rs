@@ -117,8 +117,8 @@ async fn the_lock_is_taken_again_from_a_logind_and_from_a_bus_that_came_back() {
     let LogindEvent::Blind(why) = blind else {
         panic!("{blind:?}");
     };
-    let began = "cannot follow systemd-logind (lost the connection to the system bus";
-    assert!(why.starts_with(began), "{why}");
+    let broke_off = super::bus::BusError::BrokeOff.to_string();
+    assert!(why.contains(&broke_off), "{why}");
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
     while !matches!(next(&mut heard).await, LogindEvent::Attends) {}

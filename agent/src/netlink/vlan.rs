@@ -125,6 +125,8 @@ impl Ranges {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::{Expect, expect};
+
     use super::*;
 
     /// An AF_BRIDGE message on interface 7 with these entries: flags and VLAN.
@@ -142,7 +144,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn check(entries: &[(u16, u16)], expect: &str) {
+    fn check(entries: &[(u16, u16)], expect: &Expect) {
         let mut found = VlanDump::default();
         let names = Names::from([(7, IfaceName::new("bond0").unwrap())]);
         found.take(&message(entries), &names);
@@ -155,7 +157,7 @@ mod tests {
             })
             .collect();
         said.extend(found.unread.into_sentences());
-        assert_eq!(said.join("; "), expect);
+        expect.assert_eq(&said.join("; "));
     }
 
     const PVID_UNTAGGED: u16 = 6;
@@ -166,19 +168,19 @@ mod tests {
     fn ranges_are_read_as_the_kernel_compresses_them() {
         check(
             &[(PVID_UNTAGGED, 1), (BEGIN, 2), (END, 4094)],
-            "1-1 PVID untagged; 2-4094",
+            &expect!["1-1 PVID untagged; 2-4094"],
         );
-        check(&[(0, 10), (0, 11), (0, 13)], "10-11; 13-13");
-        check(&[], "");
+        check(&[(0, 10), (0, 11), (0, 13)], &expect!["10-11; 13-13"]);
+        check(&[], &expect![""]);
     }
 
     #[test]
     fn an_entry_that_is_none_costs_itself() {
         check(
             &[(0, 5), (0, 4095), (END, 9), (BEGIN, 20)],
-            "5-5; bond0: VLANs: attribute 2: 4095 is not a VLAN id: 1 to 4094; \
-             bond0: VLANs: attribute 2: a range has an end but no start; \
-             bond0: VLANs: the range from 20 does not end",
+            &expect![
+                "5-5; bond0: VLANs: attribute 2: 4095 is not a VLAN id: 1 to 4094; bond0: VLANs: attribute 2: a range has an end but no start; bond0: VLANs: the range from 20 does not end"
+            ],
         );
     }
 }

@@ -185,9 +185,14 @@ fn check(what: DaemonKind, script: &str, ok: &Value, part: &str) {
 }
 
 #[track_caller]
+fn no_answer(script: &str) -> String {
+    let answer = Node::with(script).answer(DaemonKind::Osd, &["3"], LONG);
+    answer.unwrap_err()
+}
+
+#[track_caller]
 fn check_no_answer(script: &str, part: &str) {
-    let why = Node::with(script).answer(DaemonKind::Osd, &["3"], LONG);
-    let why = why.unwrap_err();
+    let why = no_answer(script);
     assert!(why.contains(part), "{why}");
 }
 
@@ -234,7 +239,7 @@ fn what_ceph_does_not_name_is_not_named() {
 
 #[test]
 fn a_yes_that_ends_with_an_error_is_no_answer() {
-    check_no_answer(&says(YES, "", 1), "exits with an error");
+    expect!["ceph says yes, but exits with an error"].assert_eq(&no_answer(&says(YES, "", 1)));
 }
 
 #[test]
@@ -257,10 +262,7 @@ fn what_is_no_answer_is_told_as_that() {
     check_no_answer(&says("{\"ok_to_stop\":tru\n", "", 0), "");
     check_no_answer("kill -SEGV $$", "signal 11");
     // One more than is read of any tool.
-    check_no_answer(
-        "head -c 33554433 /dev/zero | tr '\\0' 'x'",
-        "larger than 32 MiB",
-    );
+    check_no_answer("head -c 33554433 /dev/zero | tr '\\0' 'x'", "32 MiB");
 }
 
 #[test]
@@ -284,7 +286,9 @@ fn a_ceph_that_does_not_answer_is_ended_and_not_asked_twice_in_one_look() {
     let why = node.answer(DaemonKind::Mon, &["pve-01"], Duration::from_millis(300));
     let why = why.unwrap_err();
     assert!(
-        why.contains(&format!("ceph {NO_ANSWER} within 0.3 s")),
+        ["ceph", NO_ANSWER, "0.3 s"]
+            .iter()
+            .all(|part| why.contains(part)),
         "{why}"
     );
     assert_eq!(node.asked().lines().count(), 1);

@@ -87,6 +87,8 @@ fn sentence(missing: &[Family], collectors: (usize, usize)) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -97,14 +99,11 @@ mod tests {
             sentence(&[], (0, 1)),
             sentence(&[Family::Bonds, Family::Ceph], (1, 2)),
         ];
-        assert_eq!(
-            said,
-            [
-                "Watching this node; not enrolled with any collector",
-                "Watching this node; its collector is connected",
-                "Watching this node; its collector is not connected",
-                "Waiting for the first reading of bonds, ceph; 1 of 2 collectors are connected",
-            ]
-        );
+        expect![[r#"
+            Watching this node; not enrolled with any collector
+            Watching this node; its collector is connected
+            Watching this node; its collector is not connected
+            Waiting for the first reading of bonds, ceph; 1 of 2 collectors are connected"#]]
+        .assert_eq(&said.join("\n"));
     }
 }

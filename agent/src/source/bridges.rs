@@ -191,6 +191,8 @@ fn empty(name: Option<IfaceName>) -> Bridge {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::{Expect, expect};
+
     use super::*;
 
     const VLAN_TABLE: &str = r#"[{"ifname":"vmbr0","vlans":[{"vlan":5}]},
@@ -203,7 +205,7 @@ mod tests {
 
     /// The bridges of a captured tree, as `name[own VLANs]: port[VLANs] …`, one a line.
     #[track_caller]
-    fn check(captured: &[(&str, &str)], expect: &str) {
+    fn check(captured: &[(&str, &str)], expect: &Expect) {
         let dir = tempfile::tempdir().unwrap();
         let commands = dir.path().join("commands");
         std::fs::create_dir(&commands).unwrap();
@@ -217,7 +219,7 @@ mod tests {
             }
             other => serde_json::to_string(other).unwrap(),
         };
-        assert_eq!(said, expect);
+        expect.assert_eq(&said);
     }
 
     fn describe(bridge: &Bridge) -> String {
@@ -247,26 +249,39 @@ mod tests {
             ("bridge_-j_vlan_show", VLAN_TABLE),
             ("ip_-j_-d_-s_addr", LINKS),
         ];
-        check(&captured, "vmbr0[5-5]: bond0[2-4094]\n?[?]: stray0[7-7]");
+        check(
+            &captured,
+            &expect![[r#"
+            vmbr0[5-5]: bond0[2-4094]
+            ?[?]: stray0[7-7]"#]],
+        );
     }
 
     #[test]
     fn without_links_no_vlan_is_lost() {
         let captured = [("bridge_vlan", VLAN_TABLE)];
-        check(&captured, "?[?]: vmbr0[5-5] bond0[2-4094] stray0[7-7]");
+        check(
+            &captured,
+            &expect!["?[?]: vmbr0[5-5] bond0[2-4094] stray0[7-7]"],
+        );
     }
 
     #[test]
     fn without_a_vlan_table_the_vlans_are_unknown_and_not_none() {
-        check(&[("ip_-j_-d_addr", LINKS)], "vmbr0[?]: bond0[?]");
+        check(&[("ip_-j_-d_addr", LINKS)], &expect!["vmbr0[?]: bond0[?]"]);
     }
 
     #[test]
     fn a_node_without_a_bridge_has_none_and_a_failed_tool_is_a_failure() {
-        check(&[("ip_-j_addr", r#"[{"ifname":"eno1"}]"#)], "\"absent\"");
+        check(
+            &[("ip_-j_addr", r#"[{"ifname":"eno1"}]"#)],
+            &expect![[r#""absent""#]],
+        );
         check(
             &[("bridge_vlan_show", "Dump terminated\n")],
-            r#"{"failed":"commands/bridge_vlan_show: the tool answered: Dump terminated"}"#,
+            &expect![[
+                r#"{"failed":"commands/bridge_vlan_show: the tool answered: Dump terminated"}"#
+            ]],
         );
     }
 }

@@ -428,7 +428,7 @@ async fn the_cas_that_the_collector_tells_of_are_kept_and_confirmed_and_others_a
         });
         found.await.unwrap();
     };
-    json("did not sign its own certificate").await;
+    json(&crate::identity::enrolled::EnrolledError::OtherTrust.to_string()).await;
     assert_eq!(kept(), [print(&own), print(&new)]);
     // Said with the next Hello; a stream that is open goes on.
     stream.say(tell(vec![own.clone()])).await;
@@ -478,7 +478,7 @@ async fn whoever_is_not_of_a_trusted_ca_is_not_listened_to() {
     std::fs::write(&about, text).unwrap();
     let uplinks = stage.begin();
     let refused = timeout(LONG, async {
-        while !uplinks.to_json().contains("no connection to") {
+        while !uplinks.to_json().contains("invalid peer certificate") {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     });

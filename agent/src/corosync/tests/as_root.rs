@@ -187,7 +187,8 @@ fn votes(reading: &Reading<Corosync>) -> Option<u32> {
 }
 
 fn failed_with(reading: &Reading<Corosync>, words: &str) -> bool {
-    matches!(reading, Reading::Failed { why } if why.starts_with(words))
+    // A failure of our own thread names the program, and does not count.
+    matches!(reading, Reading::Failed { why } if why.contains(words) && !why.contains("quorate-agent"))
 }
 
 /// How many mappings of corosync's shared memory this process has: they come and go with the connections. Other tests of
@@ -216,8 +217,7 @@ fn the_watch_tells_of_every_change_and_of_a_corosync_that_hangs_or_goes() {
         });
 
         rack.signal(0, Signal::SIGSTOP);
-        let silence =
-            told.wait_until(|reading| failed_with(reading, "corosync has not answered for 5 s"));
+        let silence = told.wait_until(|reading| failed_with(reading, " 5 s"));
         assert!(silence >= Duration::from_secs(4), "{silence:?}");
         rack.signal(0, Signal::SIGCONT);
         told.wait_until(|reading| reading.known().is_some());

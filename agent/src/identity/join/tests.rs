@@ -2,7 +2,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
-use expect_test::expect;
+use expect_test::{Expect, expect};
 use jiff::SignedDuration;
 use proto::v1;
 use tonic::Status;
@@ -74,11 +74,9 @@ impl Stage {
     }
 
     /// It is refused with these words, and nothing is kept.
-    async fn check_refused(&self, words: &[&str]) {
+    async fn check_refused(&self, expect: &Expect) {
         let why = self.join(&self.invitation(), false).await.unwrap_err();
-        for word in words {
-            assert!(why.contains(word), "{word:?} is not in: {why}");
-        }
+        expect.assert_eq(&masked(&why));
         assert_eq!(NodeEnrolment::all(&self.state_dir()).unwrap(), []);
     }
 }
@@ -256,18 +254,20 @@ async fn a_refusal_is_said_with_what_to_do() {
     let stage = Stage::set().await;
     let refuse = |status: Status| stage.collector.answers(|all| all.refusal = Some(status));
     refuse(Status::unauthenticated("the token is used up"));
-    stage
-        .check_refused(&["the token is used up", "quorate-collector token create"])
-        .await;
+    stage.check_refused(&expect!["the collector refuses the token: the token is used up; make a new one with `quorate-collector token create`"]).await;
     refuse(Status::failed_precondition(
         "the CA of the cluster has changed",
     ));
     stage
-        .check_refused(&["the CA of the cluster has changed"])
+        .check_refused(&expect![
+            "the collector refuses: the CA of the cluster has changed"
+        ])
         .await;
     refuse(Status::internal("disk full"));
     stage
-        .check_refused(&["could not answer", "disk full"])
+        .check_refused(&expect![[
+            r#"the collector could not answer: code: 'Internal error', message: "disk full""#
+        ]])
         .await;
 }
 
@@ -317,36 +317,50 @@ async fn an_answer_that_makes_no_sense_is_not_kept() {
     let day = SignedDuration::from_hours(24);
     let spoil = |spoil| stage.collector.answers(|answers| answers.spoil = spoil);
     spoil(|answer| answer.credentials = None);
-    stage.check_refused(&["the certificate is missing"]).await;
+    stage
+        .check_refused(&expect![
+            "the collector's answer is invalid: the certificate is missing"
+        ])
+        .await;
     spoil(|answer| answer.addresses.clear());
     stage
-        .check_refused(&["the collector's address is missing"])
+        .check_refused(&expect![
+            "the collector's answer is invalid: the collector's address is missing"
+        ])
         .await;
     spoil(|answer| answer.collector = "../../etc".to_owned());
     stage
-        .check_refused(&["the collector's id", "\" is invalid"])
+        .check_refused(&expect![[
+            r#"the collector's answer is invalid: the collector's id "../../etc" is invalid"#
+        ]])
         .await;
     spoil(|answer| {
         answer.collector.clear();
         answer.is_authority = false;
     });
     stage
-        .check_refused(&["the collector's id", "\" is invalid"])
+        .check_refused(&expect![[
+            r#"the collector's answer is invalid: the collector's id "" is invalid"#
+        ]])
         .await;
     spoil(|answer| answer.authority = None);
-    stage.check_refused(&["the authority is missing"]).await;
+    stage
+        .check_refused(&expect![
+            "the collector's answer is invalid: the authority is missing"
+        ])
+        .await;
     spoil(|answer| answer.credentials.as_mut().unwrap().trust.clear());
-    stage.check_refused(&["no trusted CA"]).await;
+    stage.check_refused(&expect!["the collector's answer is invalid: its certificate does not match this node's key: no trusted CA is known"]).await;
     spoil(|answer| {
         let credentials = answer.credentials.as_mut().unwrap();
         credentials.chain = credentials.trust.clone();
     });
-    stage.check_refused(&["its certificate is for"]).await;
+    stage.check_refused(&expect!["the collector's answer is invalid: its certificate is for , not for quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/node/pve-01"]).await;
     spoil(|_| {});
     stage
         .collector
         .answers(|answers| answers.certificate_life = (day, day * 30));
-    stage.check_refused(&["this node's clock says"]).await;
+    stage.check_refused(&expect!["the collector's answer is invalid: its certificate is valid from TIME to TIME, and this node's clock says TIME"]).await;
 }
 
 #[tokio::test]

@@ -138,11 +138,16 @@ fn a_name_that_the_cluster_does_not_know_is_not_guessed() {
 #[test]
 fn a_list_that_may_lack_a_node_is_none() {
     let cut = TWO_NODES.trim_end_matches("}\n").trim_end_matches("  }\n");
-    for (conf, word) in [
-        (cut, "never closed"),
+    for (conf, expect) in [
+        (
+            cut,
+            expect![[
+                r#"corosync.conf is invalid: line 13: cannot read "": the section "node" is never closed; corosync refuses it, too (/etc/corosync/corosync.conf)"#
+            ]],
+        ),
         (
             "nodelist {\n  node {\n    ring0_addr: fd00::1\n  }\n}\n",
-            "has no name",
+            expect!["a node in corosync.conf has no name: give each a `name`"],
         ),
     ] {
         let dir = tree(&[
@@ -150,7 +155,7 @@ fn a_list_that_may_lack_a_node_is_none() {
             ("proc/sys/kernel/hostname", "pve-01\n"),
         ]);
         let why = read(dir.path(), &NodeClaim::default()).unwrap_err();
-        assert!(why.contains(word), "{why}");
+        expect.assert_eq(&why);
     }
 }
 

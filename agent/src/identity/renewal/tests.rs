@@ -1,6 +1,8 @@
 use std::fs;
 use std::path::Path;
 
+use expect_test::{Expect, expect};
+
 use proto::dial::dial;
 
 use super::*;
@@ -139,20 +141,31 @@ async fn trust_is_replaced_only_by_what_can_be_trusted() {
     let collector = FakeCollector::start().await;
     let enrolled = enrolled(root.path(), &collector).await;
     let (_, shown) = connected(&enrolled).await;
-    let check = |trust: &[Vec<u8>], expect: &str| {
+    let check = |trust: &[Vec<u8>], expect: &Expect| {
         let refused = enrolled.store_trust(trust, &shown).unwrap_err();
-        assert!(
-            crate::host::error_chain(&refused).contains(expect),
-            "{refused}"
-        );
+        expect.assert_eq(&crate::host::error_chain(&refused));
         let kept = NodeEnrolment::all(&root.path().join("state")).unwrap();
         assert_eq!(kept, std::slice::from_ref(&enrolled));
     };
     let other = FakeCollector::start().await;
-    check(&[], "sent no CA");
-    check(&[vec![1, 2, 3]], "cannot use the trusted CA");
-    check(&[other.ca()], "did not sign its own certificate");
-    check(&vec![collector.ca(); MAX_CAS + 1], "sent 9 CAs");
+    check(
+        &[],
+        &expect!["the collector sent no CA; keeping the old CAs"],
+    );
+    check(
+        &[vec![1, 2, 3]],
+        &expect!["cannot use the trusted CA: invalid peer certificate: BadEncoding"],
+    );
+    check(
+        &[other.ca()],
+        &expect![
+            "the collector sent only CAs that did not sign its own certificate; keeping the old CAs"
+        ],
+    );
+    check(
+        &vec![collector.ca(); MAX_CAS + 1],
+        &expect!["the collector sent 9 CAs, and the limit is 8; keeping the old CAs"],
+    );
     // Nothing was shown, so that nothing is known of who says it.
     let nothing = enrolled.store_trust(&[collector.ca()], &PeerCertificates::default());
     assert!(matches!(nothing, Err(EnrolledError::OtherTrust)));

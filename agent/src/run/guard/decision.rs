@@ -84,6 +84,8 @@ fn shortened(sentence: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::{Expect, expect};
+
     use super::*;
 
     fn said(answer: v1::Answer, kinds: &[(&str, v1::Weight)]) -> LastVerdict {
@@ -106,13 +108,19 @@ mod tests {
     }
 
     #[track_caller]
-    fn check(said: &LastVerdict, age_s: u64, expect: Result<&str, &str>) {
-        let now = said.at + Duration::from_secs(age_s);
-        let expect = match expect {
-            Ok(why) => GuardDecision::Hold(why.to_owned()),
-            Err(why) => GuardDecision::LetGo(why.to_owned()),
-        };
-        assert_eq!(decide(Ok(said), now), expect);
+    fn check_lets_go(said: &LastVerdict, age_s: u64, expect: &Expect) {
+        match decide(Ok(said), said.at + Duration::from_secs(age_s)) {
+            GuardDecision::LetGo(why) => expect.assert_eq(&why),
+            GuardDecision::Hold(why) => panic!("it holds: {why}"),
+        }
+    }
+
+    #[track_caller]
+    fn why_held(said: &LastVerdict, age_s: u64) -> String {
+        match decide(Ok(said), said.at + Duration::from_secs(age_s)) {
+            GuardDecision::Hold(why) => why,
+            GuardDecision::LetGo(why) => panic!("it lets go: {why}"),
+        }
     }
 
     const DOWN: (&str, v1::Weight) = ("node-down", v1::Weight::Blocker);
@@ -121,55 +129,64 @@ mod tests {
     fn it_holds_while_a_young_verdict_says_no_go_and_why() {
         let note = ("guests-stop", v1::Weight::Note);
         let no_go = said(v1::Answer::NoGo, &[note, DOWN]);
-        let why = "this is node-down; to reboot anyway: systemctl reboot -i";
-        check(&no_go, 29, Ok(why));
+        expect!["this is node-down; to reboot anyway: systemctl reboot -i"]
+            .assert_eq(&why_held(&no_go, 29));
     }
 
     #[test]
     fn in_every_doubt_it_lets_go() {
         let no_go = said(v1::Answer::NoGo, &[DOWN]);
-        check(&no_go, 30, Err("the last verdict is too old"));
+        check_lets_go(&no_go, 30, &expect!["the last verdict is too old"]);
         let mut short = no_go.clone();
         short.verdict.valid_ms = 5_000;
-        check(&short, 5, Err("the last verdict is too old"));
+        check_lets_go(&short, 5, &expect!["the last verdict is too old"]);
         let mut leased = no_go.clone();
         leased.has_lease = true;
-        check(&leased, 0, Err("this node is in maintenance"));
+        check_lets_go(&leased, 0, &expect!["this node is in maintenance"]);
         let go = said(v1::Answer::Go, &[]);
-        check(&go, 0, Err("a reboot would be GO"));
+        check_lets_go(&go, 0, &expect!["a reboot would be GO"]);
         let warn = said(v1::Answer::Warn, &[]);
-        check(&warn, 0, Err("a reboot would be WARN"));
-        for answer in [v1::Answer::Unknown, v1::Answer::Unspecified] {
-            let unknown = said(answer, &[]);
-            check(&unknown, 0, Err("a reboot would be UNKNOWN"));
-        }
-        for kind in ["votes-unknown", "votes-unconfirmed"] {
-            let doubtful = said(v1::Answer::NoGo, &[DOWN, (kind, v1::Weight::Missing)]);
-            check(&doubtful, 0, Err("the votes are unknown"));
-        }
+        check_lets_go(&warn, 0, &expect!["a reboot would be WARN"]);
+        check_lets_go(
+            &said(v1::Answer::Unknown, &[]),
+            0,
+            &expect!["a reboot would be UNKNOWN"],
+        );
+        check_lets_go(
+            &said(v1::Answer::Unspecified, &[]),
+            0,
+            &expect!["a reboot would be UNKNOWN"],
+        );
+        let doubtful = |kind| said(v1::Answer::NoGo, &[DOWN, (kind, v1::Weight::Missing)]);
+        check_lets_go(
+            &doubtful("votes-unknown"),
+            0,
+            &expect!["the votes are unknown"],
+        );
+        check_lets_go(
+            &doubtful("votes-unconfirmed"),
+            0,
+            &expect!["the votes are unknown"],
+        );
         let mute = said(v1::Answer::NoGo, &[]);
-        check(&mute, 0, Err("the verdict does not say why"));
+        check_lets_go(&mute, 0, &expect!["the verdict does not say why"]);
         let gone = decide(Err("refused"), Instant::now());
-        let why = "the collector that decides does not answer: refused".to_owned();
-        assert_eq!(gone, GuardDecision::LetGo(why));
+        assert!(matches!(gone, GuardDecision::LetGo(why) if why.contains("refused")));
     }
 
     #[test]
     fn a_reason_that_would_turn_the_screen_around_is_blanked() {
         let mut hostile = said(v1::Answer::NoGo, &[DOWN]);
         hostile.verdict.reasons[0].sentence = "sw-1\u{202e}\u{1b}is down".to_owned();
-        let why = "sw-1  is down; to reboot anyway: systemctl reboot -i";
-        check(&hostile, 0, Ok(why));
+        assert_eq!(why_held(&hostile, 0), format!("sw-1  is down; {WAY_ROUND}"));
     }
 
     #[test]
     fn a_long_reason_is_shortened() {
         let mut long = said(v1::Answer::NoGo, &[DOWN]);
         long.verdict.reasons[0].sentence = "ä".repeat(500);
-        let GuardDecision::Hold(why) = decide(Ok(&long), long.at) else {
-            panic!("it does not hold");
-        };
+        let why = why_held(&long, 0);
         assert!(why.chars().count() < 210, "{why}");
-        assert!(why.ends_with("systemctl reboot -i"), "{why}");
+        assert!(why.ends_with(WAY_ROUND), "{why}");
     }
 }

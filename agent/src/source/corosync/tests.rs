@@ -120,7 +120,8 @@ fn a_corosync_that_does_not_run_has_failed() {
         &[("pvecm_status", missing)],
         "is this node part of a cluster",
     );
-    check_failed(&[("corosync-quorumtool_-s", "")], "it is empty");
+    let empty = facts::text::Unreadable::Empty.to_string();
+    check_failed(&[("corosync-quorumtool_-s", "")], &empty);
     assert_eq!(reading(&[]), Reading::Absent);
 }
 
