@@ -224,6 +224,8 @@ impl From<Identity> for String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::{Expect, expect};
+
     use super::*;
 
     const UUID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
@@ -242,31 +244,31 @@ mod tests {
     }
 
     #[track_caller]
-    fn refuse(text: &str, why: &str) {
-        assert_eq!(Identity::parse(text).unwrap_err().to_string(), why);
+    fn refuse(text: &str, why: &Expect) {
+        why.assert_eq(&Identity::parse(text).unwrap_err().to_string());
     }
 
     #[test]
     fn what_is_no_identity_is_refused_by_name() {
         refuse(
             "https://all/operator/anna",
-            "\"https://all/operator/anna\" is not quorate://CLUSTER/ROLE/NAME",
+            &expect![[r#""https://all/operator/anna" is not quorate://CLUSTER/ROLE/NAME"#]],
         );
         refuse(
             "quorate://all/operator/anna/x",
-            "\"quorate://all/operator/anna/x\" is not quorate://CLUSTER/ROLE/NAME",
+            &expect![[r#""quorate://all/operator/anna/x" is not quorate://CLUSTER/ROLE/NAME"#]],
         );
         refuse(
             "quorate://all/node/pve-03",
-            "a node belongs to one cluster, not to all",
+            &expect!["a node belongs to one cluster, not to all"],
         );
         refuse(
             "quorate://all/root/anna",
-            "\"root\" is not a role: node, operator or viewer",
+            &expect![[r#""root" is not a role: node, operator or viewer"#]],
         );
         refuse(
             "quorate://all/operator/",
-            "\"\" is not a node name: 1 to 63 letters, digits, '-', '_' or '.'",
+            &expect![[r#""" is not a node name: 1 to 63 letters, digits, '-', '_' or '.'"#]],
         );
     }
 

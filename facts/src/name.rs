@@ -176,9 +176,8 @@ mod tests {
     #[test]
     fn a_bad_name_in_json_is_refused_by_name() {
         let refused = serde_json::from_str::<NodeName>("\"pve 3\"").unwrap_err();
-        assert!(
-            refused.to_string().contains("\"pve 3\" is not a node name"),
-            "{refused}"
-        );
+        let why = NodeName::new("pve 3").unwrap_err().to_string();
+        assert!(why.contains("\"pve 3\""), "{why}");
+        assert!(refused.to_string().contains(&why), "{refused}");
     }
 }

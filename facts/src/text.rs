@@ -248,6 +248,8 @@ pub fn unended_line(text: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -310,9 +312,9 @@ mod tests {
             text: "Total votes:      many",
         };
         let error = line.number::<u32>("many", "the vote count").unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "line 7: cannot read \"Total votes:      many\": the vote count is not a number"
-        );
+        expect![[
+            r#"line 7: cannot read "Total votes:      many": the vote count is not a number"#
+        ]]
+        .assert_eq(&error.to_string());
     }
 }

@@ -32,6 +32,8 @@ fn what(announced: &AnnouncedShutdown) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use jiff::Timestamp;
 
     use crate::change::changes;
@@ -62,9 +64,13 @@ mod tests {
             at: Timestamp::UNIX_EPOCH,
             mode: Some(ShutdownMode::Reboot),
         }));
-        let told = ["the node is shutting down", "somebody asked for a reboot"];
-        assert_eq!(sentences(&running, &going), told);
-        let back = ["the node is running", "a reboot was cancelled"];
-        assert_eq!(sentences(&going, &running), back);
+        expect![[r#"
+            the node is shutting down
+            somebody asked for a reboot"#]]
+        .assert_eq(&sentences(&running, &going).join("\n"));
+        expect![[r#"
+            the node is running
+            a reboot was cancelled"#]]
+        .assert_eq(&sentences(&going, &running).join("\n"));
     }
 }

@@ -1,3 +1,4 @@
+use expect_test::{Expect, expect};
 use jiff::Timestamp;
 
 use super::*;
@@ -16,13 +17,13 @@ fn known<T>(value: T) -> Reading<T> {
 }
 
 #[track_caller]
-fn check(before: &Fact, after: &Fact, expect: &[&str]) {
+fn check(before: &Fact, after: &Fact, expect: &Expect) {
     let changes = changes(before, after);
     let said: Vec<&str> = changes
         .iter()
         .map(|change| change.sentence.as_str())
         .collect();
-    assert_eq!(said, expect);
+    expect.assert_eq(&said.join("\n"));
 }
 
 /// An interface that is set up, with these addresses.
@@ -47,8 +48,8 @@ fn link(addresses: &[&str]) -> Fact {
 #[test]
 fn a_pulled_cable_is_one_line() {
     let down = interface("eth0", false, 1500, &[]);
-    check(&link(&[]), &down, &["eth0: lost its carrier"]);
-    check(&down, &link(&[]), &["eth0: has carrier"]);
+    check(&link(&[]), &down, &expect!["eth0: lost its carrier"]);
+    check(&down, &link(&[]), &expect!["eth0: has carrier"]);
     let changes = changes(&link(&[]), &down);
     let paths: Vec<&str> = changes[0]
         .changes
@@ -65,23 +66,25 @@ fn addresses_mtu_and_interfaces_come_and_go() {
     check(
         &link(&one),
         &link(&two),
-        &["eth0: got the address 10.30.0.11/24"],
+        &expect!["eth0: got the address 10.30.0.11/24"],
     );
     check(
         &link(&two),
         &link(&one),
-        &["eth0: lost the address 10.30.0.11/24"],
+        &expect!["eth0: lost the address 10.30.0.11/24"],
     );
     let jumbo = interface("eth0", true, 9000, &[]);
     check(
         &link(&[]),
         &jumbo,
-        &["eth0: MTU is 9000 bytes, was 1500 bytes"],
+        &expect!["eth0: MTU is 9000 bytes, was 1500 bytes"],
     );
     check(
         &link(&[]),
         &interface("eth1", true, 1500, &[]),
-        &["eth0 is gone", "eth1 is new (interface, with carrier)"],
+        &expect![[r#"
+            eth0 is gone
+            eth1 is new (interface, with carrier)"#]],
     );
 }
 
@@ -98,9 +101,9 @@ fn a_flap_between_two_looks_is_told() {
     check(
         &with(2),
         &with(4),
-        &["eth0: its carrier changed 2 times between two readings, and is now as before"],
+        &expect!["eth0: its carrier changed 2 times between two readings, and is now as before"],
     );
-    check(&with(2), &with(2), &[]);
+    assert_eq!(changes(&with(2), &with(2)), []);
 }
 
 fn bond(port: &str) -> Fact {
@@ -120,12 +123,12 @@ fn a_port_that_goes_down_says_how_many_are_left() {
     check(
         &up,
         &bond("MII Status: down\nSpeed: 10000 Mbps\n"),
-        &["bond0: port eno1 is down; 1 of 2 ports up"],
+        &expect!["bond0: port eno1 is down; 1 of 2 ports up"],
     );
     check(
         &up,
         &bond("MII Status: up\nSpeed: 100 Mbps\n"),
-        &["bond0: port eno1: speed is 100 Mbit/s, was 10000 Mbit/s; 2 of 2 ports up"],
+        &expect!["bond0: port eno1: speed is 100 Mbit/s, was 10000 Mbit/s; 2 of 2 ports up"],
     );
 }
 
@@ -144,8 +147,8 @@ fn a_vlan_that_a_port_lost_is_named() {
     let less = bridges(
         r#"[{"first":1,"last":29,"pvid":false,"untagged":false},{"first":31,"last":40,"pvid":false,"untagged":false}]"#,
     );
-    check(&all, &less, &["vmbr0: port bond0 lost VLAN 30"]);
-    check(&less, &all, &["vmbr0: port bond0 got VLAN 30"]);
+    check(&all, &less, &expect!["vmbr0: port bond0 lost VLAN 30"]);
+    check(&less, &all, &expect!["vmbr0: port bond0 got VLAN 30"]);
 }
 
 #[test]
@@ -180,11 +183,10 @@ fn corosync_says_who_left_and_what_that_means() {
     check(
         &before,
         &after,
-        &[
-            "membership: pve-02 (node 2) left; 2 of 3 nodes are members",
-            "quorum: 2 of 3 votes, 2 needed",
-            "link 0: no longer connected to pve-02 (node 2)",
-        ],
+        &expect![[r#"
+        membership: pve-02 (node 2) left; 2 of 3 nodes are members
+        quorum: 2 of 3 votes, 2 needed
+        link 0: no longer connected to pve-02 (node 2)"#]],
     );
 }
 
@@ -198,15 +200,18 @@ fn a_family_that_cannot_be_read_any_more_is_told_once() {
     check(
         &Fact::Members(Reading::Absent),
         &failed("x"),
-        &["members cannot be read: x"],
+        &expect!["members cannot be read: x"],
     );
-    check(&failed("12:01 x"), &failed("13:02 x"), &[]);
+    assert_eq!(changes(&failed("12:01 x"), &failed("13:02 x")), []);
     check(
         &failed("x"),
         &Fact::Members(Reading::Absent),
-        &["members: no longer present"],
+        &expect!["members: no longer present"],
     );
-    check(&Fact::Members(Reading::NeverHeard), &failed("x"), &[]);
+    assert_eq!(
+        changes(&Fact::Members(Reading::NeverHeard), &failed("x")),
+        []
+    );
 }
 
 /// A family of which only this is known, of its own JSON.
@@ -226,11 +231,11 @@ fn a_family_without_words_of_its_own_says_that_it_changed_and_no_raw_value() {
         };
         Fact::Lldp(known(vec![neighbour("a", None), neighbour("b", switch)]))
     };
-    check(&heard(None), &heard(None), &[]);
+    assert_eq!(changes(&heard(None), &heard(None)), []);
     check(
         &heard(None),
         &heard(Some("sw-a")),
-        &["the LLDP neighbours changed"],
+        &expect!["the LLDP neighbours changed"],
     );
 }
 
@@ -247,8 +252,12 @@ fn link_with(change: impl FnOnce(&mut Link)) -> Fact {
 fn addresses_that_cannot_be_read_are_not_lost() {
     let with = link_with(|_| {});
     let unknown = link_with(|link| link.addresses = None);
-    check(&with, &unknown, &["eth0: its addresses are unknown"]);
-    check(&unknown, &with, &["eth0: its addresses are 10.20.0.11/24"]);
+    check(&with, &unknown, &expect!["eth0: its addresses are unknown"]);
+    check(
+        &unknown,
+        &with,
+        &expect!["eth0: its addresses are 10.20.0.11/24"],
+    );
 }
 
 #[test]
@@ -262,12 +271,16 @@ fn a_carrier_comes_back_with_its_speed() {
     check(
         &at(None),
         &at(Some(100)),
-        &["eth0: has carrier; speed is 100 Mbit/s"],
+        &expect!["eth0: has carrier; speed is 100 Mbit/s"],
     );
     check(
         &at(Some(1000)),
         &at(Some(100)),
-        &["eth0: speed is 100 Mbit/s, was 1000 Mbit/s"],
+        &expect!["eth0: speed is 100 Mbit/s, was 1000 Mbit/s"],
     );
-    check(&at(Some(1000)), &at(None), &["eth0: lost its carrier"]);
+    check(
+        &at(Some(1000)),
+        &at(None),
+        &expect!["eth0: lost its carrier"],
+    );
 }

@@ -107,17 +107,19 @@ fn below(path: &str, key: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::{Expect, expect};
+
     use serde_json::json;
 
     use super::*;
 
     #[track_caller]
-    fn check(before: &Value, after: &Value, expect: &[&str]) {
+    fn check(before: &Value, after: &Value, expect: &Expect) {
         let said: Vec<String> = differences(before, after)
             .iter()
             .map(ToString::to_string)
             .collect();
-        assert_eq!(said, expect);
+        expect.assert_eq(&said.join("\n"));
     }
 
     #[test]
@@ -127,12 +129,11 @@ mod tests {
         check(
             &two,
             &one,
-            &[
-                r#"slaves[eno1] is unknown, was {"name":"eno1","up":true}"#,
-                "slaves[eno2].up is false, was true",
-            ],
+            &expect![[r#"
+            slaves[eno1] is unknown, was {"name":"eno1","up":true}
+            slaves[eno2].up is false, was true"#]],
         );
-        check(&two, &two, &[]);
+        check(&two, &two, &expect![""]);
     }
 
     #[test]
@@ -140,7 +141,7 @@ mod tests {
         check(
             &json!({"flags": ["UP"]}),
             &json!({"flags": []}),
-            &[r#"flags is [], was ["UP"]"#],
+            &expect![[r#"flags is [], was ["UP"]"#]],
         );
         let twice = json!([{"name": "a"}, {"name": "a", "x": 1}]);
         assert_eq!(differences(&twice, &json!([])).len(), 1);

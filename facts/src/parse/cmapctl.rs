@@ -134,7 +134,7 @@ fn is_complaint(line: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
+    use expect_test::{Expect, expect};
 
     use super::*;
 
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn check_bad(text: &str, why: &str) {
+    fn check_bad(text: &str, why: &Expect) {
         let parsed = parse(text).unwrap();
         assert!(
             parsed.value.entries().next().is_none(),
@@ -158,11 +158,7 @@ mod tests {
             parsed.value
         );
         assert_eq!(parsed.bad_lines.len(), 1);
-        assert!(
-            parsed.bad_lines[0].why.contains(why),
-            "{}",
-            parsed.bad_lines[0]
-        );
+        why.assert_eq(&parsed.bad_lines[0].why);
     }
 
     #[track_caller]
@@ -265,12 +261,18 @@ mod tests {
 
     #[test]
     fn a_value_that_its_type_cannot_hold_is_a_bad_line() {
-        check_bad("k (u8) = 256", "not a number");
-        check_bad("k (u32) = -1", "not a number");
-        check_bad("k (u64) = ", "not a number");
-        check_bad("k (dbl) = nan", "finite");
-        check_bad("k (u64)5106544676963", "no ` = `");
-        check_bad("k (u64)", "no ` = `");
+        check_bad("k (u8) = 256", &expect!["the value is not a number"]);
+        check_bad("k (u32) = -1", &expect!["the value is not a number"]);
+        check_bad("k (u64) = ", &expect!["the value is not a number"]);
+        check_bad(
+            "k (dbl) = nan",
+            &expect!["the value is not a finite number"],
+        );
+        check_bad(
+            "k (u64)5106544676963",
+            &expect!["there is no ` = ` after the type"],
+        );
+        check_bad("k (u64)", &expect!["there is no ` = ` after the type"]);
     }
 
     #[test]

@@ -334,6 +334,8 @@ mod tests {
         }
     }
 
+    use expect_test::{Expect, expect};
+
     use super::*;
 
     fn conf(text: &str) -> CorosyncConf {
@@ -343,11 +345,11 @@ mod tests {
     }
 
     #[track_caller]
-    fn check_bad(text: &str, line_number: usize, why: &str) {
+    fn check_bad(text: &str, line_number: usize, why: &Expect) {
         let bad_lines = parse(text).unwrap().bad_lines;
         assert_eq!(bad_lines.len(), 1, "{bad_lines:?}");
         assert_eq!(bad_lines[0].line_number, line_number);
-        assert!(bad_lines[0].why.contains(why), "{}", bad_lines[0]);
+        why.assert_eq(&bad_lines[0].why);
     }
 
     const PVE: &str = include_str!("../../fixtures/corosync_conf/pve-8-nodes-2-links.conf");
@@ -384,17 +386,37 @@ mod tests {
 
     #[test]
     fn what_corosync_would_refuse_is_a_bad_line_with_its_number() {
-        check_bad("quorum {\n two_node: yes\n}\n", 2, "only 0 or 1");
-        check_bad("quorum {\n expected_votes: eight\n}\n", 2, "not a number");
+        check_bad(
+            "quorum {\n two_node: yes\n}\n",
+            2,
+            &expect!["corosync takes only 0 or 1 here"],
+        );
+        check_bad(
+            "quorum {\n expected_votes: eight\n}\n",
+            2,
+            &expect!["the vote count is not a number"],
+        );
         check_bad(
             "nodelist {\n node { name: x\n }\n}\n",
             2,
-            "after an opening brace",
+            &expect!["corosync allows nothing after an opening brace"],
         );
-        check_bad("nodelist {\n node {\n  nodeid: 0\n }\n}\n", 3, "never zero");
-        check_bad("totem {\n version: 2\n", 2, "never closed");
-        check_bad("totem {\n}\n}\n", 3, "no section is open");
-        check_bad("totem {\n just words\n}\n", 2, "expected a section");
+        check_bad(
+            "nodelist {\n node {\n  nodeid: 0\n }\n}\n",
+            3,
+            &expect!["a node id is never zero"],
+        );
+        check_bad(
+            "totem {\n version: 2\n",
+            2,
+            &expect![[r#"the section "totem" is never closed"#]],
+        );
+        check_bad("totem {\n}\n}\n", 3, &expect!["no section is open here"]);
+        check_bad(
+            "totem {\n just words\n}\n",
+            2,
+            &expect!["expected a section, a setting or a closing brace"],
+        );
     }
 
     #[test]

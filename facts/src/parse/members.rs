@@ -93,6 +93,8 @@ fn ip(fields: &mut Fields<'_>) -> Option<IpAddr> {
 mod tests {
     //! The fixtures are written after what pmxcfs' source prints; none is a capture.
 
+    use expect_test::{Expect, expect};
+
     use super::*;
 
     const FOUR: &str = include_str!("../../fixtures/members/written-four-nodes");
@@ -106,14 +108,10 @@ mod tests {
     }
 
     #[track_caller]
-    fn check_bad(text: &str, quoted: &str) -> Members {
+    fn check_bad(text: &str, quoted: &Expect) -> Members {
         let parsed = parse(text).unwrap();
-        let quotes: Vec<_> = parsed
-            .bad_lines
-            .iter()
-            .map(|bad| bad.line.as_str())
-            .collect();
-        assert_eq!(quotes, [quoted]);
+        assert_eq!(parsed.bad_lines.len(), 1, "{:?}", parsed.bad_lines);
+        quoted.assert_eq(&parsed.bad_lines[0].line);
         parsed.value
     }
 
@@ -159,27 +157,43 @@ mod tests {
     fn one_bad_node_does_not_lose_the_others() {
         let members = check_bad(
             r#"{"nodelist":{"a":{"id":1,"online":1},"b":"gone","c":{"id":3,"online":0}}}"#,
-            r#"b: "gone""#,
+            &expect![[r#"b: "gone""#]],
         );
         assert_eq!(members.nodes.len(), 3);
         assert_eq!(members.nodes[2].online, None);
-        check_bad(r#"{"nodelist":{"a b":{"id":1}}}"#, "a b: an object");
+        check_bad(
+            r#"{"nodelist":{"a b":{"id":1}}}"#,
+            &expect!["a b: an object"],
+        );
     }
 
     #[test]
     fn a_bad_value_is_unknown_and_said() {
-        let nodes = check_bad(r#"{"nodelist":{"a":{"id":0,"online":1}}}"#, "a.id: 0").nodes;
+        let nodes = check_bad(
+            r#"{"nodelist":{"a":{"id":0,"online":1}}}"#,
+            &expect!["a.id: 0"],
+        )
+        .nodes;
         assert_eq!((nodes[0].id, nodes[0].online), (None, Some(true)));
-        check_bad(r#"{"nodelist":{"a":{"ip":"ten"}}}"#, r#"a.ip: "ten""#);
-        check_bad(r#"{"nodelist":{"a":{"online":2}}}"#, "a.online: 2");
-        check_bad(r#"{"nodelist":{"a":{"id":-1}}}"#, "a.id: -1");
+        check_bad(
+            r#"{"nodelist":{"a":{"ip":"ten"}}}"#,
+            &expect![[r#"a.ip: "ten""#]],
+        );
+        check_bad(
+            r#"{"nodelist":{"a":{"online":2}}}"#,
+            &expect!["a.online: 2"],
+        );
+        check_bad(r#"{"nodelist":{"a":{"id":-1}}}"#, &expect!["a.id: -1"]);
         let members = check_bad(
             r#"{"nodename":"a","cluster":{"quorate":"\ufffd"}}"#,
-            "cluster.quorate: \"\u{fffd}\"",
+            &expect![[r#"cluster.quorate: "�""#]],
         );
         assert_eq!(members.cluster.unwrap().quorate, None);
-        check_bad(r#"{"nodename":"a","cluster":1}"#, "cluster: 1");
-        check_bad(r#"{"nodename":"a","nodelist":[]}"#, "nodelist: a list of 0");
+        check_bad(r#"{"nodename":"a","cluster":1}"#, &expect!["cluster: 1"]);
+        check_bad(
+            r#"{"nodename":"a","nodelist":[]}"#,
+            &expect!["nodelist: a list of 0"],
+        );
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The fixtures are written after what ifupdown2 and Proxmox VE write; none is a capture.
 
+use expect_test::{Expect, expect};
+
 use core::net::IpAddr;
 
 use super::*;
@@ -26,15 +28,11 @@ fn interface(text: &str, name: &str) -> Interface {
 }
 
 #[track_caller]
-fn check_bad(text: &str, line_number: usize, why: &str) -> Configuration {
+fn check_bad(text: &str, line_number: usize, why: &Expect) -> Configuration {
     let parsed = parse(FILE, text).unwrap();
     assert_eq!(parsed.bad_lines.len(), 1, "{:?}", parsed.bad_lines);
     assert_eq!(parsed.bad_lines[0].line_number, line_number);
-    assert!(
-        parsed.bad_lines[0].why.contains(why),
-        "{}",
-        parsed.bad_lines[0]
-    );
+    why.assert_eq(&parsed.bad_lines[0].why);
     parsed.value
 }
 
@@ -220,7 +218,7 @@ fn an_alternative_name_longer_than_an_interface_name_is_a_name() {
 #[test]
 fn a_bad_value_costs_itself_and_nothing_else() {
     let text = "iface vmbr0 inet static\n mtu big\n bridge-ports eno1\n";
-    let configuration = check_bad(text, 2, "not a number");
+    let configuration = check_bad(text, 2, &expect!["the MTU is not a number"]);
     let vmbr0 = configuration.interface("vmbr0").unwrap();
     assert_eq!(vmbr0.mtu_bytes, None);
     assert_eq!(vmbr0.bridge.as_ref().unwrap().ports, ["eno1"]);
@@ -228,29 +226,57 @@ fn a_bad_value_costs_itself_and_nothing_else() {
     let vids = check_bad(
         "iface b\n bridge-vids 2 9999 10-20,30\n",
         2,
-        "not a VLAN id",
+        &expect!["it is not a VLAN id: 1 to 4094"],
     );
     assert_eq!(vids.interface("b").unwrap().vids.len(), 3);
 
-    check_bad("iface b\n bridge-vids 20-10\n", 2, "ends before");
+    check_bad(
+        "iface b\n bridge-vids 20-10\n",
+        2,
+        &expect!["the range ends before it begins"],
+    );
     let commented = check_bad(
         "iface b\n bridge-ports en7 # uplink to sw 2\n",
         2,
-        "comment",
+        &expect!["a comment cannot follow a value: ifupdown reads it as part of the value"],
     );
     let bridge = commented.interface("b").unwrap().bridge.as_ref().unwrap();
     assert_eq!(bridge.ports, ["en7"]);
 
-    check_bad("iface b\n gateway\n", 2, "no value");
-    check_bad("iface b\n address ten\n", 2, "not an IP address");
-    check_bad("iface b.5000\n mtu 9000\n", 1, "VLAN id");
-    check_bad("auto\niface b\n", 1, "no argument");
-    check_bad("iface b\n%for i in range(9):\n", 2, "template");
+    check_bad(
+        "iface b\n gateway\n",
+        2,
+        &expect!["the option has no value"],
+    );
+    check_bad(
+        "iface b\n address ten\n",
+        2,
+        &expect!["it is not an IP address"],
+    );
+    check_bad(
+        "iface b.5000\n mtu 9000\n",
+        1,
+        &expect!["the number after the dot is not a VLAN id: 1 to 4094"],
+    );
+    check_bad(
+        "auto\niface b\n",
+        1,
+        &expect!["the keyword has no argument"],
+    );
+    check_bad(
+        "iface b\n%for i in range(9):\n",
+        2,
+        &expect!["it is for a template engine, which only ifupdown2 runs"],
+    );
 }
 
 #[test]
 fn options_behind_an_unreadable_head_are_given_to_nobody() {
-    let configuration = check_bad("iface a\n mtu 1500\niface\n mtu 9000\n", 3, "no argument");
+    let configuration = check_bad(
+        "iface a\n mtu 1500\niface\n mtu 9000\n",
+        3,
+        &expect!["the keyword has no argument"],
+    );
     assert_eq!(configuration.interface("a").unwrap().mtu_bytes, Some(1500));
     assert_eq!(configuration.interfaces.len(), 1);
 }

@@ -1,3 +1,5 @@
+use expect_test::{Expect, expect};
+
 use super::*;
 
 const HEALTHY: &str = include_str!("../../../fixtures/quorumtool/corosync-3.1.7-4-nodes.txt");
@@ -34,12 +36,12 @@ fn check_qdevice(row: &str, votes: u32, if_cast: Option<u32>, flags: Option<&str
 }
 
 #[track_caller]
-fn check_bad(text: &str, line_number: usize, why: &str) -> Corosync {
+fn check_bad(text: &str, line_number: usize, why: &Expect) -> Corosync {
     let parsed = parse(text).unwrap();
     assert_eq!(parsed.bad_lines.len(), 1, "{:?}", parsed.bad_lines);
     assert_eq!(parsed.bad_lines[0].line_number, line_number);
     let said = &parsed.bad_lines[0];
-    assert!(said.why.contains(why), "{said}");
+    why.assert_eq(&said.why);
     parsed.value
 }
 
@@ -273,7 +275,7 @@ fn a_bad_cell_costs_its_own_value_and_nothing_else() {
     let corosync = check_bad(
         "Nodeid Votes Qdevice Name\n5 10000000000000000000000 NW hana01\n6 1 NR hana02\n",
         2,
-        "vote count",
+        &expect!["the vote count is not a number"],
     );
     let rows = corosync.members.unwrap();
     assert_eq!(rows.len(), 2);
@@ -281,7 +283,11 @@ fn a_bad_cell_costs_its_own_value_and_nothing_else() {
     assert_eq!(rows[0].name.as_deref(), Some("hana01"));
     assert_eq!(rows[0].qdevice_flags.as_deref(), Some("NW"));
 
-    let corosync = check_bad("Expected votes:   many\nTotal votes: 4\n", 1, "vote count");
+    let corosync = check_bad(
+        "Expected votes:   many\nTotal votes: 4\n",
+        1,
+        &expect!["the vote count is not a number"],
+    );
     assert_eq!(
         (corosync.expected_votes, corosync.total_votes),
         (None, Some(4))
@@ -290,17 +296,49 @@ fn a_bad_cell_costs_its_own_value_and_nothing_else() {
 
 #[test]
 fn a_known_line_that_cannot_be_read_is_never_a_value() {
-    check_bad("Quorate:          Perhaps\n", 1, "neither Yes nor No");
-    check_bad("Quorate:\n", 1, "neither Yes nor No");
-    check_bad("Node ID: 4294967296\n", 1, "node id");
-    check_bad("Node ID: 0x\n", 1, "node id");
-    check_bad("Node ID: 0\n", 1, "never zero");
-    check_bad("Ring ID:\n", 1, "missing");
-    check_bad("Total votes: -1\n", 1, "vote count");
-    check_bad("Nodeid Votes Name\n99999999999 1 pve-01\n", 2, "node id");
-    check_bad("Nodeid Votes Name\nl 1 pve-01\n", 2, "node id");
-    check_bad("Nodeid Votes Name\n1\n", 2, "vote count");
-    check_bad("Nodeid Votes Name\n1 1 a\n1 1 b\n", 3, "a row already");
+    check_bad(
+        "Quorate:          Perhaps\n",
+        1,
+        &expect!["it is neither Yes nor No"],
+    );
+    check_bad("Quorate:\n", 1, &expect!["it is neither Yes nor No"]);
+    check_bad(
+        "Node ID: 4294967296\n",
+        1,
+        &expect!["the node id is not a number from 1 to 4294967295"],
+    );
+    check_bad(
+        "Node ID: 0x\n",
+        1,
+        &expect!["the node id is not a number from 1 to 4294967295"],
+    );
+    check_bad("Node ID: 0\n", 1, &expect!["a node id is never zero"]);
+    check_bad("Ring ID:\n", 1, &expect!["the value is missing"]);
+    check_bad(
+        "Total votes: -1\n",
+        1,
+        &expect!["the vote count is not a number"],
+    );
+    check_bad(
+        "Nodeid Votes Name\n99999999999 1 pve-01\n",
+        2,
+        &expect!["the node id is not a number from 1 to 4294967295"],
+    );
+    check_bad(
+        "Nodeid Votes Name\nl 1 pve-01\n",
+        2,
+        &expect!["the node id is not a number from 1 to 4294967295"],
+    );
+    check_bad(
+        "Nodeid Votes Name\n1\n",
+        2,
+        &expect!["the vote count is not a number"],
+    );
+    check_bad(
+        "Nodeid Votes Name\n1 1 a\n1 1 b\n",
+        3,
+        &expect!["the node has a row already"],
+    );
 }
 
 #[test]
