@@ -655,13 +655,13 @@ fn a_week_ends_with_one_message_also_when_all_was_well() {
     world.opens(3, "corosync-single-link", Thing::Cluster, Severity::Warning);
     world.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
     let week = &world.owed_since.last().unwrap().message;
-    let expect = "\
-        WEEKLY pve: 7 days: 1 alert, 1 short fault that ended by itself\n\
-        since: 2027-01-18 08:00:00 UTC\n\
-        quorum: OK, 8 of 8 votes, 5 needed, can lose 3 nodes\n\
-        note: weak point: corosync-single-link of the cluster\n\
-        note: ended by itself: bond0 of pve-02 has 1 of 2 ports";
-    assert_eq!(week.text(), expect);
+    expect![[r#"
+        WEEKLY pve: 7 days: 1 alert, 1 short fault that ended by itself
+        since: 2027-01-18 08:00:00 UTC
+        quorum: OK, 8 of 8 votes, 5 needed, can lose 3 nodes
+        note: weak point: corosync-single-link of the cluster
+        note: ended by itself: bond0 of pve-02 has 1 of 2 ports"#]]
+    .assert_eq(&week.text());
     // Nothing is said twice.
     world.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
     expect!["WEEKLY pve: all was well for 7 days"].assert_eq(&sentence(&world));

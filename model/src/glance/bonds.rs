@@ -154,13 +154,15 @@ fn rules<'a>(
 
 #[cfg(test)]
 mod tests {
+    use expect_test::{Expect, expect};
+
     use super::*;
     use crate::cluster::testing::{World, name, value};
     use facts::bond::MiiStatus;
     use facts::reading::Reading;
 
     #[track_caller]
-    fn check(world: &World, node: &str, expect: &str) {
+    fn check(world: &World, node: &str, expect: &Expect) {
         let found = crate::rule::findings(&world.scene());
         let node = &world.cluster.nodes[&name(node)];
         let said = match NodeBonds::from_node(node, &found, world.now) {
@@ -170,12 +172,12 @@ mod tests {
                 bonds.join("; ")
             }
         };
-        assert_eq!(said, expect);
+        expect.assert_eq(&said);
     }
 
     #[test]
     fn a_whole_bond_is_its_ports_and_its_mode() {
-        check(&World::healthy(), "pve-01", "bond0 2/2 802.3ad");
+        check(&World::healthy(), "pve-01", &expect!["bond0 2/2 802.3ad"]);
     }
 
     #[test]
@@ -185,14 +187,14 @@ mod tests {
             let ports = &mut value(&mut report.bonds)[0].slaves;
             ports[1].mii_status = Some(MiiStatus::Down);
         });
-        check(&world, "pve-01", "bond0 1/2 802.3ad: eno2 down");
+        check(&world, "pve-01", &expect!["bond0 1/2 802.3ad: eno2 down"]);
         world.edit("pve-01", |report| {
             value(&mut report.bonds)[0].slaves[0].mii_status = None;
         });
         check(
             &world,
             "pve-01",
-            "bond0 0/2 802.3ad: eno1 unknown, eno2 down",
+            &expect!["bond0 0/2 802.3ad: eno1 unknown, eno2 down"],
         );
     }
 
@@ -205,7 +207,7 @@ mod tests {
         check(
             &world,
             "pve-01",
-            "bond0 2/2 802.3ad: bond-aggregators-differ",
+            &expect!["bond0 2/2 802.3ad: bond-aggregators-differ"],
         );
     }
 
@@ -217,12 +219,16 @@ mod tests {
                 why: "permission denied".to_owned(),
             };
         });
-        check(&world, "pve-01", "unknown: permission denied");
+        check(&world, "pve-01", &expect!["unknown: permission denied"]);
         world.hearing("pve-02", Hearing::Silent);
-        check(&world, "pve-02", "unknown: the node does not report");
+        check(
+            &world,
+            "pve-02",
+            &expect!["unknown: the node does not report"],
+        );
         world.now.mono_ms += limit_ms(Family::Bonds) + 1;
-        check(&world, "pve-03", "unknown: last report too old");
+        check(&world, "pve-03", &expect!["unknown: last report too old"]);
         world.edit("pve-04", |report| report.bonds = Reading::Absent);
-        check(&world, "pve-04", "");
+        check(&world, "pve-04", &expect![""]);
     }
 }

@@ -67,7 +67,7 @@ fn unknown_switches_make_the_distance_an_upper_bound() {
             .clear()
     });
     let told = edge(&mut what_if(&world, &Site::default()));
-    assert_eq!(told.to_string(), "at most 1 (switches of 24 ports unknown)");
+    expect!["at most 1 (switches of 24 ports unknown)"].assert_eq(&told.to_string());
 }
 
 #[test]

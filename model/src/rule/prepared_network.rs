@@ -209,6 +209,8 @@ fn is_made(own: &Interface) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
     use crate::cluster::testing::{World, known, name};
     use facts::interfaces::{ConfBridge, Interfaces, VlanSpan};
@@ -255,17 +257,16 @@ mod tests {
         let same = judged(interface("vmbr0", &["10.0.0.2", "10.1.0.2"], "bond0", 30));
         assert_eq!(same, PreparedNetwork::default());
         let less = judged(interface("vmbr0", &["10.0.0.2"], "bond0", 29));
-        let changes = ["corosync link 1 loses its address", "vmbr0 loses VLAN 30"];
-        assert_eq!(
-            (less.changes, less.costs_a_link),
-            (changes.map(str::to_owned).to_vec(), true)
-        );
+        expect![[r#"
+            corosync link 1 loses its address
+            vmbr0 loses VLAN 30"#]]
+        .assert_eq(&less.changes.join("\n"));
+        assert!(less.costs_a_link);
         assert!(less.fatal.is_empty());
         let cut_off = judged(interface("vmbr0", &[], "enp9s0", 30));
-        let fatal = [
-            "it names ports that do not exist (enp9s0)",
-            "corosync loses the addresses of all its links",
-        ];
-        assert_eq!(cut_off.fatal, fatal);
+        expect![[r#"
+            it names ports that do not exist (enp9s0)
+            corosync loses the addresses of all its links"#]]
+        .assert_eq(&cut_off.fatal.join("\n"));
     }
 }
