@@ -4,6 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use expect_test::{Expect, expect};
+
 const EIGHT: &str = "../facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf";
 
 fn quorate(args: &[&str]) -> Output {
@@ -37,6 +39,16 @@ fn check_refused(args: &[&str], code: i32, says: &[&str]) {
         assert!(said.contains(words), "{words:?} is not in: {said}");
     }
     assert!(!said.contains("panicked"), "{said}");
+}
+
+/// The exit code and the first paragraph of the message, with FILE for the path behind `--config`.
+#[track_caller]
+fn check_error(args: &[&str], code: i32, expect: &Expect) {
+    let output = quorate(args);
+    let file = args.iter().skip_while(|arg| **arg != "--config").nth(1);
+    let said = err(&output).replace(file.unwrap(), "FILE");
+    assert_eq!(output.status.code(), Some(code), "{said}");
+    expect.assert_eq(said.trim_end().split("\n\n").next().unwrap());
 }
 
 fn conf_with(dir: &Path, quorum: &str) -> String {
@@ -107,7 +119,7 @@ fn the_table_says_why_a_partition_is_not_quorate() {
     let output = quorate(&["simulate", "--config", EIGHT, "--split", "1,2,3,4/5,6,7,8"]);
     assert_eq!(output.status.code(), Some(0));
     let table = out(&output);
-    expect_test::expect![[r#"
+    expect![[r#"
         lab: 8 nodes (1 pve-01, 2 pve-02, 3 pve-03, 4 pve-04, 5 pve-05, 6 pve-06, 7 pve-07, 8 pve-08); 8 votes in all
 
         start
@@ -163,30 +175,34 @@ fn the_window_of_last_man_standing_passes_between_steps_unless_they_are_fast() {
 fn exit_3_when_there_is_no_answer() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path().display().to_string();
-    check_refused(
+    check_error(
         &["simulate", "--config", "/no/such/file"],
         3,
-        &["/no/such/file", "no such file"],
+        &expect!["error: FILE cannot be read: there is no such file"],
     );
-    check_refused(
+    check_error(
         &["simulate", "--config", &here],
         3,
-        &["is a directory", "corosync.conf"],
+        &expect![
+            "error: FILE cannot be read: it is a directory; name the file in it, as in DIR/corosync.conf"
+        ],
     );
-    check_refused(
+    check_error(
         &["simulate", "--config", EIGHT, "--down", "9"],
         3,
-        &["no node 9", "1, 2, 3"],
+        &expect![
+            "error: --down 9: there is no node 9 in the nodelist; it has 1, 2, 3, 4, 5, 6, 7, 8"
+        ],
     );
     check_refused(
         &["simulate", "--config", EIGHT, "--down", "pve-09"],
         3,
         &["\"pve-09\"", "pve-01 (1)"],
     );
-    check_refused(
+    check_error(
         &["simulate", "--config", EIGHT, "--qdevice", "on"],
         3,
-        &["no qdevice"],
+        &expect!["error: --qdevice on: there is no qdevice in the configuration"],
     );
     let two = conf_with(
         dir.path(),
@@ -198,24 +214,28 @@ fn exit_3_when_there_is_no_answer() {
         &["two_node", "quorum.device"],
     );
     let word = conf_with(dir.path(), "  two_node: yes\n");
-    check_refused(
+    check_error(
         &["simulate", "--config", &word],
         3,
-        &["line 21", "two_node: yes", "0 or 1"],
+        &expect![[
+            r#"error: corosync would refuse FILE: line 21: cannot read "  two_node: yes": corosync takes only 0 or 1 here"#
+        ]],
     );
     let empty = dir.path().join("empty");
     std::fs::write(&empty, "").unwrap();
-    check_refused(
+    check_error(
         &["simulate", "--config", &empty.display().to_string()],
         3,
-        &["it is empty"],
+        &expect!["error: FILE is not a valid corosync.conf: it is empty"],
     );
     // Bytes that are no text at all.
     std::fs::write(&empty, [0u8, 159, 146, 150, b'\n', 255]).unwrap();
-    check_refused(
+    check_error(
         &["simulate", "--config", &empty.display().to_string()],
         3,
-        &["not a valid corosync.conf"],
+        &expect![[
+            r#"error: FILE is not a valid corosync.conf: unknown format; it begins with "\0���""#
+        ]],
     );
 }
 
@@ -250,32 +270,38 @@ fn exit_64_for_wrong_usage() {
         &["--dwon", "--down"],
     );
     check_refused(&["simulate", "--config", EIGHT, "--down"], 64, &["--down"]);
-    check_refused(
+    check_error(
         &["simulate", "--config", EIGHT, "--down", ""],
         64,
-        &["names no node"],
+        &expect![[
+            r#"error: --down: "" names no node: write ids with commas between them, as in 1,2,3"#
+        ]],
     );
-    check_refused(
+    check_error(
         &["simulate", "--config", EIGHT, "--down", "0"],
         64,
-        &["\"0\" is not a node id"],
+        &expect![[
+            r#"error: --down 0: "0" is not a node id: a whole number from 1 to 4294967295; of several, each is written out, as in 1,2,3"#
+        ]],
     );
     check_refused(
         &["simulate", "--config", EIGHT, "--split", "1,2"],
         64,
         &["1,2/3,4"],
     );
-    check_refused(
+    check_error(
         &["simulate", "--config", EIGHT, "--expected", "1=many"],
         64,
-        &["number of votes"],
+        &expect![[r#"error: --expected 1=many: "many" is not a number of votes"#]],
     );
     check_refused(&["explode"], 64, &["explode"]);
     // Before the file is even looked for.
-    check_refused(
+    check_error(
         &["simulate", "--config", "/no/such/file", "--split", "1"],
         64,
-        &["not a split"],
+        &expect![[
+            r#"error: --split 1: "1" is not a split: write groups of node ids with '/' between them, as in 1,2/3,4"#
+        ]],
     );
 }
 

@@ -340,7 +340,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[track_caller]
-fn check_no_answer(output: &Output, says: &[&str]) {
+fn check_no_answer(output: &Output, says: &[&str]) -> String {
     let said = text(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{said}");
     assert_eq!(text(&output.stdout), "");
@@ -349,6 +349,7 @@ fn check_no_answer(output: &Output, says: &[&str]) {
     for words in says {
         assert!(said.contains(words), "{words:?} is not in: {said}");
     }
+    said.trim_end().to_owned()
 }
 
 #[test]
@@ -462,18 +463,15 @@ fn a_file_that_is_none_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let file = write(dir.path(), "{\"addresses\": 5}", 0o600);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
-    check_no_answer(
-        &output,
-        &[
-            "identity.json is not an operator's file",
-            "line 1 column 15",
-        ],
-    );
+    let said = check_no_answer(&output, &["line 1 column 15"]);
+    expect!["error: FILE is not an operator's file: invalid type: integer `5`, expected a sequence at line 1 column 15"].assert_eq(&said.replace(file.to_str().unwrap(), "FILE"));
     let whole =
         json!({"addresses": ["x:1"], "certificate_pem": "", "key_pem": "", "trust_pem": ""});
     let file = write(dir.path(), &whole.to_string(), 0o600);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
-    check_no_answer(&output, &["certificate_pem cannot be used"]);
+    let said = check_no_answer(&output, &["certificate_pem"]);
+    expect!["error: FILE: certificate_pem cannot be used: no items found"]
+        .assert_eq(&said.replace(file.to_str().unwrap(), "FILE"));
 }
 
 #[test]
@@ -487,23 +485,14 @@ fn a_collector_that_is_not_there_and_one_of_another_ca_give_no_answer() {
     let file = identity(dir.path(), &[nobody.to_string()], &own, &own);
     let file = file.to_str().unwrap();
     let output = quorate(dir.path(), &["--identity", file]);
-    check_no_answer(
-        &output,
-        &[
-            "cannot reach Quorate's server",
-            &nobody.to_string(),
-            "refused",
-        ],
-    );
+    let said = check_no_answer(&output, &["refused"]);
+    expect!["error: cannot reach Quorate's server (the collector): no connection to ADDRESS: Connection refused (os error 111). Check the address, and run `systemctl status quorate-collector` on that machine"].assert_eq(&said.replace(&nobody.to_string(), "ADDRESS"));
     let impostor = serve(&foreign).to_string();
     let output = quorate(dir.path(), &["--identity", file, "--collector", &impostor]);
-    check_no_answer(
-        &output,
-        &[
-            "cannot reach Quorate's server",
-            &impostor,
-            "invalid peer certificate",
-        ],
+    let other = check_no_answer(&output, &[&impostor, "invalid peer certificate"]);
+    assert_eq!(
+        other.split(&impostor).next(),
+        said.split(&nobody.to_string()).next()
     );
 }
 
@@ -514,7 +503,10 @@ fn a_certificate_that_the_collector_does_not_take_gives_no_answer() {
     let address = serve(&foreign).to_string();
     let file = identity(dir.path(), std::slice::from_ref(&address), &own, &foreign);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
-    check_no_answer(&output, &["cannot reach Quorate's server", &address]);
+    let said = check_no_answer(&output, &[&address]);
+    // The cause depends on which end closes first.
+    expect!["cannot reach Quorate's server (the collector)"]
+        .assert_eq(said.split(": ").nth(1).unwrap());
 }
 
 #[test]
@@ -522,10 +514,13 @@ fn an_unknown_cluster_and_a_refusal_are_no_answer() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
-    let file = identity(dir.path(), &[address], &ca, &ca);
+    let file = identity(dir.path(), std::slice::from_ref(&address), &ca, &ca);
     let file = file.to_str().unwrap();
     let output = quorate(dir.path(), &["--identity", file, "--cluster", "pev"]);
-    check_no_answer(&output, &["no cluster \"pev\"", "quorate status"]);
+    expect![[
+        r#"error: the collector at ADDRESS knows no cluster "pev"; `quorate status` shows all"#
+    ]]
+    .assert_eq(&check_no_answer(&output, &["pev", "quorate status"]).replace(&address, "ADDRESS"));
     let output = quorate(dir.path(), &["--identity", file, "--cluster", "other"]);
     check_no_answer(&output, &["another cluster"]);
 }
@@ -580,20 +575,25 @@ fn an_incident_is_opened_up_by_its_number_and_one_that_is_not_there_is_no_answer
         run(dir.path(), &words)
     };
     let shown = text(&asked(&["#7"]).stdout);
-    assert!(
-        shown.starts_with("#7 critical: what is wrong in 7\n"),
-        "{shown}"
-    );
-    assert!(
-        shown.contains("\nEffects\n  #8 warning: what is wrong in 8"),
-        "{shown}"
-    );
+    expect![[r#"
+        #7 critical: what is wrong in 7
+          since 1970-01-01 00:00:00
+          found by the rule bond-degraded: `quorate explain bond-degraded` says what it means
+
+        What to do
+          Look at the cable.
+
+        Effects
+          #8 warning: what is wrong in 8
+    "#]]
+    .assert_eq(&shown);
     let answer: Value = serde_json::from_slice(&asked(&["7", "--json"]).stdout).unwrap();
     assert_eq!(
         answer["clusters"][0]["incidents"].as_array().unwrap().len(),
         2
     );
-    check_no_answer(&asked(&["9"]), &["no incident #9", "#7, #8"]);
+    expect!["error: there is no incident #9, or it ended long ago; open incidents: #7, #8"]
+        .assert_eq(&check_no_answer(&asked(&["9"]), &["#9", "#7, #8"]));
     assert_eq!(asked(&["seven"]).status.code(), Some(64));
 }
 

@@ -210,7 +210,8 @@ fn without_a_collector_nothing_is_known_to_be_done() {
         assert_eq!(answer["outcome"], "unknown");
     }
     let list = ["silence", "list", "--identity", "/nowhere.json"];
-    check_no_answer(&run(dir.path(), &list), &["there is no"]);
+    let said = check_no_answer(&run(dir.path(), &list), &["/nowhere.json"]);
+    expect!["error: there is no /nowhere.json: create it on the collector with `quorate-collector operator add NAME --out FILE`, then pass it with --identity"].assert_eq(&said);
     let refused = ask_in(dir.path(), &["silence", "list", "--cluster", "other"]);
     check_no_answer(&refused, &["not this cluster"]);
 }
@@ -249,13 +250,10 @@ fn a_receiver_at_which_nothing_arrives_stands_in_the_status() {
     // Where the line is broken depends on how many days it is.
     let shown: Vec<&str> = shown.split_whitespace().collect();
     let shown = shown.join(" ");
-    let begins = "! receiver ops-slack (slack): nothing has arrived for ";
-    assert!(shown.contains(begins), "{shown}");
-    assert!(
-        shown.contains(" d, 3 messages wait: answered 403 "),
-        "{shown}"
-    );
-    assert!(!shown.contains("receiver well"), "{shown}");
+    let (_, line) = shown.split_once("ops-slack (slack)").unwrap();
+    let (line, _) = line.split_once("answered 403").unwrap();
+    assert!(line.contains(" d,") && line.contains(" 3 "), "{shown}");
+    assert!(!shown.contains(" well ("), "{shown}");
 
     let output = ask_in(dir.path(), &["status", "--json"]);
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap();

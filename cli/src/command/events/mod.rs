@@ -218,6 +218,8 @@ fn without_long_numbers(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -248,7 +250,11 @@ mod tests {
             .lines()
             .map(|line| line.split("pmxcfs").nth(1).unwrap().trim())
             .collect();
-        let often = "RRD update failed at 1800000999 (1000 times)";
-        assert_eq!(lines, ["node 3 left", often, "#7 is over", "#7 is over"]);
+        expect![[r#"
+            node 3 left
+            RRD update failed at 1800000999 (1000 times)
+            #7 is over
+            #7 is over"#]]
+        .assert_eq(&lines.join("\n"));
     }
 }

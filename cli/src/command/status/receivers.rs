@@ -71,6 +71,8 @@ fn line(one: &v1::Receiver, now: Timestamp) -> String {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -93,19 +95,14 @@ mod tests {
             ],
             given_up: Some(0),
         });
-        assert_eq!(
-            failing(Some(&told), now),
-            [
-                "receiver ops-slack (slack): nothing has arrived for 12 min, 3 messages wait: answered 403",
-                "receiver other (slack): nothing has arrived for 12 min, 1 message waits",
-                "receiver ahead (slack): nothing has arrived for 0 s, an unknown number of messages waits: a\\nb",
-            ]
-        );
+        expect![[r#"
+            receiver ops-slack (slack): nothing has arrived for 12 min, 3 messages wait: answered 403
+            receiver other (slack): nothing has arrived for 12 min, 1 message waits
+            receiver ahead (slack): nothing has arrived for 0 s, an unknown number of messages waits: a\nb"#]].assert_eq(&failing(Some(&told), now).join("\n"));
         assert_eq!(failing(Some(&ReceiverStates::NotTold), now), [""; 0]);
         assert_eq!(failing(None, now), [""; 0]);
         let why = "it ended".to_owned();
         let lines = failing(Some(&ReceiverStates::Unknown { why }), now);
-        expect_test::expect!["cannot tell if alerts are delivered: it ended"]
-            .assert_eq(&lines.join("\n"));
+        expect!["cannot tell if alerts are delivered: it ended"].assert_eq(&lines.join("\n"));
     }
 }
