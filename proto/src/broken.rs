@@ -32,34 +32,36 @@ impl BrokenOff {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[derive(Debug, thiserror::Error)]
     #[error("h2 protocol error: error reading a body from connection")]
     struct Http(#[source] Option<io::Error>);
 
-    #[track_caller]
-    fn check(status: &Status, expect: Option<&str>) {
-        let said = BrokenOff::from_status(status).map(|broken| broken.to_string());
-        assert_eq!(said.as_deref(), expect);
+    fn said(status: &Status) -> Option<String> {
+        BrokenOff::from_status(status).map(|broken| broken.to_string())
     }
 
     #[test]
     fn a_connection_that_broke_is_said_without_a_word_of_http() {
         let reset = io::Error::from_raw_os_error(104);
-        check(
-            &Status::from_error(Box::new(Http(Some(reset)))),
-            Some("the connection was lost: Connection reset by peer (os error 104)"),
-        );
-        check(
-            &Status::from_error(Box::new(Http(None))),
-            Some("the connection was lost"),
-        );
+        let broken = |cause| said(&Status::from_error(Box::new(Http(cause)))).unwrap();
+        expect!["the connection was lost: Connection reset by peer (os error 104)"]
+            .assert_eq(&broken(Some(reset)));
+        expect!["the connection was lost"].assert_eq(&broken(None));
     }
 
     #[test]
     fn what_the_other_end_said_is_no_broken_connection() {
-        check(&Status::unavailable("the collector is stopping"), None);
-        check(&Status::internal("failed to decode Protobuf message"), None);
+        assert_eq!(
+            said(&Status::unavailable("the collector is stopping")),
+            None
+        );
+        assert_eq!(
+            said(&Status::internal("failed to decode Protobuf message")),
+            None
+        );
     }
 }

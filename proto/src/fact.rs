@@ -179,20 +179,25 @@ mod tests {
     fn nonsense_is_refused_by_name() {
         let error =
             ReadFact::try_from(wire(v1::Family::Bonds.into(), r#"[{"name": 7}]"#)).unwrap_err();
-        assert_eq!(error.to_string(), "bonds is not understood");
+        assert!(matches!(
+            error,
+            BadFact::Value {
+                family: Family::Bonds,
+                ..
+            }
+        ));
         let why = error.source().unwrap().to_string();
         assert!(why.starts_with("[0].name: invalid type"), "{why}");
         let error = ReadFact::try_from(wire(99, "[]")).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "the family 99 of facts is not known here"
-        );
+        assert!(matches!(error, BadFact::UnknownFamily { number: 99 }));
         let mut empty = wire(v1::Family::Bonds.into(), "[]");
         empty.state = None;
         let error = ReadFact::try_from(empty).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "bonds: neither known nor failed nor absent"
-        );
+        assert!(matches!(
+            error,
+            BadFact::NoState {
+                family: Family::Bonds
+            }
+        ));
     }
 }

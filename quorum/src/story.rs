@@ -153,6 +153,8 @@ impl fmt::Display for Ids<'_> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+
     use super::*;
 
     #[test]
@@ -177,18 +179,26 @@ mod tests {
 
     #[test]
     fn words_that_tell_no_event_say_what_would() {
-        for (words, says) in [
-            ("down", "names no node"),
-            ("down 0", "\"0\" is not a node id"),
-            ("down x", "\"x\" is not a node id"),
-            ("split 1,2", "is not a split"),
-            ("split 1,2/", "names no node"),
-            ("expected 1 many", "is not a number of votes"),
-            ("explode", "is not an event"),
-            ("join 1", "is not an event"),
-        ] {
-            let error = words.parse::<Event>().unwrap_err().to_string();
-            assert!(error.contains(says), "{words}: {error}");
-        }
+        let wrong = [
+            "down",
+            "down 0",
+            "down x",
+            "split 1,2",
+            "split 1,2/",
+            "expected 1 many",
+            "explode",
+            "join 1",
+        ];
+        let said = wrong.map(|words| format!("{words}: {}\n", words.parse::<Event>().unwrap_err()));
+        expect![[r#"
+            down: "" names no node: write ids with commas between them, as in 1,2,3
+            down 0: "0" is not a node id: a whole number from 1 to 4294967295; of several, each is written out, as in 1,2,3
+            down x: "x" is not a node id: a whole number from 1 to 4294967295; of several, each is written out, as in 1,2,3
+            split 1,2: "1,2" is not a split: write groups of node ids with '/' between them, as in 1,2/3,4
+            split 1,2/: "" names no node: write ids with commas between them, as in 1,2,3
+            expected 1 many: "many" is not a number of votes
+            explode: "explode" is not an event: down IDS, leave IDS, up IDS, split IDS/IDS, join, reform ID, qdevice on|off|IDS, expected ID VOTES, cancel-wait-for-all ID, window
+            join 1: "join 1" is not an event: down IDS, leave IDS, up IDS, split IDS/IDS, join, reform ID, qdevice on|off|IDS, expected ID VOTES, cancel-wait-for-all ID, window
+        "#]].assert_eq(&said.concat());
     }
 }

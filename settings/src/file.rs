@@ -85,6 +85,8 @@ fn text_of(path: &Path) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::{Expect, expect};
+
     use super::*;
 
     mod program {
@@ -110,38 +112,36 @@ mod tests {
     use program::Config;
 
     #[track_caller]
-    fn check(text: &str, expect: &[&str]) {
+    fn check(text: &str, expect: &Expect) {
         let said = match parse::<Config>(Path::new("x.toml"), text) {
             Ok(_) => String::new(),
             Err(error) => error.to_string(),
         };
-        let said: Vec<&str> = said.lines().collect();
-        assert_eq!(said, expect);
+        expect.assert_eq(&said);
     }
 
     #[test]
     fn what_contradicts_is_told_with_the_line_of_its_key_wherever_its_name_stands_else() {
-        check("[deep]\nb = '/b'\n", &[]);
+        check("[deep]\nb = '/b'\n", &expect![""]);
         let text = "# deep.b, and b\na = '/a'\n[deep] # b\nb = '/b'\n";
-        check(text, &["x.toml:4: `deep.b` does not go with `a`"]);
+        check(text, &expect!["x.toml:4: `deep.b` does not go with `a`"]);
     }
 
     #[test]
     fn a_key_in_the_wrong_table_and_a_table_that_is_none_are_named() {
-        let nearest = |key: &str, known: &str| {
-            format!("unknown key `{key}`; did you mean `{known}`? Known keys: a, deep.b")
-        };
-        check("b = 1", &[&format!("x.toml:1: {}", nearest("b", "a"))]);
+        check(
+            "b = 1",
+            &expect!["x.toml:1: unknown key `b`; did you mean `a`? Known keys: a, deep.b"],
+        );
         check(
             "deep = 1",
-            &["x.toml:1: `deep` is a table: write [deep] and its keys below it"],
+            &expect!["x.toml:1: `deep` is a table: write [deep] and its keys below it"],
         );
         check(
             "a = 1\n[dep]\nb = 1\n",
-            &[
-                "x.toml:1: `a` must be an absolute path in quotes, and is a number",
-                &format!("x.toml:2: {}", nearest("dep", "a")),
-            ],
+            &expect![[r#"
+            x.toml:1: `a` must be an absolute path in quotes, and is a number
+            x.toml:2: unknown key `dep`; did you mean `a`? Known keys: a, deep.b"#]],
         );
     }
 
@@ -194,42 +194,39 @@ mod tests {
         assert_eq!((good.rows.len(), good.deep_rows.len()), (2, 1));
         assert_eq!(good.inner.path.as_deref(), Some(Path::new("/i")));
         assert_eq!(good.rows[1].path.as_deref(), Some(Path::new("/b")));
-        let check = |text: &str, expect: &[&str]| {
+        let check = |text: &str, expect: &Expect| {
             let said = read(text).unwrap_err().to_string();
-            assert_eq!(said.lines().collect::<Vec<_>>(), expect);
+            expect.assert_eq(&said);
         };
         check(
             "[[row]]\npath = '/a'\n\n[[row]]\n# nothing\n\n[[row]]\npath = '/a'\npaht = 1\n[[row]]\npath = 3\n[[rows]]\n",
-            &[
-                "x.toml:4: `row.path` is missing",
-                "x.toml:8: `row.path` stands twice",
-                "x.toml:9: unknown key `row.paht`; did you mean `row.path`? Known keys: path",
-                "x.toml:11: `row.path` must be an absolute path in quotes, and is a number",
-                "x.toml:12: unknown key `rows`; did you mean `row`? Known keys: a, [inner], [[row]], \
-                 [[deep.row]]",
-            ],
+            &expect![[r#"
+                x.toml:4: `row.path` is missing
+                x.toml:8: `row.path` stands twice
+                x.toml:9: unknown key `row.paht`; did you mean `row.path`? Known keys: path
+                x.toml:11: `row.path` must be an absolute path in quotes, and is a number
+                x.toml:12: unknown key `rows`; did you mean `row`? Known keys: a, [inner], [[row]], [[deep.row]]"#]],
         );
         check(
             "deep = 1\n",
-            &["x.toml:1: `deep` is a table: write [deep] and its keys below it"],
+            &expect!["x.toml:1: `deep` is a table: write [deep] and its keys below it"],
         );
         check(
             "inner = 1\nrow = 2\n",
-            &[
-                "x.toml:1: `inner` is a table: write [inner] and its keys below it",
-                "x.toml:2: `row` is a list of tables: write [[row]] and its keys below it, once for each",
-            ],
+            &expect![[r#"
+            x.toml:1: `inner` is a table: write [inner] and its keys below it
+            x.toml:2: `row` is a list of tables: write [[row]] and its keys below it, once for each"#]],
         );
         check(
             "row = [1]\n",
-            &[
-                "x.toml:1: `row` is a list of tables: write [[row]] and its keys below it, once for each",
+            &expect![
+                "x.toml:1: `row` is a list of tables: write [[row]] and its keys below it, once for each"
             ],
         );
         check(
             "[row]\npath = '/a'\n",
-            &[
-                "x.toml:1: `row` is a list of tables: write [[row]] and its keys below it, once for each",
+            &expect![
+                "x.toml:1: `row` is a list of tables: write [[row]] and its keys below it, once for each"
             ],
         );
     }
@@ -241,11 +238,11 @@ mod tests {
             Err(SettingsError::Read { source, .. }) => source.to_string(),
             other => panic!("{other:?}"),
         };
-        assert_eq!(why(dir.path()), "it is not a regular file");
+        expect!["it is not a regular file"].assert_eq(&why(dir.path()));
         let file = dir.path().join("x.toml");
         std::fs::write(&file, vec![b'#'; (1 << 20) + 1]).unwrap();
-        assert_eq!(why(&file), "it is larger than 1024 KiB");
+        expect!["it is larger than 1024 KiB"].assert_eq(&why(&file));
         std::fs::write(&file, b"#\n\n\xff").unwrap();
-        assert_eq!(why(&file), "line 3 is not UTF-8");
+        expect!["line 3 is not UTF-8"].assert_eq(&why(&file));
     }
 }
