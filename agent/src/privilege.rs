@@ -6,11 +6,12 @@
 
 use caps::errors::CapsError;
 use caps::{CapSet, Capability};
+use facts::text::error_chain;
 use nix::errno::Errno;
 use nix::sys::prctl::set_no_new_privs;
 use nix::unistd::{Gid, geteuid, getgroups, setgroups};
 
-use crate::host::{Host, error_chain};
+use crate::host::Host;
 
 const KEPT: Capability = Capability::CAP_NET_ADMIN;
 

@@ -10,11 +10,12 @@ use facts::name::NodeName;
 use facts::parse::ceph;
 use facts::reading::NO_ANSWER;
 use facts::report::Family;
+use facts::text::error_chain;
 use proto::v1;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::host::{CephOutput, Host, Timeouts, error_chain};
+use crate::host::{CephOutput, Host, Timeouts};
 use crate::identity::machine::announced_by;
 use crate::latest_facts::LatestFacts;
 use crate::source::pve_version::CounterChecks;

@@ -7,9 +7,10 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use facts::report::NodeReport;
+use facts::text::error_chain;
 
 use crate::exit::{NO_ANSWER, complain_of_output, print_error};
-use crate::host::{Host, Timeouts, error_chain};
+use crate::host::{Host, Timeouts};
 use crate::json_text::json_text;
 use crate::source;
 

@@ -8,12 +8,13 @@ use std::time::Instant;
 use anstyle::Style;
 use facts::change::Change;
 use facts::report::NodeReport;
+use facts::text::error_chain;
 use jiff::tz::TimeZone;
 use serde::Serialize;
 
 use crate::config::Config;
 use crate::exit::{NO_ANSWER, complain_of_output, print_error};
-use crate::host::{Timeouts, error_chain};
+use crate::host::Timeouts;
 use crate::journal::Start;
 use crate::json_text::printable;
 use crate::run::{Hub, Limits, SourceSet, SourceSetOptions, TimedChange};

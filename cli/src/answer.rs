@@ -4,6 +4,7 @@ use std::error::Error;
 use std::io::ErrorKind;
 use std::process::ExitCode;
 
+use facts::text::error_chain;
 pub(crate) use proto::json::to_line;
 use serde::Serialize;
 
@@ -20,7 +21,7 @@ pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCod
         Ok(text) if printed(&text) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::from(exit::UNKNOWN),
         Err(error) => {
-            let why = terminal::with_causes(&error);
+            let why = error_chain(&error);
             terminal::print_error(&why);
             if is_json {
                 let _ = terminal::print(&to_line(&ErrorJson { error: &why }));

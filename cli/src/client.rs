@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::text::error_chain;
 use proto::dial::DialError;
 use proto::tls::{self, TlsError};
 use proto::v1;
@@ -180,7 +181,7 @@ fn listed(paths: &[PathBuf]) -> String {
 fn because(tried: &[AddressError]) -> String {
     let each: Vec<String> = tried
         .iter()
-        .map(|missed| terminal::foreign(&terminal::with_causes(missed)))
+        .map(|missed| terminal::foreign(&error_chain(missed)))
         .collect();
     each.join("; ")
 }

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use facts::text::error_chain;
 use proto::v1;
 use serde::Serialize;
 
@@ -51,7 +52,7 @@ fn render(answer: &v1::AlertAnswer, width: Option<usize>) -> String {
 }
 
 fn unknown(error: &ClientError, is_json: bool) -> String {
-    let why = terminal::foreign(&terminal::with_causes(error));
+    let why = terminal::foreign(&error_chain(error));
     if is_json {
         return answer::to_line(&UnknownOutcomeJson {
             outcome: "unknown",

@@ -32,21 +32,6 @@ pub(crate) fn width() -> Option<usize> {
     Some(usize::from(columns).max(NARROWEST))
 }
 
-/// An error with all its causes, in one line.
-pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let said = error.to_string();
-        // Some libraries print their cause themselves, and tonic's own words say nothing.
-        if !text.ends_with(&said) && said != "transport error" {
-            text = format!("{text}: {said}");
-        }
-        cause = error.source();
-    }
-    text
-}
-
 /// Words that came over the wire: none of them moves the cursor or colours the screen.
 pub(crate) fn foreign(text: &str) -> String {
     let escaped = |letter: char| {

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use facts::text::error_chain;
 use model::gate::{ReasonKind, Verdict};
 use proto::v1;
 
@@ -19,7 +20,7 @@ pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
 }
 
 pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
-    let why = terminal::foreign(&terminal::with_causes(error));
+    let why = terminal::foreign(&error_chain(error));
     let verdict = Verdict::unknown(ReasonKind::NothingKnown, why, String::new());
     if is_json {
         return answer::to_line(&verdict);

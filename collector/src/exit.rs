@@ -1,6 +1,5 @@
 //! How the program ends: exit codes, and errors in words.
 
-use std::error::Error;
 use std::fmt::Display;
 use std::io::{self, Write as _};
 
@@ -16,18 +15,6 @@ pub(crate) const EXIT_CODES: &str = "Exit codes:
    0  success; for `run`: it was stopped by a signal
    3  failure, or no answer
   64  wrong usage";
-
-/// An error with all that it comes from.
-pub(crate) fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(deeper) = source {
-        text.push_str(": ");
-        text.push_str(&deeper.to_string());
-        source = deeper.source();
-    }
-    text
-}
 
 /// Says an error on standard error.
 pub(crate) fn print_error(why: impl Display) {

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use rusqlite::Connection;
 use tokio::sync::watch;
@@ -12,7 +13,6 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::access::refusal::{RefusalReason, Refusals};
-use crate::exit::chain;
 use crate::identity::audit::AuditEntry;
 use crate::identity::ca::SERVER_LIFETIME;
 use crate::identity::{Identities, IdentityError};
@@ -80,7 +80,7 @@ impl IdentityWatch {
             if let Err(error) = &looked
                 && !seen.is_failing
             {
-                tracing::error!("cannot watch identity.db: {}", chain(error));
+                tracing::error!("cannot watch identity.db: {}", error_chain(error));
             }
             seen.is_failing = looked.is_err();
         }

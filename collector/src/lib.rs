@@ -30,9 +30,10 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, Parser, Subcommand};
+use facts::text::error_chain;
 
 use command::{alert_test, check_config, init, key, node, operator, run, token};
-use exit::{NO_ANSWER, USAGE, chain, print_error};
+use exit::{NO_ANSWER, USAGE, print_error};
 
 pub use command::run::RELOADED;
 pub use identity_watch::CONNECTION_CLOSED;
@@ -106,7 +107,7 @@ pub fn main() -> ExitCode {
     match done {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => {
-            print_error(chain(error.as_ref()));
+            print_error(error_chain(error.as_ref()));
             ExitCode::from(NO_ANSWER)
         }
         Err(_) => {

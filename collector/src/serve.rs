@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::text::error_chain;
 use proto::tls::TlsError;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -16,7 +17,6 @@ use crate::access::refusal::Refusals;
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
 use crate::authority::Duty;
 use crate::clusters::keepers::Keepers;
-use crate::exit::chain;
 use crate::identity::{Identities, IdentityError};
 use crate::identity_watch::IdentityWatch;
 use crate::services::enrol::Enrol;
@@ -273,7 +273,7 @@ impl Enrolment {
             .serve_with_incoming(incoming)
             .await;
         if let Err(error) = answered {
-            tracing::error!("enrolment has ended: {}", chain(&error));
+            tracing::error!("enrolment has ended: {}", error_chain(&error));
         }
     }
 }

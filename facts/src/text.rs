@@ -16,6 +16,19 @@ const MAX_WHY_CHARS: usize = 400;
 /// Stands in a fact where a text holds a secret: a report travels, and a key must not.
 pub const SECRET: &str = "(secret)";
 
+/// An error with its causes in one line, each said once.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    for cause in std::iter::successors(error.source(), |cause| cause.source()) {
+        let cause = cause.to_string();
+        // Some libraries print their cause themselves, and tonic's own words say nothing.
+        if !text.ends_with(&cause) && cause != "transport error" {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
+}
+
 /// Whether a letter makes a screen do things, or shows the text around it in another way than it is written: control characters,
 /// and what turns the direction of writing or cannot be seen. What others wrote is shown without them.
 pub fn is_unprintable(letter: char) -> bool {

@@ -7,11 +7,12 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::exit::{NO_ANSWER, complain_of_output, print_error};
-use crate::host::{Host, HostError, Timeouts, error_chain};
+use crate::host::{Host, HostError, Timeouts};
 use crate::secret::{NEVER_READ, cleaned, is_secret_file};
 use crate::source;
 

@@ -1,4 +1,5 @@
 use expect_test::{Expect, expect};
+use facts::text::error_chain;
 use settings::Settings as _;
 
 use super::*;
@@ -128,7 +129,7 @@ fn the_default_file_need_not_be_there_but_a_named_one_must() {
     assert!(Config::read(Some(dir.path())).is_err());
     std::fs::write(&named, b"socket = '/a'\nstate_dir = '\xff'\n").unwrap();
     let error = Config::read(Some(&named)).unwrap_err();
-    let said = crate::host::error_chain(&error);
+    let said = error_chain(&error);
     expect!["cannot read the configuration FILE: line 2 is not UTF-8"]
         .assert_eq(&said.replace(named.to_str().unwrap(), "FILE"));
     std::fs::write(&named, "socket = '/a'\n").unwrap();

@@ -13,6 +13,7 @@ use std::time::Duration;
 use facts::cmap::Cmap;
 use facts::corosync::Corosync;
 use facts::reading::{Problem, Reading};
+use facts::text::error_chain;
 use jiff::Timestamp;
 use rust_corosync::{CsError, DispatchFlags, NodeId, TrackFlags, cfg, cmap, quorum, votequorum};
 
@@ -21,7 +22,7 @@ use super::keys::{Keys, MapPart, Maps, PeerLink, retry_while_busy};
 use super::links::{self, PeerLinks};
 use super::map;
 use super::votes;
-use crate::host::{Host, error_chain};
+use crate::host::Host;
 
 /// How long, in looks, the first word on the membership is waited for; it comes with the answer to the request.
 const FIRST_LOOKS: u32 = 100;

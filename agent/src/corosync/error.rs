@@ -1,8 +1,9 @@
 //! Why corosync does not answer, in words.
 
+use facts::text::error_chain;
 use rust_corosync::CsError;
 
-use crate::host::{Host, error_chain};
+use crate::host::Host;
 
 /// The configuration without which a node has no corosync.
 const CONF: &str = "etc/corosync/corosync.conf";

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::reading::NO_ANSWER;
+use facts::text::error_chain;
 use jiff::Timestamp;
 
 pub(crate) use command::HostCommand;
@@ -477,22 +478,6 @@ fn written_at(full: &Path) -> Option<Timestamp> {
 
 /// One answer of a command, or the captured file that could not be read and why.
 pub(crate) type Answer = Result<Arc<Text>, (String, HostError)>;
-
-/// An error with its causes, each said once.
-pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
-    let mut said = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let words = error.to_string();
-        // Some libraries print their cause themselves, and tonic's own words say nothing.
-        if !said.ends_with(&words) && words != "transport error" {
-            said.push_str(": ");
-            said.push_str(&words);
-        }
-        cause = error.source();
-    }
-    said
-}
 
 #[cfg(test)]
 mod tests {

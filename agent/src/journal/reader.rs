@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use facts::journal::JournalEvent;
 use facts::parse::journal::{MAX_LINE_BYTES, OneOrMany, one, programs};
+use facts::text::error_chain;
 use nix::time::{ClockId, clock_gettime};
 
 use super::cursor::Cursor;
 use super::memory::JournalMemory;
 use super::{JournalSettings, SharedSpool, Start, locked, pace};
 use crate::host::dir_watcher::listing;
-use crate::host::error_chain;
 use crate::host::stream::{CommandStream, StuckCommand, take_line};
 use crate::spool::{JournalGap, NewRecord, RecordKind};
 

@@ -14,14 +14,13 @@ mod tests;
 use std::time::Duration;
 
 use facts::power::AnnouncedShutdown;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use bus::BusError;
 use bus::{Bus, Inhibit, InhibitorLock, Signal};
-
-use crate::host::error_chain;
 
 pub(crate) const SYSTEM_BUS: &str = "unix:path=/run/dbus/system_bus_socket";
 

@@ -328,7 +328,7 @@ mod tests {
             Ok(Some(DumpEnd::Done)) => "done".to_owned(),
             Ok(Some(DumpEnd::Changed)) => "changed".to_owned(),
             Ok(Some(DumpEnd::Lost)) => "lost".to_owned(),
-            Err(error) => crate::host::error_chain(&error),
+            Err(error) => facts::text::error_chain(&error),
         };
         assert_eq!(format!("{taken} {ended}"), expect);
     }

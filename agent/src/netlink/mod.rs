@@ -30,6 +30,7 @@ use facts::bridge::PortVlans;
 use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
 use facts::name::IfaceName;
+use facts::text::error_chain;
 
 pub(crate) use dump::NetlinkError;
 pub(crate) use forwarding::Learnt;
@@ -74,7 +75,7 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
             unread.extend(addresses.problems);
         }
         // The links without their addresses are better than nothing, and say `None` of them.
-        Err(error) => unread.add(crate::host::error_chain(&error)),
+        Err(error) => unread.add(error_chain(&error)),
     }
     Ok(KernelAnswer {
         value: found.value.finish(&mut unread),

@@ -25,12 +25,13 @@ use std::time::Instant;
 use anyhow::Context as _;
 use facts::reading::Reading;
 use facts::report::{Fact, NodeReport};
+use facts::text::error_chain;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::config::Config;
 use crate::exit::{NO_ANSWER, print_error};
-use crate::host::{Host, Timeouts, error_chain};
+use crate::host::{Host, Timeouts};
 use crate::journal::{SharedSpool, Start};
 use crate::latest_facts::LatestFacts;
 use crate::log;

@@ -4,12 +4,12 @@
 use std::io;
 use std::path::PathBuf;
 
+use facts::text::error_chain;
 use proto::dial::connect;
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::UnixStream;
 use tokio::task::spawn_blocking;
 
-use crate::host::error_chain;
 use crate::identity::enrolled::NodeEnrolment;
 
 /// The first of them that lets itself be reached is spoken to, who decides for the cluster before all others.

@@ -10,10 +10,10 @@ use facts::link::Link;
 use facts::name::{IfaceName, VlanId};
 use facts::parse::bridge_vlan;
 use facts::reading::Reading;
-use facts::text::Parsed;
+use facts::text::{Parsed, error_chain};
 use jiff::Timestamp;
 
-use crate::host::{Host, HostCommand, error_chain};
+use crate::host::{Host, HostCommand};
 use crate::netlink;
 use crate::source::links;
 use crate::source::reading_builder::ReadingBuilder;

@@ -10,10 +10,10 @@ use std::sync::{Mutex, PoisonError};
 use facts::guests::{Guest, GuestConfig, GuestKind, GuestList, Guests};
 use facts::parse::guests;
 use facts::reading::Reading;
-use facts::text::Parsed;
+use facts::text::{Parsed, error_chain};
 use jiff::Timestamp;
 
-use crate::host::{Host, error_chain};
+use crate::host::Host;
 use crate::source::members::own_name;
 use crate::source::pve_version;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};

@@ -10,10 +10,10 @@ use facts::link::Link;
 use facts::name::IfaceName;
 use facts::parse::{ip, net_class};
 use facts::reading::Reading;
-use facts::text::{Parsed, Unreadable};
+use facts::text::{Parsed, Unreadable, error_chain};
 use jiff::Timestamp;
 
-use crate::host::{Host, HostCommand, HostError, Text, error_chain};
+use crate::host::{Host, HostCommand, HostError, Text};
 use crate::netlink;
 use crate::source::reading_builder::ReadingBuilder;
 

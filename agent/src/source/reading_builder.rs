@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use facts::reading::{Problem, Reading};
-use facts::text::{BadLine, Parsed, Unreadable};
+use facts::text::{BadLine, Parsed, Unreadable, error_chain};
 use jiff::Timestamp;
 
-use crate::host::{Host, HostCommand, HostError, Text, error_chain};
+use crate::host::{Host, HostCommand, HostError, Text};
 
 /// There is something, but it could not be read; why is among the problems. Never to be taken for nothing being there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

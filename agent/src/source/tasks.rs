@@ -5,6 +5,7 @@ use facts::name::NodeName;
 use facts::parse::tasks;
 use facts::reading::Reading;
 use facts::tasks::{Backups, Task, Tasks};
+use facts::text::error_chain;
 
 use crate::host::Host;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
@@ -86,7 +87,7 @@ fn is_alive(host: &Host, task: &Task, builder: &mut ReadingBuilder) -> Option<bo
         Ok(None) => Some(false),
         Ok(Some(stat)) => tasks::start_ticks(&stat.text).map(|ticks| ticks == task.pid_start),
         Err(error) => {
-            builder.remark(&path, crate::host::error_chain(&error));
+            builder.remark(&path, error_chain(&error));
             None
         }
     }

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use facts::text::error_chain;
+
 use super::*;
 
 fn line(number: u64) -> NewRecord {
@@ -332,10 +334,7 @@ mod as_root {
                     Err(error) => break error,
                 }
             };
-            assert!(
-                crate::host::error_chain(&error).contains("No space left"),
-                "{error:?}"
-            );
+            assert!(error_chain(&error).contains("No space left"), "{error:?}");
             assert!(spool.state().not_written.is_some());
             let reached = spool.next_number() - 1;
             assert_eq!(i_of(spool.cursor().unwrap()), reached);

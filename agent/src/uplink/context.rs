@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
 use ring::rand::{SecureRandom as _, SystemRandom};
@@ -15,7 +16,7 @@ use tokio::time::sleep_until;
 
 use super::UplinkOptions;
 use super::event_queue::MAX_BATCH_EVENTS;
-use crate::host::{Host, Timeouts, error_chain};
+use crate::host::{Host, Timeouts};
 use crate::identity::enrolled::NodeEnrolment;
 use crate::journal::SharedSpool;
 use crate::latest_facts::LatestFacts;

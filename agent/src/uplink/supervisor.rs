@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
@@ -13,7 +14,6 @@ use tokio::time::{Instant, sleep};
 
 use super::context::{UplinkContext, UplinkStatus, locked};
 use super::link::CollectorLink;
-use crate::host::error_chain;
 use crate::identity::enrolled::{Found, NodeEnrolment};
 use crate::identity::join_file::JoinFile;
 use crate::identity::membership::ClusterMembership;

@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use facts::text::is_unprintable;
+use facts::text::{error_chain, is_unprintable};
 use model::gate::ReasonKind;
 use proto::v1;
 use serde::Serialize;
@@ -288,7 +288,7 @@ impl Guard<'_> {
                     }
                 }
                 Err(error) => {
-                    let why = format!("no answer, retrying: {}", terminal::with_causes(&error));
+                    let why = format!("no answer, retrying: {}", error_chain(&error));
                     if said != BTreeSet::from([why.clone()]) {
                         print_status(&why);
                         said = BTreeSet::from([why]);
@@ -395,7 +395,7 @@ impl Guard<'_> {
                     print_status(&given.sentence);
                 }
             }
-            Err(error) => print_status(&terminal::with_causes(&error)),
+            Err(error) => print_status(&error_chain(&error)),
         }
     }
 }

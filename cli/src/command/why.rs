@@ -7,6 +7,7 @@ use std::process::{Command, ExitCode};
 use facts::journal::JournalEvent;
 use facts::name::NodeName;
 use facts::parse::journal;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use model::alert::lasting;
@@ -119,7 +120,7 @@ fn story(args: &Args) -> Result<Story, WhyError> {
     match ask(args) {
         Ok(story) => Ok(story),
         Err(error) => {
-            let why = terminal::with_causes(&error);
+            let why = error_chain(&error);
             let journal =
                 own_journal(args.since).map_err(|no| WhyError::Neither(why.clone(), no))?;
             let mut story = of_journals(&journal, args);

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::text::error_chain;
 use prost::Message as _;
 
 use super::restore::{GAP, RestoreError, open, restore};
@@ -248,7 +249,7 @@ fn an_encrypted_backup_is_opened_by_its_key_alone() {
     let id = made(&state).id().to_owned();
     write(&state, &file, Some(&recipient), now(), |_| {}).unwrap();
     let error = open(&file, None).unwrap_err();
-    assert!(crate::exit::chain(&error).contains("--identity FILE"));
+    assert!(error_chain(&error).contains("--identity FILE"));
     let wrong = restore(open(&file, Some(&other)).unwrap(), &again, now());
     assert!(
         matches!(wrong, Err(RestoreError::NoBackup { .. })),

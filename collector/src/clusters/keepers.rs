@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use model::alert::Policy;
 use tokio::sync::{Mutex, RwLock, watch};
@@ -16,7 +17,6 @@ use tonic::Status;
 use super::placement::ClusterPlacement;
 use super::redirects::RedirectCounts;
 use crate::declarations::Declarations;
-use crate::exit::chain;
 use crate::identity::member::CollectorMember;
 use crate::keeper::CollectorRole;
 use crate::keeper::handle::OwingClusters;
@@ -202,7 +202,7 @@ impl Keepers {
             alert_news: self.alert_news.clone(),
             declared: self.declared.clone(),
             policy: Arc::clone(&*self.policy.lock().await),
-            snapshot: snapshot.map_err(|error| chain(&error)),
+            snapshot: snapshot.map_err(|error| error_chain(&error)),
         };
         let keeper = Keeper::start(beginning, &remembered).ok_or(KeepersError::NotBegun)?;
         keepers.insert(cluster.clone(), keeper.clone());

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::time::MissedTickBehavior;
 
 pub use agreement::{NodelistVotes, TooFew, count};
 
 use crate::clusters::keepers::Keepers;
-use crate::exit::chain;
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::Now;
 
@@ -172,7 +172,7 @@ impl MembershipTracker {
 }
 
 fn log_failure(error: &IdentityError) {
-    tracing::error!("cannot save the nodelists: {}", chain(error));
+    tracing::error!("cannot save the nodelists: {}", error_chain(error));
 }
 
 #[cfg(test)]

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::clusters::keepers::Keepers;
-use crate::exit::chain;
 use crate::identity::expiry::Expiry;
 use crate::identity::node::{KnownCluster, KnownNode, NodeStanding};
 use crate::identity::rotation::Trust;
@@ -74,7 +74,7 @@ impl Roster {
                 _ = self.moves.changed() => {}
             }
             if let Err(error) = self.update_keepers().await {
-                tracing::error!("{}", chain(&error));
+                tracing::error!("{}", error_chain(&error));
             }
             tokio::time::sleep(
                 REST_PER_CLUSTER * u32::try_from(self.told.len()).unwrap_or_default(),

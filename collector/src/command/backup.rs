@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 
 use super::ConfigArg;
 use crate::backup::{self, restore};
-use crate::exit::{chain, note, print};
+use crate::exit::{note, print};
 use crate::identity::Identities;
 
 /// How often it is said how far it is.
@@ -62,7 +63,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
         Ok(())
     });
     if let Err(error) = kept {
-        let why = chain(error.as_ref());
+        let why = error_chain(error.as_ref());
         note(format!("`quorate status` will not show this backup: {why}"));
     }
     if Identities::has_store(&config.state_dir) {

@@ -19,10 +19,11 @@ pub(crate) mod token;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use facts::text::error_chain;
 use settings::SettingsError;
 
 use crate::config::Config;
-use crate::exit::{chain, note};
+use crate::exit::note;
 use crate::identity::{Identities, IdentityError};
 use crate::process::owner;
 
@@ -59,7 +60,7 @@ impl ConfigArg {
         if let Err(error) = identities.catch_up() {
             note(format!(
                 "warning: this member may lack changes of the others: {}",
-                chain(&error)
+                error_chain(&error)
             ));
         }
         Ok((config, identities))

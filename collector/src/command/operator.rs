@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use facts::identity::{ClusterId, Identity, Role};
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -16,7 +17,7 @@ use super::table::table;
 use super::token::cluster;
 
 use crate::config::Config;
-use crate::exit::{chain, note, print, print_json};
+use crate::exit::{note, print, print_json};
 use crate::identity::Identities;
 use crate::identity::ca::pem;
 use crate::web::AccessTokens;
@@ -127,7 +128,7 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
     })?;
     // The file is worth having without it.
     let login = login(&config, &identities, &issued.serial)
-        .unwrap_or_else(|error| format!("no link to the page: {}", chain(error.as_ref())));
+        .unwrap_or_else(|error| format!("no link to the page: {}", error_chain(error.as_ref())));
     match file {
         None => {
             // Standard output is the file.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use facts::identity::ClusterId;
+use facts::text::error_chain;
 use model::topology::Site;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use settings::systemd::Systemd;
@@ -25,7 +26,6 @@ use crate::clusters::membership::MembershipTracker;
 use crate::clusters::roster::Roster;
 use crate::config::Config;
 use crate::declarations::Declarations;
-use crate::exit::chain;
 use crate::health;
 use crate::http::{HttpListener, MetricSources};
 use crate::identity::Identities;
@@ -177,7 +177,7 @@ fn open_http(listen: SocketAddr) -> Option<HttpListener> {
         Err(error) => {
             tracing::error!(
                 "health and metrics disabled: {}; choose another port in the configuration, or \"\" for none",
-                chain(&error)
+                error_chain(&error)
             );
             None
         }
@@ -195,7 +195,7 @@ fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> O
         Err(error) => {
             tracing::error!(
                 "page disabled: {}; fix [web] in the configuration, or set `listen` there to \"\" for no page",
-                chain(error.as_ref())
+                error_chain(error.as_ref())
             );
             None
         }
@@ -302,7 +302,7 @@ async fn reload(
             Err(error) => {
                 tracing::error!(
                     "reload failed, keeping the old configuration: {}",
-                    chain(error.as_ref())
+                    error_chain(error.as_ref())
                 );
                 systemd.ready("Reload failed: see the log");
             }

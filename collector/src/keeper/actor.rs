@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use facts::text::error_chain;
 use model::alert::SilenceRequest;
 use proto::v1;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -395,7 +396,7 @@ impl Actor {
                     };
                     let read = timeout(LEDGER_TIMEOUT, look).await;
                     LedgerAnswer::Read(match read {
-                        Ok(read) => read.map_err(|error: LedgerError| crate::exit::chain(&error)),
+                        Ok(read) => read.map_err(|error: LedgerError| error_chain(&error)),
                         Err(_) => Err(late()),
                     })
                 }

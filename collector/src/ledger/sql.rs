@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use facts::identity::ClusterId;
+use facts::text::error_chain;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::append::append;
@@ -22,7 +23,6 @@ use crate::database::engine::DatabaseEngine;
 use crate::database::postgres::Postgres;
 use crate::database::sql::{Sql, SqlAccess, SqlResult, number};
 use crate::database::sqlite::SqliteFile;
-use crate::exit::chain;
 
 /// Appends that wait for the writer; each cluster has one at most.
 const MAX_WAITING: usize = 256;
@@ -338,7 +338,9 @@ fn commit(engine: &DatabaseEngine, jobs: Vec<LedgerJob>) {
         };
         let appended = match &written {
             Ok(all) => all.get(at).cloned().unwrap_or(AppendOutcome::Conflict),
-            Err(error) => AppendOutcome::Unknown { why: chain(error) },
+            Err(error) => AppendOutcome::Unknown {
+                why: error_chain(error),
+            },
         };
         // Whoever asked may not wait any more: he will read again.
         let _ = answer.send(appended);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
+use facts::text::error_chain;
 use tokio::sync::{Mutex, watch};
 
 use super::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
@@ -16,7 +17,6 @@ use super::sql::SqlLedger;
 use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
 use crate::database::postgres::Postgres;
-use crate::exit::chain;
 
 /// Between two attempts to open it.
 const AGAIN: Duration = Duration::from_secs(5);
@@ -129,7 +129,7 @@ fn place(opened: Result<SqlLedger, LedgerError>) -> StoreState {
     match opened {
         Ok(file) => StoreState::Open(Arc::new(file)),
         Err(error) => StoreState::Closed {
-            why: chain(&error),
+            why: error_chain(&error),
             again: match error {
                 LedgerError::Damaged { .. } | LedgerError::Newer { .. } => None,
                 _ => Some(Instant::now() + AGAIN),

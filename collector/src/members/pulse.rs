@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use facts::identity::ClusterId;
+use facts::text::error_chain;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -16,7 +17,6 @@ use crate::clusters::placement::{ClusterPlacement, MemberState, PlacedCluster};
 use crate::clusters::redirects::StrandedNodes;
 use crate::database::postgres::Postgres;
 use crate::database::sql::SqlAccess;
-use crate::exit::chain;
 use crate::identity::Identities;
 use crate::ledger::store::LedgerStore;
 
@@ -66,7 +66,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
                     .await;
             }
             Err(error) => {
-                let why = chain(error.as_ref());
+                let why = error_chain(error.as_ref());
                 if !was_away {
                     tracing::error!(
                         "cannot use the store: {why}; this member only sends alerts, and only for the clusters that it has"

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use facts::identity::{ClusterId, is_uuid};
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::token::JoinToken;
 use proto::v1;
@@ -18,7 +19,6 @@ use crate::access::rate_limit::RateLimit;
 use crate::access::refusal::{RefusalReason, Refusals};
 use crate::addresses::AgentAddresses;
 use crate::clusters::keepers::{Keepers, KeepersError};
-use crate::exit::chain;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
 use crate::identity::enrolment::{Applicant, NotEnrolled};
@@ -97,7 +97,7 @@ impl Enrol {
 
     fn refuse(&self, stranger: Stranger, node: &str, refused: &NotEnrolled) -> Status {
         let (reason, status) = refusal_answer(refused);
-        let why = chain(refused);
+        let why = error_chain(refused);
         if status.code() == Code::Internal {
             tracing::error!("{node:?} at {} cannot enrol: {why}", stranger.address);
         } else {
@@ -256,8 +256,9 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
             "authority.collector: it is not a lower-case UUID",
         ));
     }
-    let key = ProvenKey::of_request(&request.certificate_request)
-        .map_err(|bad| Status::invalid_argument(format!("certificate_request: {}", chain(&bad))))?;
+    let key = ProvenKey::of_request(&request.certificate_request).map_err(|bad| {
+        Status::invalid_argument(format!("certificate_request: {}", error_chain(&bad)))
+    })?;
     Ok(Applicant {
         token,
         cluster: KnownCluster {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use facts::identity::Role;
 use facts::name::NodeName;
+use facts::text::error_chain;
 use model::gate::{ReasonKind, Verdict};
 use model::whatif::Part;
 use proto::v1;
@@ -14,7 +15,6 @@ use tonic::{Code, Request, Response, Status};
 use crate::access::refusal::{RefusalReason, Refusals};
 use crate::access::role::{Asker, asker};
 use crate::clusters::keepers::Keepers;
-use crate::exit::chain;
 use crate::identity::Identities;
 use crate::identity::node::{KnownCluster, NodeError};
 use crate::identity::nodelist::MOST_NODES;
@@ -103,7 +103,11 @@ impl GateService {
         };
         let cluster = cluster.map_err(|error| match error {
             NodeError::Identity(_) => {
-                tracing::error!("{} cannot be answered: {}", asker.name(), chain(&error));
+                tracing::error!(
+                    "{} cannot be answered: {}",
+                    asker.name(),
+                    error_chain(&error)
+                );
                 Status::internal("the collector cannot look it up now; its log says why")
             }
             // Whoever is of one cluster alone does not learn which others there are.
@@ -124,7 +128,7 @@ impl GateService {
                 let sentence = format!(
                     "nothing is known of the cluster {:?}: {}",
                     cluster.name,
-                    chain(&error)
+                    error_chain(&error)
                 );
                 return Err(Verdict::unknown(
                     ReasonKind::NothingKnown,

@@ -6,6 +6,7 @@ use facts::corosync::{Corosync, LinkStatus};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
+use facts::text::error_chain;
 use jiff::Timestamp;
 use model::fleet::{FleetFinding, Hearing};
 use prost::Message as _;
@@ -413,7 +414,7 @@ fn own_votes(corosync: &Corosync) -> Option<u32> {
 }
 
 fn no_verdicts(error: &VerdictsError) -> Status {
-    Status::unavailable(crate::exit::chain(error))
+    Status::unavailable(error_chain(error))
 }
 
 /// Links of which the text names the single peers. A peer that is not known to be connected does not count as it.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::token::Fingerprint;
 use proto::v1;
@@ -9,7 +10,6 @@ use tonic::Status;
 
 use crate::access::peer::Peer;
 use crate::addresses::AgentAddresses;
-use crate::exit::chain;
 use crate::identity::{Identities, IdentityError};
 use crate::services::fleet;
 use crate::services::renew;
@@ -73,7 +73,7 @@ impl Registrar {
         let (identities, of) = (Arc::clone(&self.identities), peer.clone());
         let noted = tokio::task::spawn_blocking(move || note(&identities, &of));
         if let Ok(Err(error)) = noted.await {
-            let why = chain(&error);
+            let why = error_chain(&error);
             tracing::warn!("cannot save which CAs {} trusts: {why}", peer.identity);
         }
     }

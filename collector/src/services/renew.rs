@@ -2,13 +2,13 @@
 //! calls these.
 
 use facts::identity::{ClusterId, Role};
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
 use tonic::Status;
 
 use crate::access::peer::Peer;
 use crate::addresses::AgentAddresses;
-use crate::exit::chain;
 use crate::identity::Identities;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::NotRenewed;
@@ -26,19 +26,20 @@ pub fn renew(
     now: Timestamp,
 ) -> Result<v1::RenewResponse, Status> {
     node_of(peer)?;
-    let key = ProvenKey::of_request(&request.certificate_request)
-        .map_err(|bad| Status::invalid_argument(format!("certificate_request: {}", chain(&bad))))?;
+    let key = ProvenKey::of_request(&request.certificate_request).map_err(|bad| {
+        Status::invalid_argument(format!("certificate_request: {}", error_chain(&bad)))
+    })?;
     let issued = identities.renew(peer, &key, now);
     let issued = issued.map_err(|error| match error {
         NotRenewed::NotLiving | NotRenewed::Left => Status::permission_denied(error.to_string()),
         NotRenewed::TooOften(_) => Status::resource_exhausted(error.to_string()),
         NotRenewed::Identity(_) => {
-            tracing::error!("{} cannot renew: {}", peer.identity, chain(&error));
+            tracing::error!("{} cannot renew: {}", peer.identity, error_chain(&error));
             Status::internal(NOT_NOW)
         }
     })?;
     let credentials = credentials(identities, issued).map_err(|error| {
-        tracing::error!("{} cannot renew: {}", peer.identity, chain(&error));
+        tracing::error!("{} cannot renew: {}", peer.identity, error_chain(&error));
         Status::internal(NOT_NOW)
     })?;
     Ok(v1::RenewResponse {
@@ -69,7 +70,11 @@ pub fn cluster_token(
         }
         TokenError::TooOften(_) => Status::resource_exhausted(error.to_string()),
         _ => {
-            tracing::error!("{} cannot have a token: {}", peer.identity, chain(&error));
+            tracing::error!(
+                "{} cannot have a token: {}",
+                peer.identity,
+                error_chain(&error)
+            );
             Status::internal(NOT_NOW)
         }
     })?;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
 
 use crate::access::role::Asker;
-use crate::exit::chain;
 use crate::identity::Identities;
 use crate::identity::audit::AuditActor;
 use crate::identity::node::KnownCluster;
@@ -61,7 +61,7 @@ pub(crate) async fn log_request(
     let record = move || {
         // It is done, and stays done.
         if let Err(error) = identities.record(&actor, &did, Timestamp::now()) {
-            let why = chain(&error);
+            let why = error_chain(&error);
             tracing::error!("{actor} {did}; the audit log cannot be written: {why}");
         }
     };

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, ServerConfig};
@@ -25,7 +26,6 @@ use super::handshakes::{Handshakes, MOST, MOST_OF_ONE, source};
 use crate::access::peer::{Peer, Stranger};
 use crate::access::rate_limit::RateLimit;
 use crate::access::refusal::{RefusalReason, Refusals};
-use crate::exit::chain;
 use crate::identity::Identities;
 
 /// From the connection to the end of its handshake.
@@ -99,7 +99,8 @@ impl Admission for PeerAdmission {
         let refused = |reason, more| Refusal { reason, more };
         let shown = shown.ok_or_else(|| refused(RefusalReason::NoCertificate, String::new()))?;
         let known = self.identities.certificate(shown);
-        let known = known.map_err(|error| refused(RefusalReason::NotGivenOut, chain(&error)))?;
+        let known =
+            known.map_err(|error| refused(RefusalReason::NotGivenOut, error_chain(&error)))?;
         let known = known.ok_or_else(|| refused(RefusalReason::NotGivenOut, String::new()))?;
         if known.revoked.is_some() {
             return Err(refused(RefusalReason::Revoked, known.identity.to_string()));

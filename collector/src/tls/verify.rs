@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use facts::text::error_chain;
 use proto::tls::{provider, roots};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::verify_tls13_signature;
@@ -29,9 +30,9 @@ impl ClientVerifier {
     fn chains(&self) -> Result<Arc<dyn ClientCertVerifier>, Error> {
         let trust = self.identities.trust();
         // A database that cannot be read vouches for nobody.
-        let trust = trust.map_err(|error| Error::General(crate::exit::chain(&error)))?;
+        let trust = trust.map_err(|error| Error::General(error_chain(&error)))?;
         let trust = roots(&trust.cas);
-        let trust = trust.map_err(|error| Error::General(crate::exit::chain(&error)))?;
+        let trust = trust.map_err(|error| Error::General(error_chain(&error)))?;
         WebPkiClientVerifier::builder_with_provider(trust, provider())
             .build()
             .map_err(|error| Error::General(error.to_string()))
@@ -55,7 +56,7 @@ impl ClientCertVerifier for ClientVerifier {
             .verify_client_cert(end_entity, intermediates, now)?;
         let known = self.identities.certificate(end_entity);
         // A database that cannot be read vouches for nobody.
-        let known = known.map_err(|error| Error::General(crate::exit::chain(&error)))?;
+        let known = known.map_err(|error| Error::General(error_chain(&error)))?;
         match known {
             Some(certificate) if certificate.revoked.is_none() => Ok(verified),
             Some(_) => Err(Error::InvalidCertificate(CertificateError::Revoked)),

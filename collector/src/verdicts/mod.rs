@@ -17,11 +17,11 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 
 use facts::identity::ClusterId;
+use facts::text::error_chain;
 use model::gate::{Basis, Verdict};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use crate::exit::chain;
 use crate::ledger::decision::Revision;
 use file::VerdictFile;
 
@@ -162,7 +162,7 @@ impl VerdictStore {
         match Self::begin(path) {
             Ok(verdicts) => verdicts,
             Err(error) => {
-                tracing::error!("verdicts are not kept: {}", chain(&error));
+                tracing::error!("verdicts are not kept: {}", error_chain(&error));
                 Self::default()
             }
         }
@@ -241,7 +241,7 @@ fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
             VerdictJob::Keep(id, given) => {
                 let kept = file.keep(&id, &given);
                 if let (Err(error), false) = (&kept, in_trouble) {
-                    tracing::error!("cannot write verdicts: {}", chain(error));
+                    tracing::error!("cannot write verdicts: {}", error_chain(error));
                 }
                 in_trouble = kept.is_err();
             }

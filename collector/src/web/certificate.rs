@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use facts::text::error_chain;
 use proto::tls::provider;
 use proto::token::fingerprint;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
@@ -17,8 +18,6 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ServerConfig, version};
 use tokio::time::sleep;
-
-use crate::exit::chain;
 
 /// The collector's own, with its key, in the state directory.
 const OWN: &str = "page.pem";
@@ -199,7 +198,10 @@ impl PageCertificate {
                     tracing::info!("the page has a new certificate");
                 }
                 Err(error) => {
-                    tracing::error!("the page keeps its old certificate: {}", chain(&error));
+                    tracing::error!(
+                        "the page keeps its old certificate: {}",
+                        error_chain(&error)
+                    );
                 }
             }
             seen = texts;

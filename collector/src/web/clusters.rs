@@ -3,6 +3,7 @@
 
 use axum::response::Redirect;
 use facts::identity::{ClusterId, Identity};
+use facts::text::error_chain;
 use proto::v1::Cluster;
 use tonic::Status;
 
@@ -10,14 +11,13 @@ use super::live::RenderedPage;
 use super::page_version::PageSources;
 use super::server::WebServer;
 use super::target::{PagePlace, Target};
-use crate::exit::chain;
 use crate::identity::node;
 
 impl WebServer {
     /// All that somebody may see, by name.
     pub(super) fn clusters_of(&self, identity: &Identity) -> Result<Vec<Cluster>, Status> {
         let all = self.identities.clusters().map_err(|error| {
-            tracing::error!("cannot show the page: {}", chain(&error));
+            tracing::error!("cannot show the page: {}", error_chain(&error));
             Status::unavailable("the collector cannot read its clusters now; its log says why")
         })?;
         let seen = all.into_iter().filter(|it| identity.belongs_to(&it.id));

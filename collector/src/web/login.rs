@@ -8,6 +8,7 @@ use axum::extract::{Path, State};
 use axum::http::header::SET_COOKIE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
+use facts::text::error_chain;
 use jiff::Timestamp;
 use page::frame::Frame;
 use page::links::Links;
@@ -20,7 +21,6 @@ use super::server::WebServer;
 use super::visitor::Origin;
 use crate::access::peer::Peer;
 use crate::access::refusal::RefusalReason;
-use crate::exit::chain;
 use crate::tls::handshakes::source;
 
 /// Answered in place of every page to whoever is nobody.
@@ -100,7 +100,7 @@ fn login_page(server: &WebServer, code: StatusCode, words: LoginWords<'_>) -> Re
 }
 
 fn unavailable(error: &AccessTokenError) -> Response {
-    tracing::error!("logins fail: {}", chain(error));
+    tracing::error!("logins fail: {}", error_chain(error));
     StatusCode::SERVICE_UNAVAILABLE.into_response()
 }
 
@@ -137,7 +137,7 @@ pub(super) async fn log_out(
     if let Some(secret) = server.session_secret(&headers)
         && let Err(error) = server.tokens.end(AccessTokenKind::Session, secret)
     {
-        tracing::error!("cannot end a session: {}", chain(&error));
+        tracing::error!("cannot end a session: {}", error_chain(&error));
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
     let cookie = server.cookie("", 0, origin);

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
 use proto::v1::page_server::{Page, PageServer};
@@ -13,7 +14,6 @@ use super::access_tokens::{AccessTokenError, AccessTokenKind, AccessTokens, LINK
 use super::certificate::PageCertificateError;
 use super::settings::PageSettings;
 use crate::access::role::asker;
-use crate::exit::chain;
 use crate::services::query::run_blocking;
 
 #[derive(Debug, thiserror::Error)]
@@ -75,7 +75,10 @@ impl Page for LoginService {
         let link = run_blocking(move || {
             let link = page.login_link(&state_dir, &tokens, &serial, Timestamp::now());
             let link = link.map_err(|error| {
-                tracing::error!("cannot create a login link for {name}: {}", chain(&error));
+                tracing::error!(
+                    "cannot create a login link for {name}: {}",
+                    error_chain(&error)
+                );
                 Status::unavailable("the collector cannot make a login link now; its log says why")
             })?;
             tracing::info!("{name} got a login link for the page");

@@ -17,6 +17,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use facts::identity::{Identity, Role};
 use facts::name::NodeName;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Deserialize;
 use tonic::Status;
@@ -27,7 +28,6 @@ use super::server::WebServer;
 use super::visitor::{Origin, cookie};
 use crate::access::peer::Peer;
 use crate::access::refusal::RefusalReason;
-use crate::exit::chain;
 use crate::identity::audit::AuditActor;
 use crate::identity::random;
 use crate::notify::SecretText;
@@ -70,7 +70,7 @@ pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) 
     let secret = match random::<SECRET_BYTES>() {
         Ok(bytes) => URL_SAFE_NO_PAD.encode(bytes),
         Err(error) => {
-            tracing::error!("logins fail: {}", chain(&error));
+            tracing::error!("logins fail: {}", error_chain(&error));
             return StatusCode::SERVICE_UNAVAILABLE.into_response();
         }
     };
@@ -145,7 +145,7 @@ pub(super) async fn finish(
             (axum::response::AppendHeaders(cookies), Redirect::to(&first)).into_response()
         }
         Err(error) => {
-            tracing::error!("logins fail: {}", chain(&error));
+            tracing::error!("logins fail: {}", error_chain(&error));
             StatusCode::SERVICE_UNAVAILABLE.into_response()
         }
     }
@@ -153,7 +153,7 @@ pub(super) async fn finish(
 
 /// The log says what to mend, and the page that it is not the reader's fault.
 fn unavailable(server: &WebServer, error: &OidcError) -> Response {
-    tracing::error!("a login by the provider failed: {}", chain(error));
+    tracing::error!("a login by the provider failed: {}", error_chain(error));
     let why = "The login by the provider failed. The collector's log says why.";
     login_failed(server, StatusCode::BAD_GATEWAY, why)
 }
@@ -185,7 +185,7 @@ impl WebServer {
             let unavailable = |error| {
                 tracing::error!(
                     "cannot create a certificate for a new user: {}",
-                    chain(&error)
+                    error_chain(&error)
                 );
                 Status::unavailable("cannot create a certificate now")
             };

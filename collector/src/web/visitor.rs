@@ -12,13 +12,13 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use facts::identity::Identity;
+use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::token::fingerprint;
 
 use super::access_tokens::AccessTokenKind;
 use super::server::WebServer;
 use crate::access::peer::{Peer, Stranger};
-use crate::exit::chain;
 use crate::identity::certificate::StoredCertificate;
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -153,7 +153,7 @@ impl WebServer {
         let looked = self.identities.people();
         let looked = looked.and_then(|people| Ok((people, self.identities.trust()?)));
         let (people, trust) = looked
-            .inspect_err(|error| tracing::error!("logins fail: {}", chain(error)))
+            .inspect_err(|error| tracing::error!("logins fail: {}", error_chain(error)))
             .ok()?;
         let now = Timestamp::now();
         let is_good = |known: &StoredCertificate| {
@@ -173,7 +173,7 @@ impl WebServer {
     fn holder(&self, kind: AccessTokenKind, secret: &str) -> Option<String> {
         let found = self.tokens.holder(kind, secret, Timestamp::now());
         found
-            .inspect_err(|error| tracing::error!("logins fail: {}", chain(error)))
+            .inspect_err(|error| tracing::error!("logins fail: {}", error_chain(error)))
             .ok()?
     }
 

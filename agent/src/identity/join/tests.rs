@@ -3,12 +3,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use expect_test::{Expect, expect};
+use facts::text::error_chain;
 use jiff::SignedDuration;
 use proto::v1;
 use tonic::Status;
 
 use super::*;
-use crate::host::{Host, Timeouts, error_chain};
+use crate::host::{Host, Timeouts};
 use crate::identity::membership::NodeClaim;
 use crate::identity::testing::{COLLECTOR, FakeCollector, masked, node};
 

@@ -3,6 +3,7 @@ use std::path::Path;
 
 use expect_test::{Expect, expect};
 
+use facts::text::error_chain;
 use proto::dial::dial;
 
 use super::*;
@@ -143,7 +144,7 @@ async fn trust_is_replaced_only_by_what_can_be_trusted() {
     let (_, shown) = connected(&enrolled).await;
     let check = |trust: &[Vec<u8>], expect: &Expect| {
         let refused = enrolled.store_trust(trust, &shown).unwrap_err();
-        expect.assert_eq(&crate::host::error_chain(&refused));
+        expect.assert_eq(&error_chain(&refused));
         let kept = NodeEnrolment::all(&root.path().join("state")).unwrap();
         assert_eq!(kept, std::slice::from_ref(&enrolled));
     };

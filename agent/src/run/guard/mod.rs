@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use facts::text::error_chain;
 use proto::dial::dial;
 use proto::role::{ON_BEHALF_OF, ROOT};
 use proto::v1;
@@ -20,7 +21,6 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 
 use crate::guard_reboot::is_enabled;
-use crate::host::error_chain;
 use crate::identity::enrolled::NodeEnrolment;
 use crate::logind::{SYSTEM_BUS, ShutdownBlock};
 use decision::{GuardDecision, LastVerdict, decide};

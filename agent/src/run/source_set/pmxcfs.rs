@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use facts::text::error_chain;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::clock::boottime_ms;
-use crate::host::{Host, Timeouts, error_chain};
+use crate::host::{Host, Timeouts};
 use crate::run::wakes::Wakes;
 use crate::source::pve_version::{CounterChecks, CounterValues, changed};
 

@@ -5,8 +5,9 @@ use core::net::IpAddr;
 
 use facts::guests::{Guest, Guests};
 use facts::reading::Reading;
+use facts::text::error_chain;
 
-use crate::host::{Host, error_chain};
+use crate::host::Host;
 use crate::netlink;
 use crate::source::corosync_conf;
 use crate::source::reading_builder::ReadingBuilder;

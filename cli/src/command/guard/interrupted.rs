@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::thread;
 
+use facts::text::error_chain;
 use proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -117,7 +118,7 @@ fn leave(args: &Args, client: &Client, told: &GuardProgress, name: &str) -> ! {
             Ok(_) => "; the collector did not record that".to_owned(),
             Err(error) => format!(
                 "; the collector was not told: {}",
-                terminal::foreign(&terminal::with_causes(&error))
+                terminal::foreign(&error_chain(&error))
             ),
         };
         outcome.sentence = format!(
