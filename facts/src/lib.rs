@@ -5,6 +5,7 @@
 
 pub mod identity;
 pub mod name;
+pub mod name_list;
 pub mod reading;
 pub mod text;
 pub mod word;

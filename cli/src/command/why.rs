@@ -6,6 +6,7 @@ use std::process::{Command, ExitCode};
 
 use facts::journal::JournalEvent;
 use facts::name::NodeName;
+use facts::name_list::mentions;
 use facts::parse::journal;
 use facts::text::error_chain;
 use jiff::Timestamp;
@@ -210,7 +211,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
     let is_about = |one: &v1::Incident| {
         args.node
             .as_ref()
-            .is_none_or(|node| one.sentence.contains(node.as_str()))
+            .is_none_or(|node| mentions(&one.sentence, node.as_str()))
     };
     let since_ms = args.since.as_millisecond();
     let mut causes: Vec<&v1::Incident> = incidents

@@ -6,6 +6,7 @@ use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
+pub(crate) use facts::name_list::listed;
 use facts::report::Facts as _;
 
 /// The nodelist that corosync reads on a node that is heard: the newest version of it.
@@ -54,36 +55,6 @@ pub(crate) fn all_have(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
 
 pub(crate) fn is_quorate(node: &FreshNode<'_>) -> bool {
     node.corosync().and_then(|corosync| corosync.quorate) == Some(true)
-}
-
-/// `pve-01..05, pve-07`: of names that only count on, the first and the last.
-pub(crate) fn listed<T: ToString>(things: impl IntoIterator<Item = T>) -> String {
-    let words: Vec<String> = things.into_iter().map(|thing| thing.to_string()).collect();
-    let mut listed: Vec<String> = Vec::new();
-    for run in words.chunk_by(|one, next| follows(one, next)) {
-        match run {
-            [first, _, .., last] => {
-                let (_, number) = numbered(last);
-                listed.push(format!("{first}..{number}"));
-            }
-            few => listed.extend_from_slice(few),
-        }
-    }
-    listed.join(", ")
-}
-
-/// A name and the digits that it ends with.
-fn numbered(name: &str) -> (&str, &str) {
-    let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
-    name.split_at(stem.len())
-}
-
-fn follows(one: &str, next: &str) -> bool {
-    let ((stem, number), (of_next, next)) = (numbered(one), numbered(next));
-    let counts_on = number.parse().ok().zip(next.parse::<u64>().ok());
-    stem == of_next
-        && number.len() == next.len()
-        && counts_on.is_some_and(|(one, next): (u64, u64)| one + 1 == next)
 }
 
 /// `1 vote`, `2 votes`

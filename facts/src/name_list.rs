@@ -1,0 +1,116 @@
+//! Many names in few words: `pve-01..08`.
+
+/// `pve-01..05, pve-07`: of names that only count on, the first and the last.
+pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>) -> String {
+    let words: Vec<String> = things.into_iter().map(|thing| thing.to_string()).collect();
+    let mut listed: Vec<String> = Vec::new();
+    for run in words.chunk_by(|one, next| follows(one, next)) {
+        match run {
+            [first, _, .., last] => {
+                let (_, number) = numbered(last);
+                listed.push(format!("{first}..{number}"));
+            }
+            few => listed.extend_from_slice(few),
+        }
+    }
+    listed.join(", ")
+}
+
+/// Whether a sentence names this node, by itself or in a range that [`listed`] wrote.
+pub fn mentions(sentence: &str, node: &str) -> bool {
+    let (stem, number) = numbered(node);
+    let mut words =
+        sentence.split(|letter: char| !letter.is_alphanumeric() && !"-_.".contains(letter));
+    words.any(|word| {
+        let word = word.trim_end_matches('.');
+        let Some((first, last)) = word.split_once("..") else {
+            return word == node;
+        };
+        let (range_stem, first) = numbered(first);
+        range_stem == stem && first.len() == number.len() && (first..=last).contains(&number)
+    })
+}
+
+/// Groups the lines that have the same words, each group with its nodes [`listed`]. `parts` gives node and words of a line.
+pub fn group_by_words<'a, T>(
+    lines: &'a [T],
+    parts: impl Fn(&'a T) -> (&'a str, &'a str),
+) -> Vec<LineGroup<'a, T>> {
+    let mut groups: Vec<(&str, Vec<&T>)> = Vec::new();
+    for line in lines {
+        let (_, words) = parts(line);
+        match groups.iter_mut().find(|(other, _)| *other == words) {
+            Some((_, lines)) => lines.push(line),
+            None => groups.push((words, vec![line])),
+        }
+    }
+    let group = |(words, lines): (&'a str, Vec<&'a T>)| {
+        let mut nodes: Vec<&str> = lines.iter().map(|line| parts(line).0).collect();
+        nodes.dedup();
+        LineGroup {
+            nodes: listed(nodes),
+            words,
+            lines,
+        }
+    };
+    groups.into_iter().map(group).collect()
+}
+
+/// The same words from several nodes.
+#[derive(Debug)]
+pub struct LineGroup<'a, T> {
+    pub nodes: String,
+    pub words: &'a str,
+    pub lines: Vec<&'a T>,
+}
+
+/// A name and the digits that it ends with.
+fn numbered(name: &str) -> (&str, &str) {
+    let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    name.split_at(stem.len())
+}
+
+fn follows(one: &str, next: &str) -> bool {
+    let ((stem, number), (of_next, next)) = (numbered(one), numbered(next));
+    let counts_on = number.parse().ok().zip(next.parse::<u64>().ok());
+    stem == of_next
+        && number.len() == next.len()
+        && counts_on.is_some_and(|(one, next): (u64, u64)| one + 1 == next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_mentions_exactly_the_nodes_that_are_in_it() {
+        let all = [
+            "pve", "pve1", "pve2", "pve3", "pve9", "pve10", "pve11", "pve12", "pve-02",
+        ];
+        for set in 0..1 << all.len() {
+            let is_in = |place: usize| set & (1 << place) != 0;
+            let names = (0..all.len())
+                .filter(|place| is_in(*place))
+                .map(|place| all[place]);
+            let sentence = format!("eth1 of {}.", listed(names));
+            for (place, node) in all.iter().enumerate() {
+                assert_eq!(
+                    mentions(&sentence, node),
+                    is_in(place),
+                    "{node}: {sentence}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn the_same_words_are_said_once() {
+        let lines = [("n1", "a"), ("n1", "b"), ("n2", "a"), ("n3", "a")];
+        let groups = group_by_words(&lines, |line| *line);
+        let groups: Vec<_> = groups
+            .iter()
+            .map(|group| (group.nodes.as_str(), group.words))
+            .collect();
+        assert_eq!(groups, [("n1..3", "a"), ("n1", "b")]);
+    }
+}
