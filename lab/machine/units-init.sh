@@ -225,11 +225,11 @@ listens() { (exec 3<>/dev/tcp/127.0.0.1/7461) 2>/dev/null; }
 poll 60 'the enrolment' listens
 quorate-agent join 127.0.0.1 --token "$token" --cluster-id "$cluster_id" >/dev/null
 poll 120 'the agent says that its collector is connected' status_says quorate-agent.service 'its collector is connected'
-poll 120 'the collector says that it hears the node' status_says quorate-collector.service '^1 '
+poll 120 'the collector says that it hears the node' status_says quorate-collector.service '^1 of .* nodes report'
 kill -KILL "$(systemctl show -P MainPID quorate-agent.service)"
-of_the_node() { journalctl -u quorate-collector.service QUORATE_NODE=pve-01 -o json | jq -e .MESSAGE; }
+of_the_node() { journalctl -u quorate-collector.service QUORATE_NODE=pve-01 -o json | jq -e 'select(.MESSAGE | contains("stream ended"))'; }
 poll 120 'the journal finds what was said of a node by its field' of_the_node
-check 'a line of the collector says all of it' sh -c "journalctl -u quorate-collector.service -o cat | grep -q '. node=.\?pve-01'"
+check 'a line of the collector says all of it' sh -c "journalctl -u quorate-collector.service -o cat | grep -q 'stream ended.*node=\"pve-01\"'"
 level() { journalctl -u "$1" -o json | jq -se "any(.[]; .PRIORITY == \"$2\" and .SYSLOG_IDENTIFIER == \"$3\")"; }
 check 'lines of the agent have their level' level quorate-agent.service 6 quorate-agent
 check 'and none has it in its text' sh -c "! journalctl -u quorate-agent.service -o cat | grep -q '^<[0-9]>'"
