@@ -10,6 +10,7 @@ const PROGRAMS: &[(&str, &str, &str)] = &[
     ("dbus-daemon", "dbus-daemon", "logind"),
     ("openssl", "openssl", "tls_1_2"),
     ("age", "age", "encrypted_backup"),
+    ("ovs-vswitchd", "openvswitch-switch", "source::ovs::"),
 ];
 /// What is linked with corosync's libraries.
 const LINKED: &[&str] = &["quorate-agent", "quorate-manual", "quorate-tests"];
@@ -31,7 +32,6 @@ const PROGRAMS_OF_ALL: &[(&str, &str)] = &[
     ("python3", "python3"),
     ("curl", "curl"),
     ("socat", "socat"),
-    ("ovs-vswitchd", "openvswitch-switch"),
     ("prometheus-alertmanager", "prometheus-alertmanager"),
     ("prometheus", "prometheus"),
     ("promtool", "prometheus"),
