@@ -1,6 +1,6 @@
 //! Who may do what: the roles of callers, and a table of every method. Looked at before a service hears of a request.
 //!
-//! The same table stands in docs/security.md, and a test holds them together. What is not in the table is nobody's.
+//! The same table stands in docs/architecture.md, and a test holds them together. What is not in the table is nobody's.
 
 use facts::identity::{ClusterId, Role};
 use facts::name::NodeName;

@@ -14,7 +14,7 @@ use tonic::{Code, Request};
 use crate::house::House;
 
 const COLLECTOR: &str = include_str!("../../../docs/collector.md");
-const SECURITY: &str = include_str!("../../../docs/security.md");
+const ARCHITECTURE: &str = include_str!("../../../docs/architecture.md");
 
 #[test]
 fn the_table_in_the_docs_is_the_one_in_the_code() {
@@ -22,7 +22,7 @@ fn the_table_in_the_docs_is_the_one_in_the_code() {
         "| method | {} |",
         Caller::ALL.map(Caller::as_str).join(" | ")
     );
-    let rows = SECURITY.lines().skip_while(|line| *line != head);
+    let rows = ARCHITECTURE.lines().skip_while(|line| *line != head);
     let rows: Vec<&str> = rows
         .skip(2)
         .take_while(|line| line.starts_with('|'))
@@ -34,7 +34,7 @@ fn the_table_in_the_docs_is_the_one_in_the_code() {
             format!("| `{method}` | {cells} |")
         })
         .collect();
-    assert_eq!(rows, expect, "docs/security.md, below {head}");
+    assert_eq!(rows, expect, "docs/architecture.md, below {head}");
 }
 
 #[test]

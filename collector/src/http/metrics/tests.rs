@@ -318,9 +318,10 @@ fn the_page_shows_every_metric_as_it_is_and_every_reason() {
     assert_eq!(shown.join("\n"), rows.join("\n"));
     let reasons: Vec<String> = RefusalReason::ALL
         .iter()
-        .map(|reason| format!("| `{}` | {} |", reason.label(), reason.sentence()))
+        .map(|reason| format!("`{}`", reason.label()))
         .collect();
-    assert!(page.contains(&reasons.join("\n")), "{}", reasons.join("\n"));
+    let reasons = format!(": {}.", reasons.join(", "));
+    assert!(page.replace('\n', " ").contains(&reasons), "{reasons}");
 }
 
 #[test]
