@@ -126,7 +126,7 @@ pub(crate) enum ClientError {
     #[error("this machine cannot open connections")]
     Runtime(#[source] io::Error),
     #[error(
-        "cannot reach Quorate's server (the collector): {}. Check the address, and run `systemctl status quorate-collector` on that machine",
+        "cannot reach the quorate-collector service: {}. Check the address, and run `systemctl status quorate-collector` on that machine",
         because(tried)
     )]
     Unreachable { tried: Vec<AddressError> },

@@ -76,6 +76,29 @@ pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
     textwrap::fill(text, options) + "\n"
 }
 
+/// A remedy below its problem.
+pub(crate) fn remedy(remedy: &str, width: Option<usize>) -> String {
+    match remedy_steps(remedy).as_slice() {
+        [] => String::new(),
+        [one] => wrap(&format!("    What to do: {one}"), 6, width),
+        steps => steps
+            .iter()
+            .fold("    What to do:\n".to_owned(), |text, step| {
+                text + &wrap(&format!("      {step}"), 9, width)
+            }),
+    }
+}
+
+/// The lines of a remedy. Only numbered steps keep their line breaks.
+pub(crate) fn remedy_steps(remedy: &str) -> Vec<String> {
+    let is_step = |(number, line): (u32, &str)| line.starts_with(&format!("{number}. "));
+    if (1..).zip(remedy.lines()).all(is_step) {
+        remedy.lines().map(foreign).collect()
+    } else {
+        vec![foreign(remedy)]
+    }
+}
+
 /// `✔ `, before a line that says the same in words. Nothing where the output is no terminal, or cannot show it.
 pub(crate) fn symbol(style: Style) -> &'static str {
     let set = ["LC_ALL", "LC_CTYPE", "LANG"].map(|name| std::env::var(name).unwrap_or_default());
@@ -108,6 +131,13 @@ mod tests {
         }
         assert_eq!(wrap(text, 4, None), format!("{text}\n"));
         assert_eq!(wrap("  a b c", 4, Some(6)), "  a b\n    c\n");
+    }
+
+    #[test]
+    fn only_numbered_steps_get_lines_of_their_own() {
+        assert!(remedy_steps("").is_empty());
+        assert_eq!(remedy_steps("1. a\n2. b"), ["1. a", "2. b"]);
+        assert_eq!(remedy_steps("1. a\nGO - b"), ["1. a\\nGO - b"]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use facts::name_list::group_by_words;
 use facts::text::error_chain;
 use model::gate::{ReasonKind, Verdict};
 use proto::v1;
@@ -71,11 +72,11 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
             }
         }
     }
-    let valid = format!(
-        "start within {} s, or check again",
-        verdict.valid_ms / 1_000
+    let valid = format!("this answer is valid for {} s", verdict.valid_ms / 1_000);
+    let replay = format!(
+        "to see it again: `quorate replay {}`",
+        terminal::foreign(&verdict.id)
     );
-    let replay = format!("details: quorate replay {}", terminal::foreign(&verdict.id));
     let last = [
         (may && !is_replayed && verdict.valid_ms > 0, valid),
         (!verdict.id.is_empty(), replay),
@@ -106,19 +107,19 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
 
 fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
     let mut text = String::new();
-    for seen in &reason.evidence {
-        let age = terminal::age(seen.age_ms);
-        let line = format!("    seen on {}: {} ({age} ago)", seen.node, seen.words);
+    for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.words)) {
+        let oldest_ms = seen.lines.iter().map(|line| line.age_ms).max();
+        let age = terminal::age(oldest_ms.unwrap_or_default());
+        let line = format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words);
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
     }
     text
 }
 
 fn remedy(reason: &v1::Reason, width: Option<usize>) -> String {
-    let mut text = String::new();
-    let remedies = [("", &reason.remedy), ("To undo: ", &reason.way_back)];
-    for (before, words) in remedies.iter().filter(|(_, words)| !words.is_empty()) {
-        let line = format!("    {before}{}", terminal::foreign(words));
+    let mut text = terminal::remedy(&reason.remedy, width);
+    if !reason.way_back.is_empty() {
+        let line = format!("    To undo: {}", terminal::foreign(&reason.way_back));
         text.push_str(&terminal::wrap(&line, 6, width));
     }
     text

@@ -79,6 +79,7 @@ impl Query for Collector {
         let named = request.into_inner().failures.into_iter();
         let named: Vec<String> = named.map(|failure| format!("{:?}", failure.part)).collect();
         Ok(Response::new(v1::WhatIfResponse {
+            premise: format!("{} fail", named.join(" and ")),
             sentence: format!("If {} fail, this follows.", named.join(" and ")),
             rank: v1::Rank::NoMargin.into(),
             worst: v1::Rank::Fencing.into(),
@@ -211,7 +212,7 @@ fn status() -> v1::GetStatusResponse {
             ],
             incident_steps_waiting: 0,
             votes: vec![v1::VotesWord {
-                sentence: "quorate: 1 of 1 votes, 1 needed, can lose none".to_owned(),
+                sentence: "OK, 1 of 1 votes, 1 needed, no vote to spare".to_owned(),
                 quorate: true,
                 whose: "pve-01 says so".to_owned(),
                 nodes: vec!["pve-01".to_owned()],
@@ -365,16 +366,18 @@ fn the_collector_is_asked_with_the_file_in_the_home_directory() {
     assert_eq!(output.status.code(), Some(0));
     let shown = text(&output.stdout);
     expect![[r#"
-        pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed, can lose none (pve-01 says so)
+        pve: quorum OK, 1 of 1 votes, 1 needed, no vote to spare (pve-01 says so)
+          1 open incident; details: `quorate incidents`
+          #7 critical: what is wrong in 7
+            What to do: Look at the cable.
           ! pve-02 was never heard
-          1 open incident; details: `quorate incidents 7`
-          #7 critical: what is wrong in 7 (1 effect)
+
                                      LINK 0
-          NODE    HEARD     QUORATE  1 2     BONDS
+          NODE    REPORTED  QUORATE  1 2     BONDS
           pve-01  0 s ago   yes      . +     unknown
           pve-02  no agent  unknown  ? .     unknown
-          corosync links, from the row's node to the column's node:
-            + connected; ? unknown; . itself
+          (column 1 is pve-01; + connected, ? unknown, . itself)
+          corosync link 0: partly unknown
     "#]]
     .assert_eq(&shown);
     assert!(!shown.contains('\x1b'), "colours in a pipe: {shown:?}");
@@ -486,7 +489,7 @@ fn a_collector_that_is_not_there_and_one_of_another_ca_give_no_answer() {
     let file = file.to_str().unwrap();
     let output = quorate(dir.path(), &["--identity", file]);
     let said = check_no_answer(&output, &["refused"]);
-    expect!["error: cannot reach Quorate's server (the collector): no connection to ADDRESS: Connection refused (os error 111). Check the address, and run `systemctl status quorate-collector` on that machine"].assert_eq(&said.replace(&nobody.to_string(), "ADDRESS"));
+    expect!["error: cannot reach the quorate-collector service: no connection to ADDRESS: Connection refused (os error 111). Check the address, and run `systemctl status quorate-collector` on that machine"].assert_eq(&said.replace(&nobody.to_string(), "ADDRESS"));
     let impostor = serve(&foreign).to_string();
     let output = quorate(dir.path(), &["--identity", file, "--collector", &impostor]);
     let other = check_no_answer(&output, &[&impostor, "invalid peer certificate"]);
@@ -505,7 +508,7 @@ fn a_certificate_that_the_collector_does_not_take_gives_no_answer() {
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
     let said = check_no_answer(&output, &[&address]);
     // The cause depends on which end closes first.
-    expect!["cannot reach Quorate's server (the collector)"]
+    expect!["cannot reach the quorate-collector service"]
         .assert_eq(said.split(": ").nth(1).unwrap());
 }
 
@@ -557,9 +560,9 @@ fn incidents_show_each_cause_once_and_count_what_it_hides() {
         &expect![[r#"
             pve: 1 open incident
               #7 critical: what is wrong in 7
-                since 1970-01-01 00:00:00; quorate explain bond-degraded
+                since 1970-01-01 00:00:00; background: `quorate explain bond-degraded`
                 it causes 1 more incident: see quorate incidents 7
-                Look at the cable.
+                What to do: Look at the cable.
         "#]],
     );
 }
@@ -668,11 +671,11 @@ fn what_if_tells_the_outcome_why_and_what_is_not_known() {
     check_answer(
         &["what-if", "--down", "pve-01,pve-02", "--network", "0"],
         &expect![[r#"
-            If Some(Node("pve-01")) and Some(Node("pve-02")) and Some(Network(0)) fail:
-              result: the cluster has no spare vote; at worst, HA resets nodes (fencing)
+            Simulation: Some(Node("pve-01")) and Some(Node("pve-02")) and Some(Network(0)) fail
+            Result: quorum holds, no vote to spare; at worst, HA fences nodes
               - because of this
               ? whether that
-            Only a simulation: nothing was changed. It covers quorum and fencing, not guest traffic or storage.
+            Not simulated: guest traffic and storage.
         "#]],
     );
     check_answer(
@@ -688,10 +691,11 @@ fn risks_show_the_edge_and_what_costs_more_than_redundancy() {
     check_answer(
         &["risks", "--depth", "2"],
         &expect![[r#"
-            Failures until quorum is lost: 1: node pve-01
-            quorum lost everywhere
+            Failures until quorum is lost: 1, for example node pve-01
+
+            Result of each failure below: all nodes lose quorum
               - the worst
-            3 failures simulated; 1 cost redundancy at most: --all shows them
+            This is a simulation. `--all` shows 1 more failures that quorum survives.
         "#]],
     );
 }

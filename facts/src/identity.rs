@@ -129,6 +129,13 @@ impl fmt::Display for Role {
     }
 }
 
+/// `anna` for `quorate://all/operator/anna`. Any other name stays as it is.
+pub fn short_name(identity: &str) -> &str {
+    let path = identity.strip_prefix(SCHEME);
+    path.and_then(|path| path.splitn(3, '/').nth(2))
+        .unwrap_or(identity)
+}
+
 /// Who speaks, as its certificate's URI name says: `quorate://CLUSTER/ROLE/NAME`, with `all` in place of the cluster
 /// for a person who is welcome in every one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -233,6 +233,15 @@ impl Finding {
         self
     }
 
+    /// A remedy in numbered steps, a line each.
+    #[must_use]
+    pub fn remedy_in_steps(self, steps: &[&str]) -> Self {
+        let numbered = (1..)
+            .zip(steps)
+            .map(|(number, step)| format!("{number}. {step}"));
+        self.remedy(numbered.collect::<Vec<_>>().join("\n"))
+    }
+
     #[must_use]
     pub fn way_back(mut self, how: impl Into<String>) -> Self {
         self.way_back = how.into();

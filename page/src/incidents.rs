@@ -1,6 +1,7 @@
 //! All incidents: those that are open, each cause once, and those that are over.
 
 use askama::Template;
+use facts::identity::short_name;
 use proto::v1::{ClusterStatus, Incident};
 
 use crate::causes::{self, CauseList};
@@ -73,10 +74,17 @@ impl IncidentsPage<'_> {
         if causes::is_weak_point(one) {
             remarks.push("weak point".to_owned());
         } else if one.closed_unix_ms.is_none() && !one.is_found {
-            remarks.push("unconfirmed".to_owned());
+            remarks.push(
+                if one.is_recovering() {
+                    "no longer seen"
+                } else {
+                    "no fresh data"
+                }
+                .to_owned(),
+            );
         }
         if let Some(known) = &one.acknowledgement {
-            remarks.push(format!("acknowledged by {}", known.by));
+            remarks.push(format!("acknowledged by {}", short_name(&known.by)));
         }
         if one.silence.is_some() {
             remarks.push("silenced".to_owned());

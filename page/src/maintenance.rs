@@ -3,7 +3,6 @@
 use askama::Template;
 use proto::v1::{Lease, LeaseAnswer, ListLeasesResponse, Verdict};
 
-use crate::leases::{self, is_held};
 use crate::now::{TakeDownTarget, symbol_of};
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
@@ -70,12 +69,12 @@ const ACTIONS: &[(&str, &str)] = &[
 
 impl MaintenancePage<'_> {
     fn held(&self) -> Option<&Lease> {
-        self.leases.leases.iter().find(|lease| is_held(lease))
+        self.leases.leases.iter().find(|lease| lease.is_held())
     }
 
     fn past(&self) -> Vec<&Lease> {
         let leases = self.leases.leases.iter();
-        leases.filter(|lease| !is_held(lease)).collect()
+        leases.filter(|lease| !lease.is_held()).collect()
     }
 
     fn verdict(&self) -> Option<&Verdict> {
@@ -101,18 +100,6 @@ impl MaintenancePage<'_> {
             "withdrawn" => Symbol::Bad,
             _ if lease.is_overdue => Symbol::Doubtful,
             _ => Symbol::Good,
-        }
-    }
-
-    /// Where it stands, as a person says it.
-    fn state(lease: &Lease) -> &str {
-        match lease.state.as_str() {
-            "granted" => "It has not gone down yet",
-            "withdrawn" => "Withdrawn, do not take it down now",
-            "departed" => "It is down",
-            "back" => "It is back, but not healthy yet",
-            "settled" => "It is back and healthy",
-            other => other,
         }
     }
 }

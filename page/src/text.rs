@@ -68,6 +68,7 @@ pub(crate) fn headline(words: &str) -> String {
         "one",
         "quorum",
         "redundancy",
+        "some",
         "switch",
         "the",
         "unknown",

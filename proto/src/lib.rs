@@ -15,6 +15,7 @@ pub mod role;
 pub mod tls;
 pub mod token;
 pub mod verdict;
+mod words;
 
 /// The messages and services, as generated.
 #[allow(

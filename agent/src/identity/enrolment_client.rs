@@ -96,12 +96,15 @@ pub(crate) enum BadAnswer {
     Word { what: &'static str, word: String },
     #[error("cannot read its certificate")]
     Certificate(#[from] NoCertificate),
-    #[error("its certificate is for {}, not for {wanted}", found.join(" and "))]
+    #[error(
+        "its certificate is for {}, not for {wanted}",
+        facts::name::enumerated(found)
+    )]
     OtherName {
         wanted: Identity,
         found: Vec<String>,
     },
-    #[error("its certificate does not match this node's key")]
+    #[error("cannot use its certificates with this node's key")]
     OtherKey(#[source] TlsError),
     #[error(
         "its certificate is valid from {from:.0} to {to:.0}, and this node's clock says {now:.0}"

@@ -9,6 +9,8 @@ use super::check_local;
 use crate::client::{Client, ClientArgs, ClientError, own_node};
 use crate::{answer, exit, terminal, verdict_output};
 
+const NOT_CHECKED: &str = "  Nothing was checked, so do not reboot yet. If you cannot wait, run `quorate check --local` on the node that you want to reboot.";
+
 /// Say if it is safe to reboot a node: GO, WARN, NO-GO or UNKNOWN
 ///
 /// It also judges a switch or a corosync network. Several nodes are judged as if all of them went down at once.
@@ -94,7 +96,13 @@ fn answer(args: &Args) -> (u8, String) {
             };
             (verdict_output::code(&given), text)
         }
-        Err(error) => (exit::UNKNOWN, verdict_output::unknown(&error, args.json)),
+        Err(error) => {
+            let mut text = verdict_output::unknown(&error, args.json);
+            if !args.json && matches!(error, ClientError::Unreachable { .. }) {
+                text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
+            }
+            (exit::UNKNOWN, text)
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use proto::v1;
 use serde::Serialize;
 
 use super::action::ActionArg;
-use super::maintenance::{is_held, seconds};
+use super::maintenance::seconds;
 use crate::client::{Client, ClientArgs, ClientError, own_node};
 use crate::{answer, exit, terminal, verdict_output};
 use interrupted::GuardProgress;
@@ -311,7 +311,7 @@ impl Guard<'_> {
         said: &mut BTreeSet<String>,
         outcome: &mut GuardOutcome,
     ) -> Option<bool> {
-        let Some(lease) = lease.filter(is_held) else {
+        let Some(lease) = lease.filter(v1::Lease::is_held) else {
             outcome.is_lease_held = Some(false);
             self.not_back(outcome, "the maintenance has already ended");
             return Some(false);

@@ -190,48 +190,72 @@ fn one(args: &Args, answer: &v1::LeaseAnswer) -> (u8, String) {
     }
     let width = terminal::width();
     let mut text = verdict_output::render(&given, width);
-    if let Some(lease) = answer.lease.as_ref().filter(|_| answer.is_done) {
-        if matches!(args.what, MaintenanceCommand::Begin(_)) {
-            // That the node has not rebooted yet is no news now.
-            let new = v1::Lease {
-                missing: Vec::new(),
-                ..lease.clone()
-            };
-            text += &(render(&new, width) + &next_steps(lease, width));
-        } else {
-            text.push_str(&render(lease, width));
+    if let (MaintenanceCommand::Begin(begin), Some(lease)) = (&args.what, &answer.lease)
+        && answer.is_done
+    {
+        let is_safe = matches!(given.answer(), v1::Answer::Go | v1::Answer::Warn);
+        text.push('\n');
+        for line in next_steps(lease, begin.action, is_safe) {
+            text += &terminal::wrap(&terminal::foreign(&line), 5, width);
         }
     }
     (code, text)
 }
 
 /// What to do after `begin`, and how the maintenance ends.
-fn next_steps(lease: &v1::Lease, width: Option<usize>) -> String {
+fn next_steps(lease: &v1::Lease, action: ActionArg, is_safe: bool) -> Vec<String> {
+    let target = lease.target();
+    let mut lines = Vec::new();
+    if is_safe {
+        lines.push(format!(
+            "You have reserved {target}. Until you finish, all other maintenance gets NO-GO."
+        ));
+        lines.push("Now do these steps yourself:".to_owned());
+        let steps = (1..).zip(work_steps(lease, action));
+        lines.extend(steps.map(|(number, step)| format!("  {number}. {step}")));
+    } else {
+        lines.push(format!(
+            "You used --override, so you have reserved {target} anyway. You risk an outage."
+        ));
+    }
+    let name = lease.nodes.first().cloned();
+    let name = name.unwrap_or_else(|| format!("--switch {}", lease.switch));
     let settles_s = lease.settles_ms / 1_000;
-    let (first, target) = match lease.nodes.first() {
-        Some(node) => (
-            "Move its guests yourself: this is not Proxmox's HA maintenance mode.",
-            node.clone(),
-        ),
-        None => (
-            "Prepare your work: Quorate changes nothing there.",
-            format!("--switch {}", lease.switch),
-        ),
-    };
-    let name = target.trim_start_matches('-');
-    let lines = [
-        format!("{name} is reserved for you. Other admins get NO-GO meanwhile."),
-        format!("  1. {first}"),
-        "  2. Reboot it, unless `quorate maintenance list` shows a new problem.".to_owned(),
-        format!(
-            "  3. The maintenance ends by itself once {name} is back and healthy for {settles_s} s."
-        ),
-        "If you take longer than planned, it stays yours, and Quorate sends a warning.".to_owned(),
-        format!("To cancel it: `quorate maintenance end {target} --not-rebooted`"),
-    ];
+    let planned = terminal::age(u64::from(lease.planned_s) * 1_000);
+    lines.extend([
+        format!("The reservation ends by itself after the reboot, once all is healthy for {settles_s} s."),
+        format!("If you need more than {planned}, you keep it, and Quorate sends a warning."),
+        format!("To end it without a reboot: `quorate maintenance end {name} --not-rebooted`"),
+    ]);
     lines
-        .map(|line| terminal::wrap(&terminal::foreign(&line), 5, width))
-        .concat()
+}
+
+fn work_steps(lease: &v1::Lease, action: ActionArg) -> Vec<String> {
+    let check =
+        |what: String| format!("Check again right before you start: `quorate check {what}`");
+    let node = match lease.nodes.as_slice() {
+        [] => {
+            return vec![
+                check(format!("--switch {}", lease.switch)),
+                "Work on the switch.".to_owned(),
+            ];
+        }
+        [node] => node,
+        _ => "NODE",
+    };
+    let (verb, option) = match action {
+        ActionArg::Reboot => ("Reboot", ""),
+        ActionArg::Shutdown => ("Shut down", " --action shutdown"),
+        ActionArg::Upgrade => ("Upgrade", " --action upgrade"),
+        ActionArg::Network => ("Change the network of", " --action network"),
+    };
+    let ha = "ha-manager crm-command node-maintenance";
+    vec![
+        format!("Migrate the guests that must keep running. With HA: `{ha} enable {node}`"),
+        check(lease.nodes.join(" ") + option),
+        format!("{verb} {}.", lease.target()),
+        format!("With HA, afterwards: `{ha} disable {node}`"),
+    ]
 }
 
 fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
@@ -241,7 +265,7 @@ fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
     }
     let width = terminal::width();
     let mut text = String::new();
-    if !list.leases.iter().any(is_held) {
+    if !list.leases.iter().any(v1::Lease::is_held) {
         text.push_str("nothing is in maintenance\n");
     }
     for unleased in &list.unleased {
@@ -249,33 +273,28 @@ fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
         // Writing to a String cannot fail.
         let _ = writeln!(text, "{DOUBTFUL}{}{DOUBTFUL:#}", sentence.trim_end());
     }
-    for lease in &list.leases {
-        text.push_str(&render(lease, width));
+    let (held, past): (Vec<_>, Vec<_>) = list.leases.iter().partition(|lease| lease.is_held());
+    text.extend(held.iter().map(|lease| render(lease, width)));
+    if !past.is_empty() {
+        text.push_str("\nPast maintenance:\n");
     }
+    text.extend(past.iter().map(|lease| render(lease, width)));
     Ok((0, text))
-}
-
-pub(crate) fn is_held(lease: &v1::Lease) -> bool {
-    !matches!(lease.state.as_str(), "ended" | "broken")
 }
 
 /// The lease, its state, and what it still lacks.
 fn render(lease: &v1::Lease, width: Option<usize>) -> String {
     let (style, overdue) = match lease.state.as_str() {
         "withdrawn" => (BAD, ""),
-        _ if lease.is_overdue && is_held(lease) => (DOUBTFUL, ", overdue"),
-        _ if is_held(lease) => (GOOD, ""),
+        _ if lease.is_overdue && lease.is_held() => (DOUBTFUL, ", overdue"),
+        _ if lease.is_held() => (GOOD, ""),
         _ => (PLAIN, ""),
     };
-    let words = match lease.words.as_str() {
-        "" => String::new(),
-        words => format!(" ({words})"),
-    };
-    let state = terminal::foreign(&format!("{}{overdue}{words}", lease.state));
-    let sentence = format!("{state}: {}", terminal::foreign(&lease.sentence));
-    let wrapped = terminal::wrap(&sentence, 2, width);
+    let wrapped = terminal::wrap(&(terminal::foreign(&lease.sentence) + overdue), 4, width);
     let mut text = format!("{style}{}{style:#}\n", wrapped.trim_end());
-    if !is_held(lease) {
+    let progress = format!("  {}.", terminal::foreign(&lease.progress()));
+    text.push_str(&terminal::wrap(&progress, 4, width));
+    if !lease.is_held() {
         return text;
     }
     for missing in &lease.missing {
@@ -292,4 +311,55 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
         );
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+
+    fn steps(nodes: &[&str], action: ActionArg, is_safe: bool) -> String {
+        let lease = v1::Lease {
+            nodes: nodes.iter().map(ToString::to_string).collect(),
+            switch: if nodes.is_empty() { "sw-b" } else { "" }.to_owned(),
+            planned_s: 3_600,
+            settles_ms: 30_000,
+            ..v1::Lease::default()
+        };
+        next_steps(&lease, action, is_safe).join("\n")
+    }
+
+    #[test]
+    fn the_steps_name_the_action_and_all_its_targets() {
+        expect![[r#"
+            You have reserved pve-01, pve-02. Until you finish, all other maintenance gets NO-GO.
+            Now do these steps yourself:
+              1. Migrate the guests that must keep running. With HA: `ha-manager crm-command node-maintenance enable NODE`
+              2. Check again right before you start: `quorate check pve-01 pve-02 --action upgrade`
+              3. Upgrade pve-01, pve-02.
+              4. With HA, afterwards: `ha-manager crm-command node-maintenance disable NODE`
+            The reservation ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, you keep it, and Quorate sends a warning.
+            To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]].assert_eq(&steps(&["pve-01", "pve-02"], ActionArg::Upgrade, true));
+        expect![[r#"
+            You have reserved switch sw-b. Until you finish, all other maintenance gets NO-GO.
+            Now do these steps yourself:
+              1. Check again right before you start: `quorate check --switch sw-b`
+              2. Work on the switch.
+            The reservation ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, you keep it, and Quorate sends a warning.
+            To end it without a reboot: `quorate maintenance end --switch sw-b --not-rebooted`"#]]
+        .assert_eq(&steps(&[], ActionArg::Reboot, true));
+    }
+
+    #[test]
+    fn nobody_is_told_to_reboot_against_the_verdict() {
+        expect![[r#"
+            You used --override, so you have reserved pve-01 anyway. You risk an outage.
+            The reservation ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, you keep it, and Quorate sends a warning.
+            To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]]
+        .assert_eq(&steps(&["pve-01"], ActionArg::Reboot, false));
+    }
 }

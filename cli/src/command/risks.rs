@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
+use facts::name::enumerated;
 use proto::v1;
 
 use crate::client::{Client, ClientArgs, ClientError};
@@ -75,9 +76,19 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         terminal::foreign(&found.edge)
     );
     if !parts.is_empty() {
-        let _ = write!(line, ": {}", parts.join(", "));
+        let _ = write!(line, ", for example {}", enumerated(parts));
     }
     let mut text = terminal::wrap(&line, 2, width);
+    if found.edge_failures > Some(1) && found.risks.iter().all(is_harmless) {
+        text.insert_str(
+            0,
+            &terminal::wrap(
+                "Good: the cluster keeps quorum after any single failure.",
+                2,
+                width,
+            ),
+        );
+    }
     let is_shown = |risk: &&v1::Risk| all || risk.worst() > v1::Rank::RedundancyLost;
     let shown: Vec<&v1::Risk> = found.risks.iter().filter(is_shown).collect();
     let most = if all { usize::MAX } else { MOST_OF_A_KIND };
@@ -86,8 +97,12 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
             continue;
         };
         let style = rank::style(first.worst());
-        let head = terminal::wrap(&rank::both(first.rank(), first.worst()), 2, width);
-        let _ = writeln!(text, "{style}{}{style:#}", head.trim_end());
+        let head = format!(
+            "Result of each failure below: {}",
+            rank::both(first.rank(), first.worst())
+        );
+        let head = terminal::wrap(&head, 2, width);
+        let _ = writeln!(text, "\n{style}{}{style:#}", head.trim_end());
         for risk in kind.iter().take(most) {
             let line = format!("  - {}", terminal::foreign(&risk.sentence));
             text.push_str(&terminal::wrap(&line, 4, width));
@@ -98,21 +113,24 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
             text.push_str(&terminal::wrap(&line, 4, width));
         }
     }
-    let rest = found.risks.len() - shown.len();
-    let line = format!(
-        "{} failures simulated; {rest} cost redundancy at most{}",
-        found.played,
-        if rest > 0 && !all {
-            ": --all shows them"
-        } else {
-            ""
+    let line = match found.risks.len() - shown.len() {
+        0 => "This is a simulation.".to_owned(),
+        rest => {
+            format!(
+                "This is a simulation. `--all` shows {rest} more failures that quorum survives."
+            )
         }
-    );
+    };
     text + &terminal::wrap(&line, 2, width)
 }
 
 /// Pairs that cost the same are mostly the same pair at other nodes.
 const MOST_OF_A_KIND: usize = 5;
+
+/// Whether quorum holds for all other nodes, even if all that is unknown turns out badly.
+fn is_harmless(risk: &v1::Risk) -> bool {
+    (v1::Rank::Nothing..=v1::Rank::NoMargin).contains(&risk.worst())
+}
 
 fn kind(risk: &v1::Risk) -> (v1::Rank, v1::Rank) {
     (risk.rank(), risk.worst())

@@ -112,21 +112,20 @@ fn failures(args: &Args) -> Vec<v1::Failure> {
 
 fn render(played: &v1::WhatIfResponse, width: Option<usize>) -> String {
     let style = rank::style(played.worst());
-    // The sentence begins with what fails. The trace has all the rest, a line each.
-    let premise = match played.sentence.split_once(", ") {
-        Some((premise, _)) if premise.starts_with("If ") => premise,
-        _ if played.sentence.starts_with("Now ") => "Now",
-        _ => &played.sentence,
+    let premise = match played.premise.as_str() {
+        "" => "nothing fails",
+        premise => premise,
     };
-    let mut text = terminal::wrap(&format!("{}:", terminal::foreign(premise)), 2, width);
-    let mut result = format!("  result: {}", result_words(played.rank()));
-    if played.worst() != played.rank() {
-        let _ = write!(result, "; at worst, {}", result_words(played.worst()));
-    }
+    let mut text = terminal::wrap(
+        &format!("Simulation: {}", terminal::foreign(premise)),
+        2,
+        width,
+    );
+    let result = format!("Result: {}", rank::both(played.rank(), played.worst()));
     let _ = writeln!(
         text,
         "{style}{}{style:#}",
-        terminal::wrap(&result, 4, width).trim_end()
+        terminal::wrap(&result, 2, width).trim_end()
     );
     for line in &played.trace {
         text.push_str(&terminal::wrap(
@@ -142,18 +141,6 @@ fn render(played: &v1::WhatIfResponse, width: Option<usize>) -> String {
             width,
         ));
     }
-    let scope = "Only a simulation: nothing was changed. It covers quorum and fencing, not guest traffic or storage.";
+    let scope = "Not simulated: guest traffic and storage.";
     text + &terminal::wrap(scope, 0, width)
-}
-
-fn result_words(rank: v1::Rank) -> &'static str {
-    match rank {
-        v1::Rank::Unspecified => "unknown",
-        v1::Rank::Nothing => "nothing changes",
-        v1::Rank::RedundancyLost => "the cluster has less redundancy",
-        v1::Rank::NoMargin => "the cluster has no spare vote",
-        v1::Rank::QuorumLostForSome => "part of the cluster loses quorum",
-        v1::Rank::Fencing => "HA resets nodes (fencing)",
-        v1::Rank::QuorumLostEverywhere => "no node has quorum",
-    }
 }

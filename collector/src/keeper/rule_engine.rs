@@ -1,6 +1,6 @@
 //! What the collector makes of what it hears: the rules look at the cluster, and incidents come of what they find.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use facts::name::NodeName;
@@ -10,7 +10,7 @@ use model::finding::Finding;
 use model::fleet::FleetFinding;
 use model::fleet::Hearing;
 use model::glance;
-use model::incident::{IncidentTransition, IncidentWatch, Incidents};
+use model::incident::{IncidentTransition, IncidentWatch, Incidents, Number};
 use model::lease::{self, Leases};
 use model::maintenance;
 use model::rule;
@@ -180,6 +180,10 @@ impl RuleEngine {
             self.seen = Arc::new(self.cluster.clone());
         }
         Arc::clone(&self.seen)
+    }
+
+    pub(super) fn recovering(&self) -> BTreeSet<Number> {
+        self.watch.recovering()
     }
 
     /// What the rules found last.

@@ -1,6 +1,6 @@
 //! What the keeper publishes: a picture of one cluster that nobody changes. Facts in it are shared, not copied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use facts::identity::ClusterId;
@@ -10,7 +10,7 @@ use model::alert::Alerts;
 use model::cluster::{Cluster, HeldFact};
 use model::finding::Finding;
 use model::fleet::{FleetFinding, Hearing};
-use model::incident::Incidents;
+use model::incident::{Incidents, Number};
 use model::lease::Leases;
 
 use proto::v1;
@@ -36,6 +36,8 @@ pub struct ClusterView {
     pub found: Arc<Vec<Finding>>,
     /// As they are on the disk.
     pub incidents: Arc<Incidents>,
+    /// The open incidents that fresh data no longer shows.
+    pub recovering: BTreeSet<Number>,
     /// As they are on the disk; `None` where that is not known.
     pub leases: Option<Arc<Leases>>,
     /// What is owed to chats, and what they were told.

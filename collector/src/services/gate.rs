@@ -103,11 +103,7 @@ impl GateService {
         };
         let cluster = cluster.map_err(|error| match error {
             NodeError::Identity(_) => {
-                tracing::error!(
-                    "{} cannot be answered: {}",
-                    asker.name(),
-                    error_chain(&error)
-                );
+                tracing::error!("cannot answer {}: {}", asker.name(), error_chain(&error));
                 Status::internal("the collector cannot look it up now; its log says why")
             }
             // Whoever is of one cluster alone does not learn which others there are.

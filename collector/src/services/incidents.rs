@@ -32,6 +32,8 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
     let said = found.map_or((incident.said.severity, &incident.said.sentence), |found| {
         (found.severity, &found.sentence)
     });
+    let is_recovering =
+        incident.is_open() && found.is_none() && view.recovering.contains(&incident.number);
     v1::Incident {
         number: incident.number,
         rule: incident.rule.clone(),
@@ -44,6 +46,10 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
         returns: u32::try_from(incident.returns_unix_ms.len()).unwrap_or(u32::MAX),
         lines: lines.collect(),
         is_found: found.is_some(),
+        recovery: match is_recovering {
+            true => incident.said.recovery.clone(),
+            false => String::new(),
+        },
         evidence: found
             .map(|found| evidence(view, found, now))
             .unwrap_or_default(),

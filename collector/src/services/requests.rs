@@ -26,7 +26,7 @@ impl From<&v1::LeaseAnswer> for RequestOutcome {
         let lease = answer.lease.as_ref().filter(|_| answer.is_done);
         let sentence = match lease {
             Some(lease) => format!(
-                "{verdict}; done: {} is {}. {}",
+                "{verdict}; {}; now {}. {}",
                 lease.sentence, lease.state, lease.words
             ),
             None => verdict.to_owned(),

@@ -39,6 +39,7 @@ pub(crate) fn what_if(
         sentence: outcome.sentence,
         rank: rank(outcome.rank).into(),
         worst: rank(outcome.worst).into(),
+        premise: outcome.premise,
         trace: outcome.trace,
         unknown: outcome.unknown,
         json,

@@ -1,5 +1,6 @@
 //! A wall names no people and none of their reasons, which stand in what the rules and the gate say of a maintenance.
 
+use model::lease::owner_and_reason;
 use page::now::{TakeDown, TakeDownAnswer};
 use proto::v1::{ClusterStatus, Lease};
 
@@ -27,14 +28,11 @@ pub(super) fn hide_people(
 fn hide<'a>(leases: &[Lease], texts: impl IntoIterator<Item = &'a mut String>) {
     for text in texts {
         for lease in leases {
-            // `maintenance of pve-02: reboot, begun by anna at 14:02 UTC (kernel update), planned until 15:02 UTC`
-            // Some rules leave out its beginning.
-            let personal = lease
-                .sentence
-                .find(", begun")
-                .and_then(|at| lease.sentence.get(at..));
-            replace(text, personal.unwrap_or(&lease.sentence), "");
-            replace(text, &lease.owner, "whoever began it");
+            replace(
+                text,
+                &owner_and_reason(&lease.owner, &lease.reason),
+                "an admin",
+            );
             // Until then they are its owner's, and no rule says them, or the reason why it was withdrawn.
             if lease.state == "broken" {
                 replace(text, &lease.words, "ended by force");
@@ -57,10 +55,12 @@ mod tests {
 
     #[test]
     fn a_maintenance_is_told_without_its_people() {
-        let details = "reboot, begun by anna at 2026-11-21 14:02 UTC (back for ben), planned until 2026-11-21 15:02 UTC";
-        let sentence = format!("maintenance of pve-02: {details}");
+        let owner = "quorate://all/operator/anna";
+        let details = format!("reserved by {}", owner_and_reason(owner, "back for ben"));
+        let sentence = format!("pve-02: {details}");
         let leases = [Lease {
-            owner: "operator/anna".to_owned(),
+            owner: owner.to_owned(),
+            reason: "back for ben".to_owned(),
             state: "broken".to_owned(),
             sentence: sentence.clone(),
             words: "ended by force by operator/ben: anna went home".to_owned(),
@@ -71,12 +71,12 @@ mod tests {
                 sentence: format!(
                     "the maintenance of pve-02 was ended by force by operator/ben: anna went home; {details}"
                 ),
-                remedy: "Ask operator/anna whether it is meant.".to_owned(),
+                remedy: details.clone(),
                 ..Incident::default()
             }],
             ..ClusterStatus::default()
         };
-        let reason = format!("other work is under way: {sentence}");
+        let reason = sentence;
         let verdict = Verdict {
             sentence: format!("NO-GO - do not reboot pve-01: {reason}"),
             reasons: vec![Reason {
@@ -90,10 +90,7 @@ mod tests {
             answer: TakeDownAnswer::Verdict(verdict),
         }];
         hide_people(&leases, &mut status, &mut take_downs);
-        assert_eq!(
-            status.incidents[0].sentence,
-            "the maintenance of pve-02 was ended by force; reboot"
-        );
+        expect_test::expect![""].assert_eq(&status.incidents[0].sentence);
         let shown = format!("{status:?} {take_downs:?}");
         assert!(!shown.contains("anna") && !shown.contains("ben"), "{shown}");
     }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::due::{Effects, effects, lasts, too_old, urgency};
-use super::message::{MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, first_of, lasting, one_line};
+use super::message::{
+    MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, lasting, one_line,
+};
 use super::policy::{Policy, Route};
 use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, MAX_OWED, Owed, Silence, Thread};
@@ -465,11 +467,7 @@ fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
     let found = input.findings.iter().find(is_it);
     // It may have grown since it was written down.
     let sentence = found.map_or(&incident.said.sentence, |found| &found.sentence);
-    let evidence = found.iter().flat_map(|found| &found.evidence);
-    let evidence = evidence
-        .map(|seen| one_line(&format!("{}: {}", seen.node, seen.words)))
-        .take(MAX_EVIDENCE)
-        .collect();
+    let evidence = found.map(evidence_lines).unwrap_or_default();
     // Each cluster counts its own.
     let (number, cluster) = (incident.number, input.cluster_id);
     let link = match page {

@@ -1,10 +1,11 @@
 //! What a chat is told of an incident: built once, here, and the same in every chat, whatever each makes of its looks.
 
+use facts::name_list::group_by_words;
 use facts::text::is_unprintable;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Severity;
+use crate::finding::{Finding, Severity};
 use crate::incident::Number;
 
 /// What stands on a locked phone.
@@ -79,7 +80,7 @@ pub struct Message {
     pub began_unix_ms: i64,
     /// When this became true.
     pub at_unix_ms: i64,
-    /// What it means for quorum now: `7 of 8 votes, 5 needed, margin 2`. Empty where nobody knows.
+    /// What it means for quorum now: `OK, 7 of 8 votes, 5 needed, can lose 2 nodes`. Empty where nobody knows.
     pub quorum: String,
     /// What proves it, at most [`MAX_EVIDENCE`] lines.
     pub evidence: Vec<String>,
@@ -104,7 +105,7 @@ pub struct MessageLine {
 }
 
 impl Message {
-    /// What it is, before everything else: `CRITICAL`, `OVER`.
+    /// What it is, before everything else: `CRITICAL`, `RESOLVED`.
     pub fn word(&self) -> &'static str {
         match (self.kind, self.severity) {
             (MessageKind::Over | MessageKind::Closed, _) => "RESOLVED",
@@ -146,14 +147,9 @@ impl Message {
         };
         line(
             if self.kind.is_end() { "began" } else { "since" },
-            self.since(),
+            moment(self.began_unix_ms),
         );
-        line(
-            "quorum",
-            self.quorum
-                .replace("not quorate: ", "lost, ")
-                .replace("quorate: ", "OK, "),
-        );
+        line("quorum", self.quorum.clone());
         // Nothing is to be done or proved any more.
         if !self.kind.is_end() {
             let label = match self.kind {
@@ -189,23 +185,15 @@ impl Message {
         }
         text
     }
+}
 
-    fn since(&self) -> String {
-        let began = moment(self.began_unix_ms);
-        match self.kind {
-            MessageKind::Over | MessageKind::Joined | MessageKind::Closed => {
-                let lasted = self.at_unix_ms.saturating_sub(self.began_unix_ms);
-                format!("{began}, lasted {}", lasting(lasted))
-            }
-            MessageKind::Opened
-            | MessageKind::Changed
-            | MessageKind::Worse
-            | MessageKind::More
-            | MessageKind::Again
-            | MessageKind::Reminder
-            | MessageKind::Weekly => began,
-        }
-    }
+/// What proves a finding; the same words of several nodes are one line.
+pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
+    let groups = group_by_words(&found.evidence, |seen| (seen.node.as_str(), &seen.words));
+    let lines = groups
+        .iter()
+        .map(|seen| one_line(&format!("{}: {}", seen.nodes, seen.words)));
+    lines.take(MAX_EVIDENCE).collect()
 }
 
 fn counted(explained: usize) -> String {

@@ -6,6 +6,7 @@ use super::{AlertStep, Alerts, SilenceId};
 use crate::finding::{Severity, Thing};
 use crate::incident::{Incident, Incidents, Number};
 use crate::pattern::Pattern;
+use facts::identity::short_name;
 use facts::name::NodeName;
 
 /// Incidents of which nobody is told until a moment. What is not named fits everything; something is named.
@@ -129,7 +130,7 @@ impl Acknowledgement {
         format!(
             "#{} was acknowledged by {} at {}: {}",
             self.incident,
-            self.by,
+            short_name(&self.by),
             super::moment(self.at_unix_ms),
             self.reason
         )
@@ -181,13 +182,17 @@ impl Silence {
         ];
         let named: Vec<String> = named.into_iter().flatten().collect();
         let end = match &self.ended_by {
-            Some(by) => format!("ended by {by} at {}", super::moment(self.until_unix_ms)),
+            Some(by) => format!(
+                "ended by {} at {}",
+                short_name(by),
+                super::moment(self.until_unix_ms)
+            ),
             None => format!("until {}", super::moment(self.until_unix_ms)),
         };
         format!(
             "{}: {end}, by {}: {}",
             named.join(", "),
-            self.by,
+            short_name(&self.by),
             self.reason
         )
     }

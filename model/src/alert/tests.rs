@@ -162,7 +162,7 @@ impl World {
                 findings: &findings,
                 cluster_name: "pve",
                 cluster_id: "0b9d3a52-6a36",
-                quorum: "quorate: 8 of 8 votes, 5 needed, can lose 3 nodes",
+                quorum: "OK, 8 of 8 votes, 5 needed, can lose 3 nodes",
                 unix_ms: self.now,
                 is_handed_back: false,
             };

@@ -43,8 +43,15 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
         }
         (None, Some(_)) => None,
         (None, None) => {
-            let sentence = "monitoring pauses if this also takes down Quorate's own server";
-            let sentence = sentence.to_owned();
+            let sentence = format!(
+                "if quorate-collector {} {}, alerts pause meanwhile",
+                if case.request.things.is_empty() {
+                    "runs on"
+                } else {
+                    "depends on"
+                },
+                case.request.names()
+            );
             Some(
                 Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, sentence)
                     .remedy(declare),

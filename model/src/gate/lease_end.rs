@@ -7,6 +7,7 @@ use crate::lease::{Lease, LeaseState, Leases, MAX_SAID};
 use crate::recovery::{Reboot, has_rebooted, missing};
 use crate::scene::Scene;
 use crate::whatif::Part;
+use facts::identity::short_name;
 use facts::name::NodeName;
 
 /// The request to give a lease back.
@@ -48,7 +49,10 @@ pub fn end(scene: &Scene<'_>, leases: &Leases, part: &Part, ending: LeaseEnding<
 pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> Verdict {
     match held_lease(scene, leases, part) {
         Ok(Some(lease)) => {
-            let sentence = format!("the maintenance of {} was ended by force", lease.names());
+            let sentence = format!(
+                "the maintenance of {} was ended by force; run `quorate check` before any reboot",
+                lease.names()
+            );
             Verdict::done(&sentence)
         }
         Ok(None) => {
@@ -106,7 +110,7 @@ fn held_lease<'a>(
     match leases.current() {
         Some(lease) if !lease.is_of(part) => {
             let sentence = format!(
-                "{} is not in maintenance; under way is {}",
+                "{} is not in maintenance, only {}",
                 called(part),
                 lease.sentence()
             );
@@ -123,9 +127,10 @@ fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
     if owner == by {
         return None;
     }
+    let owner = short_name(owner);
     let sentence = format!("it belongs to {owner}, who could still be working");
     let remedy = format!(
-        "Ask {owner}. An operator can end it by force: `quorate maintenance break {}`.",
+        "Ask {owner}. An operator can end it by force: `quorate maintenance break {} --reason TEXT`.",
         lease.word()
     );
     Some(Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(remedy))
@@ -174,8 +179,10 @@ fn against(
             }
         }
         Reboot::AsPlanned => {
-            let remedy =
-                "If you did not reboot, end it with `quorate maintenance end --not-rebooted`.";
+            let remedy = format!(
+                "Reboot first. Or end it without a reboot: `quorate maintenance end {} --not-rebooted`.",
+                lease.word()
+            );
             if lease.state == LeaseState::Granted
                 && let Some(first) = reasons.first_mut()
             {

@@ -36,7 +36,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
             None
         }
         Some(lease) if case.is_holder && is_own(case, lease) => {
-            let sentence = format!("under way: {}", lease.sentence());
+            let sentence = format!("this is your own maintenance: {}", lease.details());
             reasons.push(Reason::note(ReasonKind::LeaseOwn, Thing::Cluster, sentence));
             Some(NobodyElse(()))
         }
@@ -53,19 +53,23 @@ fn is_own(case: &Case<'_>, lease: &Lease) -> bool {
 }
 
 fn held(lease: &Lease) -> Reason {
-    let sentence = format!("other work is under way: {}", lease.sentence());
+    let sentence = format!(
+        "the maintenance of {} is not finished: {}",
+        lease.names(),
+        lease.details()
+    );
     Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(format!(
-        "Wait until it is over: `quorate maintenance list` shows why {} is not ready. If it was abandoned, end it by force with \
-         `quorate maintenance break`.",
-        lease.names()
-    ))
+        "Wait until it ends; `quorate maintenance list` shows the progress. If nobody works on it any more, end it by force: \
+         `quorate maintenance break {} --reason TEXT`.",
+        lease.word()))
 }
 
 fn withdrawn(lease: &Lease) -> Reason {
     let sentence = format!(
-        "no longer safe, so withdrawn: {}; {}",
+        "the maintenance of {} is no longer safe: {}; {}",
+        lease.names(),
         lease.words,
-        lease.sentence()
+        lease.details()
     );
     Reason::blocker(ReasonKind::LeaseWithdrawn, lease.subject(), sentence).remedy(format!(
         "Run `quorate maintenance end {}`, fix the problem, and begin again.",

@@ -63,15 +63,18 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     match silent.as_slice() {
         [] => {}
         [one] => {
-            let sentence =
-                format!("the agent on {one} does not report; the node is still in the cluster");
+            let sentence = format!(
+                "the agent on {one} does not report, so a fault there would go unseen; {one} is still in the cluster"
+            );
             reasons.push(
                 Reason::warning(
                     ReasonKind::AgentSilent,
                     Thing::Node((*one).clone()),
                     sentence,
                 )
-                .remedy(format!("Run `systemctl status quorate-agent` on {one}.")),
+                .remedy(format!(
+                    "Run `systemctl restart quorate-agent` on {one}, then check again."
+                )),
             );
         }
         several => {

@@ -142,7 +142,7 @@ fn a_set_of_nodes_is_judged_as_a_set() {
     );
     let short = of(&["pve-01", "pve-02", "pve-03", "pve-04"]);
     expect(&short, Answer::NoGo, ReasonKind::VotesShort);
-    expect!["NO-GO - do not shut down pve-01, pve-02, pve-03 and pve-04: the shutdown of pve-01, pve-02, pve-03 and pve-04 leaves 4 of 8 votes, 5 needed"].assert_eq(&short.sentence);
+    expect!["NO-GO - do not shut down pve-01, pve-02, pve-03 and pve-04: quorum would be lost, with 4 of 8 votes left and 5 needed"].assert_eq(&short.sentence);
     let all: Vec<String> = world
         .cluster
         .nodes

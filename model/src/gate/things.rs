@@ -9,6 +9,7 @@ use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::whatif::{Certainty, Failure, Hypothesis, NetworkLoss, Outcome, Part, WhatIf};
 use facts::name::enumerated;
+use facts::name_list::listed;
 
 pub(super) fn evaluate(
     case: &Case<'_>,
@@ -28,9 +29,9 @@ pub(super) fn evaluate(
 fn paths(loss: &NetworkLoss) -> Reason {
     let all: Vec<_> = loss.nodes.iter().chain(&loss.perhaps).collect();
     let sentence = format!(
-        "corosync network {} is gone meanwhile for {}",
+        "corosync link {} is down meanwhile on {}",
         loss.link,
-        enumerated(all)
+        listed(all)
     );
     Reason::note(ReasonKind::PathsGone, Thing::Network(loss.link), sentence)
 }

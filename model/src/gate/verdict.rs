@@ -333,7 +333,7 @@ fn sentence(
             )
         }
         Answer::Warn => format!(
-            "WARN - {command} only if you must: {}; {}",
+            "WARN - {command} only if you must: {}. Quorum stays OK: {}",
             first(Weight::Warning),
             votes()
         ),

@@ -227,7 +227,7 @@ fn remaining_part<'a>(
         }
         Certainty::No => {
             let sentence = format!(
-                "the {what} leaves {} of {} votes, {} needed",
+                "quorum would be lost, with {} of {} votes left and {} needed",
                 largest.votes, largest.expected, largest.needed
             );
             let are_all_there = before.is_some_and(|before| before >= largest.expected);
@@ -271,7 +271,7 @@ fn remaining_part<'a>(
 /// What would make enough votes stay.
 fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     if !are_all_there {
-        "Bring back the nodes that are missing first: `pvecm status` shows who votes."
+        "First bring back the missing votes: `pvecm status` shows who votes now."
     } else if !case.request.things.is_empty() {
         "Quorum depends on this one path: give the nodes another path first. `quorate status` shows which links are down."
     } else if case.request.nodes.len() > 1 {

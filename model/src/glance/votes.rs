@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::cluster::{Cluster, FreshNode, Now};
+use crate::rule::ha_view::pmxcfs_hangs;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::Facts as _;
 
 /// So many nodes are named; more are counted.
@@ -20,6 +22,8 @@ pub struct PartitionVotes {
     members: Vec<u32>,
     /// Some member has several votes.
     has_heavy_member: bool,
+    /// Then no node can leave safely, however many votes there are.
+    is_pmxcfs_hanging: bool,
     /// Who says so.
     pub nodes: Vec<NodeName>,
 }
@@ -41,6 +45,7 @@ impl PartitionVotes {
             expected: corosync.expected_votes,
             members,
             has_heavy_member: false,
+            is_pmxcfs_hanging: false,
             nodes: Vec::new(),
         })
     }
@@ -51,30 +56,20 @@ impl PartitionVotes {
         self.quorate.then_some(left)
     }
 
-    /// `all 8 nodes say so`, `pve-07, pve-08 say so`; `of` is how many nodes there are.
+    /// `all 8 nodes agree`, `reported by pve-07, pve-08`; `of` is how many nodes there are.
     pub fn whose(&self, of: usize) -> String {
         match self.nodes.as_slice() {
-            [node] if of == 1 => format!("reported by {node}"),
-            nodes if nodes.len() >= of => format!("all {of} nodes agree"),
-            [node] => format!("reported by {node}"),
-            nodes if nodes.len() <= MAX_NAMED => {
-                let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
-                format!("reported by {}", names.join(", "))
-            }
+            nodes if of > 1 && nodes.len() >= of => format!("all {of} nodes agree"),
+            nodes if nodes.len() <= MAX_NAMED => format!("reported by {}", listed(nodes)),
             nodes => format!("reported by {} of {of} nodes", nodes.len()),
         }
     }
 }
 
-/// `8 of 8 votes, 5 needed, can lose 3 nodes`
+/// `OK, 8 of 8 votes, 5 needed, can lose 3 nodes`
 impl fmt::Display for PartitionVotes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let quorate = if self.quorate {
-            "quorate"
-        } else {
-            "not quorate"
-        };
-        write!(f, "{quorate}: ")?;
+        f.write_str(if self.quorate { "OK, " } else { "lost, " })?;
         match (self.votes, self.expected) {
             (Some(votes), Some(expected)) => write!(f, "{votes} of {expected} votes")?,
             (Some(1), None) => f.write_str("1 vote")?,
@@ -89,7 +84,8 @@ impl fmt::Display for PartitionVotes {
             return Ok(());
         };
         match (self.quorate, votes.checked_sub(needed)) {
-            (true, Some(0)) => f.write_str(", can lose none"),
+            (true, Some(0)) => f.write_str(", no vote to spare"),
+            (true, Some(_)) if self.is_pmxcfs_hanging => Ok(()),
             (true, Some(left)) => {
                 let is_one_each =
                     u32::try_from(self.members.len()) == Ok(votes) && !self.has_heavy_member;
@@ -120,9 +116,11 @@ pub(super) fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
             words.entry(word).or_default().push(node.name().clone());
         }
     }
+    let is_pmxcfs_hanging = cluster.fresh(now).any(|node| pmxcfs_hangs(&node));
     let said = words.into_iter().rev();
     said.map(|(word, nodes)| PartitionVotes {
         has_heavy_member,
+        is_pmxcfs_hanging,
         nodes,
         ..word
     })
@@ -166,14 +164,14 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                quorate: 8 of 8 votes, 5 needed, can lose 3 nodes (all 8 nodes agree)
+                OK, 8 of 8 votes, 5 needed, can lose 3 nodes (all 8 nodes agree)
             "#]],
         );
         world.hearing("pve-03", Hearing::Silent);
         check(
             &world,
             &expect![[r#"
-                quorate: 8 of 8 votes, 5 needed, can lose 3 nodes (reported by 7 of 8 nodes)
+                OK, 8 of 8 votes, 5 needed, can lose 3 nodes (reported by 7 of 8 nodes)
             "#]],
         );
     }
@@ -186,8 +184,8 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                quorate: 5 of 8 votes, 5 needed, can lose none (reported by 5 of 8 nodes)
-                not quorate: 3 of 8 votes, 5 needed, 2 too few (reported by pve-06, pve-07, pve-08)
+                OK, 5 of 8 votes, 5 needed, no vote to spare (reported by 5 of 8 nodes)
+                lost, 3 of 8 votes, 5 needed, 2 too few (reported by pve-06..08)
             "#]],
         );
     }
@@ -211,7 +209,7 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                quorate: unknown how many votes, 1 needed (reported by pve-01)
+                OK, unknown how many votes, 1 needed (reported by pve-01)
             "#]],
         );
         world.now.mono_ms += COROSYNC_AGE_MS;
@@ -227,8 +225,20 @@ mod tests {
         check(
             &world,
             &expect![[r#"
-                not quorate: 8 of 8 votes, 5 needed, but corosync still reports no quorum (all 8 nodes agree)
+                lost, 8 of 8 votes, 5 needed, but corosync still reports no quorum (all 8 nodes agree)
             "#]],
         );
+    }
+
+    #[test]
+    fn no_node_is_called_spare_while_pmxcfs_hangs() {
+        let mut world = World::with_nodes(3);
+        world.edit("pve-02", |report| {
+            let why = facts::reading::NO_ANSWER.to_owned();
+            report.members = facts::reading::Reading::Failed { why };
+        });
+        let scene = world.scene();
+        expect!["OK, 3 of 3 votes, 2 needed"]
+            .assert_eq(&partitions(scene.cluster, scene.now)[0].to_string());
     }
 }

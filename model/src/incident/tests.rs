@@ -104,6 +104,21 @@ fn a_finding_opens_an_incident_once_and_closes_it_after_a_calm() {
 }
 
 #[test]
+fn only_fresh_data_without_the_fault_means_recovering() {
+    let mut watched = Watched::healthy();
+    watched.port(MiiStatus::Down);
+    watched.look();
+    assert!(watched.watch.recovering().is_empty());
+    watched.port(MiiStatus::Up);
+    watched.wait_s(10);
+    assert_eq!(watched.watch.recovering(), [1].into());
+    watched.world.hearing("pve-03", Hearing::Silent);
+    watched.wait_s(10);
+    assert_eq!(watched.open().len(), 1);
+    assert!(watched.watch.recovering().is_empty());
+}
+
+#[test]
 fn silence_never_closes_an_incident() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);

@@ -84,6 +84,11 @@ impl IncidentWatch {
         self.settled_ms
     }
 
+    /// The open incidents that fresh data no longer shows. They close unless they come back.
+    pub fn recovering(&self) -> BTreeSet<Number> {
+        self.missing_ms.keys().copied().collect()
+    }
+
     /// What is to be written down, in this order. The caller folds it once it is.
     pub fn update(
         &mut self,

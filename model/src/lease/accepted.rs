@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::identity::short_name;
 use serde::{Deserialize, Serialize};
 
 use super::clock;
@@ -55,7 +56,7 @@ impl Acceptance {
         format!(
             "accepted until {} by {}: {}",
             clock(self.until_unix_ms),
-            self.by,
+            short_name(&self.by),
             self.reason
         )
     }

@@ -20,6 +20,7 @@ use crate::kind::ReasonKind;
 use crate::request::{Action, Request};
 use crate::whatif::Part;
 use accepted::{Acceptance, Acceptances};
+use facts::identity::short_name;
 use facts::name::{NodeName, enumerated};
 use facts::power::ShutdownKind;
 
@@ -302,7 +303,7 @@ impl Lease {
             LeaseStep::Withdrawn { why } => self.words.clone_from(why),
             LeaseStep::Ended { words, .. } => self.words.clone_from(words),
             LeaseStep::Broken { by, reason } => {
-                self.words = format!("ended by force by {by}: {reason}")
+                self.words = format!("ended by force by {}: {reason}", short_name(by));
             }
             _ => {}
         }
@@ -344,28 +345,45 @@ impl Lease {
         }
     }
 
-    /// `maintenance of pve-02: ` and the [details](Self::details).
+    /// `pve-02: ` and the details.
     pub fn sentence(&self) -> String {
-        format!("maintenance of {}: {}", self.names(), self.details())
+        format!("{}: {}", self.names(), self.details())
     }
 
-    /// `reboot, begun by root@pve-02 at 14:02 UTC (kernel update), planned until 15:02 UTC`
-    ///
-    /// The wall hides people by cutting at `, begun` (`collector/src/web/anonymous.rs`).
+    /// `reserved for a reboot by anna (new kernel), planned 2026-11-21 14:02 to 15:02 UTC`
     pub(crate) fn details(&self) -> String {
         // The first word of a verdict is its answer.
         let overrode = self.grant.overrode.as_deref();
         let answer = overrode.and_then(|verdict| verdict.split(' ').next());
-        let against = answer.map_or_else(String::new, |answer| format!(" against {answer}"));
+        let despite = answer.map_or_else(String::new, |answer| format!(" despite {answer}"));
+        let work = match self.grant.action {
+            _ if self.grant.switch.is_some() => "",
+            Action::Reboot => " for a reboot",
+            Action::Shutdown => " for a shutdown",
+            Action::Upgrade => " for an upgrade",
+            Action::Network => " for a network change",
+        };
         format!(
-            "{}, begun{against} by {} at {} ({}), planned until {}",
-            self.grant.action,
-            self.grant.owner.rsplit('/').next().unwrap_or_default(),
-            clock(self.began_unix_ms),
-            self.grant.reason,
-            clock(self.until_unix_ms()),
+            "reserved{work} by {}{despite}, planned {}",
+            owner_and_reason(&self.grant.owner, &self.grant.reason),
+            period(self.began_unix_ms, self.until_unix_ms()),
         )
     }
+}
+
+/// `anna (new kernel)`: the personal part of a lease's sentences, which a wall screen hides.
+pub fn owner_and_reason(owner: &str, reason: &str) -> String {
+    format!("{} ({reason})", short_name(owner))
+}
+
+/// `2026-11-21 14:02 to 15:02 UTC`; the second date only if it is another one.
+fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
+    let [Ok(from), Ok(to)] = [from_unix_ms, to_unix_ms].map(Timestamp::from_millisecond) else {
+        return "for an unknown time".to_owned();
+    };
+    let day = |at: Timestamp| at.as_second().div_euclid(86_400);
+    let end = if day(from) == day(to) { "%R" } else { "%F %R" };
+    format!("{} to {} UTC", from.strftime("%F %R"), to.strftime(end))
 }
 
 /// `2026-11-21 14:02 UTC`
@@ -454,5 +472,61 @@ impl Leases {
                 self.over.pop_front();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::testing::granted;
+    use super::*;
+    use crate::cluster::testing::{World, name};
+
+    /// A wall screen hides people by replacing that part.
+    #[test]
+    fn rules_and_verdicts_name_owner_and_reason_only_together() {
+        let (by, why) = ("ben".to_owned(), "why".to_owned());
+        let broken = LeaseStep::Broken {
+            by,
+            reason: why.clone(),
+        };
+        for step in [
+            LeaseStep::Departed,
+            LeaseStep::Overdue,
+            LeaseStep::Withdrawn { why },
+            broken,
+        ] {
+            let mut world = World::with_nodes(3);
+            let mut first = granted(&world, 1, "pve-02");
+            let LeaseStep::Granted(grant) = &mut first.step else {
+                panic!("it is a grant");
+            };
+            grant.owner = "quorate://all/operator/anna".to_owned();
+            grant.reason = "private".to_owned();
+            grant.overrode = Some("NO-GO".to_owned());
+            let personal = owner_and_reason(&grant.owner, &grant.reason);
+            let mut leases = Leases::default();
+            leases.fold(&first);
+            leases.fold(&LeaseTransition { step, ..first });
+            world.leases = Some(leases);
+            let found = crate::rule::findings(&world.scene());
+            let request = Request::of_nodes([name("pve-01")], Action::Reboot);
+            let verdict = crate::gate::check(&world.scene(), &found, &request);
+            let shown = format!("{found:?} {verdict:?}");
+            assert!(shown.contains(&personal), "{shown}");
+            let rest = shown.replace(&personal, "");
+            assert!(
+                !rest.contains("anna") && !rest.contains("private"),
+                "{rest}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_period_over_midnight_has_both_dates() {
+        assert_eq!(period(0, 3_600_000), "1970-01-01 00:00 to 01:00 UTC");
+        assert_eq!(
+            period(0, 86_400_000),
+            "1970-01-01 00:00 to 1970-01-02 00:00 UTC"
+        );
     }
 }

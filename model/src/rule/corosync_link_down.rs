@@ -86,21 +86,28 @@ fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool
 /// The finding, and the links that it is about.
 fn finding(group: FaultGroup, known: &BTreeSet<NodePair>, dark: &DarkLinks<'_>) -> Option<(Finding, BTreeSet<Thing>)> {
     let mut settles_ms = SETTLES_MS;
+    let mut remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
+                      switch ports, VLANs and the firewall (UDP 5405 and up)."
+        .to_owned();
     let (subject, sentence, about) = match group {
         // It has a rule of its own.
         FaultGroup::Network(_) => return None,
         FaultGroup::Node(node, links) => {
-            let part = |(link, peers): (&LinkNumber, &BTreeSet<_>)| {
-                let peers = counted(peers.len() as u64, "peer");
+            let mut dark_ports = BTreeSet::new();
+            let part = |link: &LinkNumber| {
                 let Some(DarkLink { ports, is_news }) = dark.get(&(&node, *link)) else {
-                    return format!("link {link} of {node} is down to all {peers}");
+                    return format!("corosync link {link} of {node} is down");
                 };
                 if *is_news {
                     settles_ms = 0;
                 }
-                format!("{} of {node} lost link; corosync link {link} is down to all {peers}", listed(ports))
+                dark_ports.extend(ports);
+                format!("{} of {node} lost carrier, so its corosync link {link} is down", listed(ports))
             };
-            let parts: Vec<String> = links.iter().map(part).collect();
+            let parts: Vec<String> = links.keys().map(part).collect();
+            if !dark_ports.is_empty() {
+                remedy = format!("Check the cable and the switch port of {} on {node}.", listed(dark_ports));
+            }
             let about = things_of(&node, &links);
             (Thing::Node(node), parts.join("; "), about)
         }
@@ -135,11 +142,7 @@ fn finding(group: FaultGroup, known: &BTreeSet<NodePair>, dark: &DarkLinks<'_>) 
     let found = Finding::new(Severity::Warning, subject, sentence)
         .settles_in(settles_ms)
         .is_loss_of(about.clone())
-        .remedy(
-            "`corosync-cfgtool -s` on both nodes names the addresses; ping the peer's address from the local one \
-             (`ping -I OWN PEER`). A cable, a switch port, a VLAN or a firewall rule for UDP 5405 and up is the usual \
-             cause.",
-        );
+        .remedy(remedy);
     Some((found, about))
 }
 
@@ -155,7 +158,7 @@ fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode
                 .corosync()
                 .is_some_and(|corosync| corosync.links.is_some())
         {
-            let words = format!("{} disconnected", counted(count as u64, "link"));
+            let words = format!("{} down", counted(count as u64, "corosync connection"));
             found = found.seen_in(node.name(), Family::Corosync, words);
         }
     }
@@ -197,7 +200,7 @@ mod tests {
         for other in [1, 2, 4, 5, 6, 7, 8] {
             cut(&mut world, 3, other);
         }
-        expect!["warning pve-03: link 1 of pve-03 is down to all 7 peers"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03: corosync link 1 of pve-03 is down"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub(super) fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a str> {
 }
 
 /// One that has died has left the others. One that hangs is still waited for.
-pub(super) fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
+pub(crate) fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
     pmxcfs_failure(node).is_some_and(|why| why.contains(NO_ANSWER))
 }
 

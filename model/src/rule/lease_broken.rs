@@ -25,8 +25,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Make sure that {} has stopped working on {}: others can begin maintenance now.",
-            lease.grant.owner,
+            "Make sure that its owner has stopped working on {}: others can begin maintenance now.",
+            
             lease.names()
         ));
     vec![found]
@@ -47,7 +47,7 @@ mod tests {
         take(&mut world, "pve-02");
         let (by, reason) = ("anna".to_owned(), "ben went home".to_owned());
         step(&mut world, LeaseStep::Broken { by, reason });
-        expect!["warning the cluster: the maintenance of pve-02 was ended by force by anna: ben went home; reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the maintenance of pve-02 was ended by force by anna: ben went home; reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
         world.advance_s(600);
         assert!(world.found(RULE).is_empty());
     }

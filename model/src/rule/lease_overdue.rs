@@ -26,7 +26,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .takes(nodes)
         .settles_in(0)
         .remedy(format!(
-            "`quorate maintenance list` shows why {names} is not ready. If it was abandoned, end it by force with `quorate maintenance break`."
+            "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: \
+             `quorate maintenance break {} --reason TEXT`.",
+            lease.word()
         ));
     vec![found]
 }
@@ -46,6 +48,6 @@ mod tests {
         take(&mut world, "pve-02");
         assert!(world.found(RULE).is_empty());
         step(&mut world, LeaseStep::Overdue);
-        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned, and blocks other maintenance: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned, and blocks other maintenance: reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -18,8 +18,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Ask {} if this is intended. If nothing was done yet, `quorate maintenance end {} --not-rebooted` ends it.",
-            lease.grant.owner,
+            "Ask its owner if this is intended. If nothing was done yet, `quorate maintenance end {} --not-rebooted` ends it.",
+            
             lease.word()
         ));
     vec![found]
@@ -47,6 +47,6 @@ mod tests {
         let mut leases = Leases::default();
         leases.fold(&taken);
         world.leases = Some(leases);
-        expect!["warning the cluster: maintenance of pve-02 was forced against the verdict (NO-GO - do not reboot pve-02: 1 of 3 votes): reboot, begun against NO-GO by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: maintenance of pve-02 was forced against the verdict (NO-GO - do not reboot pve-02: 1 of 3 votes): reserved for a reboot by root@pve-02 (new kernel) despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -13,14 +13,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let sentence = format!(
         "it is no longer safe to take {names} down: {}; {}",
         lease.words,
-        lease.sentence()
+        lease.details()
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
-            "Tell {} now. Run `quorate maintenance end {}`, fix the problem, and begin again.",
-            lease.grant.owner,
+            "Tell its owner now. Run `quorate maintenance end {}`, fix the problem, and begin again.",
+            
             lease.word()
         ));
     vec![found]
@@ -42,6 +42,6 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         let why = "pve-03 is already down or cut off; this would be the second node".to_owned();
         step(&mut world, LeaseStep::Withdrawn { why });
-        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; maintenance of pve-02: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -27,9 +27,7 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
         .takes(links.unwrap_or_default())
         .takes([Thing::Node(node.clone())])
         .settles_in(0)
-        .remedy(format!(
-            "Touch no other node meanwhile. `quorate maintenance list` shows why {node} is not ready."
-        ))
+        .remedy("Work on no other node meanwhile. `quorate maintenance list` shows the progress.")
 }
 
 #[cfg(test)]
@@ -48,7 +46,7 @@ mod tests {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         take(&mut world, "pve-02");
-        expect!["info pve-02: pve-02 is in maintenance: reboot, begun by root@pve-02 at 2027-01-15 08:00 UTC (new kernel), planned until 2027-01-15 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is in maintenance: reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
         step(&mut world, LeaseStep::Departed);
         assert_eq!(world.found(RULE), ["info pve-02"]);
     }

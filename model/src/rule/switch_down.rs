@@ -232,7 +232,7 @@ fn finding(
     let networks = networks(scene, &takes);
     if !networks.is_empty() {
         let (links, are) = if networks.len() == 1 { ("link", "is") } else { ("links", "are") };
-        details.push_str(&format!("; corosync {links} {} {are} gone", listed(networks)));
+        details.push_str(&format!("; corosync {links} {} {are} down", listed(networks)));
     }
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let says = |quorate: bool| {
@@ -250,7 +250,7 @@ fn finding(
     let remedy = if has_no_quorum {
         format!("Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`.")
     } else {
-        format!("Check switch {switch}: power, console, uplinks, log. Do not reboot or update any node before the switch is back.")
+        format!("Check switch {switch}: power, console, uplinks, log. Avoid reboots until it is back: one more network fault could cut nodes off.")
     };
     let found = Finding::new(severity, Thing::Switch(switch.to_owned()), sentence)
         .takes([Thing::Switch(switch.to_owned())])
@@ -374,7 +374,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit_all(|_, report| dark(report, &[1, 2]));
-        expect!["critical switch sw-b: switch sw-b is down: all 16 ports lost link (eno2, eno3 of pve-01..08); corosync link 1 is gone"].assert_eq(&world.sentences(RULE));
+        expect!["critical switch sw-b: switch sw-b is down: all 16 ports lost link (eno2, eno3 of pve-01..08); corosync link 1 is down"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

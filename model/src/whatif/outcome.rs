@@ -85,6 +85,9 @@ pub struct Reforming {
 pub struct Outcome {
     /// In one sentence.
     pub sentence: String,
+    /// What fails: `switch sw-a dies`. The sentence has it too.
+    #[serde(skip)]
+    pub premise: String,
     /// As far as it is certain.
     pub rank: Rank,
     /// If all that is unknown turns out badly.
@@ -114,6 +117,7 @@ impl WhatIf {
     pub(super) fn outcome(&self, played: &PlayResult) -> Outcome {
         let mut outcome = Outcome {
             sentence: String::new(),
+            premise: self.what_fails(played),
             rank: played.rank,
             worst: played.worst,
             camps: self.camps(played),

@@ -272,7 +272,7 @@ impl WhatIf {
         trace.extend(self.resets(played).into_iter().map(|clause| clause + "."));
         if let Some(it) = outcome.reforming {
             let mut words = format!(
-                "Writes to /etc/pve pause for {} while the cluster regroups.",
+                "Writes to /etc/pve pause for {}, until corosync has formed a new membership.",
                 seconds(it.ms)
             );
             if it.twice_outlasts_the_watchdog {

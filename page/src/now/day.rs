@@ -48,7 +48,7 @@ impl NowPage<'_> {
             }
         }
         for lease in self.leases {
-            let end = match leases::is_held(lease) {
+            let end = match lease.is_held() {
                 true => self.context.now.as_millisecond(),
                 false => lease.began_unix_ms + i64::from(lease.planned_s) * 1_000,
             };

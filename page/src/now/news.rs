@@ -118,10 +118,10 @@ impl NowPage<'_> {
 
     /// Whoever works on the cluster now.
     pub(super) fn at_work(&self) -> Option<String> {
-        let lease = self.leases.iter().find(|lease| leases::is_held(lease))?;
+        let lease = self.leases.iter().find(|lease| lease.is_held())?;
         Some(match self.shows_people {
             true => leases::work(lease),
-            false => format!("{} is in maintenance", leases::target(lease)),
+            false => format!("{} is in maintenance", lease.target()),
         })
     }
 

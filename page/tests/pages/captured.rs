@@ -118,6 +118,7 @@ fn risk(risk: Risk) -> v1::Risk {
 
 fn played(outcome: Outcome) -> v1::WhatIfResponse {
     v1::WhatIfResponse {
+        premise: String::new(),
         json: serde_json::to_string(&outcome).unwrap(),
         sentence: outcome.sentence,
         rank: rank(outcome.rank).into(),

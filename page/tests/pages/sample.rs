@@ -79,16 +79,16 @@ fn votes(have: usize, all: usize, whose: String) -> v1::VotesWord {
     let quorate = votes >= needed;
     let sentence = match (quorate, votes.checked_sub(needed)) {
         (true, Some(0)) => {
-            format!("quorate: {votes} of {expected} votes, {needed} needed, can lose none")
+            format!("OK, {votes} of {expected} votes, {needed} needed, no vote to spare")
         }
         (true, Some(1)) => {
-            format!("quorate: {votes} of {expected} votes, {needed} needed, can lose 1 node")
+            format!("OK, {votes} of {expected} votes, {needed} needed, can lose 1 node")
         }
         (true, more) => format!(
-            "quorate: {votes} of {expected} votes, {needed} needed, can lose {} nodes",
+            "OK, {votes} of {expected} votes, {needed} needed, can lose {} nodes",
             more.unwrap()
         ),
-        (false, _) => format!("not quorate: {votes} of {expected} votes, {needed} needed"),
+        (false, _) => format!("lost, {votes} of {expected} votes, {needed} needed"),
     };
     v1::VotesWord {
         sentence,
@@ -453,6 +453,7 @@ fn dead_switch() -> Sample {
         "fencing": nodes.iter().take(5).map(reset).collect::<Vec<_>>(),
     });
     sample.played = v1::WhatIfResponse {
+        premise: String::new(),
         sentence: lost.to_owned(),
         rank: v1::Rank::QuorumLostEverywhere.into(),
         worst: v1::Rank::QuorumLostEverywhere.into(),
@@ -491,7 +492,7 @@ fn lose_link(status: &mut v1::ClusterStatus) {
     }
 }
 
-const SWITCH_DOWN: &str = "switch sw-b is down: all 16 ports lost link (eno2, eno4 of pve-01..08); corosync link 1 is gone";
+const SWITCH_DOWN: &str = "switch sw-b is down: all 16 ports lost link (eno2, eno4 of pve-01..08); corosync link 1 is down";
 
 fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     let evidence = |name: &String| v1::Evidence {
@@ -520,7 +521,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
             told("ops-slack", "more", Some(9)),
             told("oncall", "more", None),
         ],
-        remedy: "Look at its power and console. Do not reboot, update or unplug anything else: what is left has no redundancy.".to_owned(),
+        remedy: "Check switch sw-b: power, console, uplinks, log. Avoid reboots until it is back: one more network fault could cut nodes off.".to_owned(),
         way_back: "Undo the last change of its configuration.".to_owned(),
         evidence: nodes.iter().take(3).map(evidence).collect(),
         ..cause
@@ -675,7 +676,7 @@ fn troubled_three() -> Sample {
         set(status, 0, other, 2, v1::Way::Disconnected);
     }
     status.incidents.push(v1::Incident {
-        remedy: "Look at its power and its console.".to_owned(),
+        remedy: "Check switch sw-b: power, console, uplinks, log. Avoid reboots until it is back: one more network fault could cut nodes off.".to_owned(),
         acknowledgement: Some(v1::Acknowledgement {
             by: "anna".to_owned(),
             reason: "I pulled the plug".to_owned(),
@@ -687,7 +688,7 @@ fn troubled_three() -> Sample {
             "corosync-node-left",
             "storage",
             v1::Severity::Critical,
-            "storage is not in the cluster any more: 2 of 3 votes, 2 needed, can lose none",
+            "storage is not in the cluster any more: 2 of 3 votes, 2 needed, no vote to spare",
         )
     });
     for take_down in &mut sample.take_downs {

@@ -3930,7 +3930,7 @@ pub struct ClusterStatus {
 /// What the nodes of one partition say alike. What is not known is not set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VotesWord {
-    /// `quorate: 8 of 8 votes, 5 needed, can lose 3`
+    /// `OK, 8 of 8 votes, 5 needed, can lose 3 nodes`
     #[prost(string, tag = "1")]
     pub sentence: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]
@@ -4047,6 +4047,9 @@ pub struct Incident {
     /// Who was told of it, the first message first. Only the collector that decides tells anybody.
     #[prost(message, repeated, tag = "17")]
     pub told: ::prost::alloc::vec::Vec<AlertDelivery>,
+    /// `switch sw-a is back`. Only while it is open and fresh data no longer shows it: it closes unless it comes back.
+    #[prost(string, tag = "18")]
+    pub recovery: ::prost::alloc::string::String,
 }
 /// One message about an incident to one receiver.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4303,6 +4306,9 @@ pub struct WhatIfResponse {
     /// All of it, as the JSON of `quorate what-if --json`.
     #[prost(string, tag = "6")]
     pub json: ::prost::alloc::string::String,
+    /// What fails: `switch sw-a dies`. Empty if nothing does.
+    #[prost(string, tag = "7")]
+    pub premise: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListRisksRequest {

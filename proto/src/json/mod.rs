@@ -45,16 +45,20 @@ pub fn rank(rank: Rank) -> &'static str {
 /// For people; in JSON it stays what it was.
 pub fn rank_words(of: Rank) -> &'static str {
     match of {
-        Rank::RedundancyLost => "runs on, with less in reserve",
-        Rank::NoMargin => "runs on, with nothing in reserve",
-        other => rank(other),
+        Rank::Unspecified => "unknown",
+        Rank::Nothing => "nothing changes",
+        Rank::RedundancyLost => "quorum holds, less redundancy",
+        Rank::NoMargin => "quorum holds, no vote to spare",
+        Rank::QuorumLostForSome => "some nodes lose quorum",
+        Rank::Fencing => "HA fences nodes",
+        Rank::QuorumLostEverywhere => "all nodes lose quorum",
     }
 }
 
-/// `fencing`; `runs on, with nothing in reserve; perhaps fencing`
+/// `quorum holds, no vote to spare; at worst, HA fences nodes`
 pub fn ranks(certain: Rank, worst: Rank) -> String {
     match certain == worst {
         true => rank_words(certain).to_owned(),
-        false => format!("{}; perhaps {}", rank_words(certain), rank_words(worst)),
+        false => format!("{}; at worst, {}", rank_words(certain), rank_words(worst)),
     }
 }

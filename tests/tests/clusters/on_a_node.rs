@@ -69,7 +69,7 @@ fn root_on_a_node_asks_over_its_agent_for_any_node_and_takes_the_lease_of_his_ow
     let gone = ask(&stage, "pve-02", &["check", "pve-02"]);
     assert_eq!(gone.status.code(), Some(3), "{}", text(&gone));
     // The reason follows, and depends on whether the agent has noticed yet.
-    expect!["UNKNOWN - cannot reach Quorate's server (the collector): the agent of this node ("]
+    expect!["UNKNOWN - cannot reach the quorate-collector service: the agent of this node ("]
         .assert_eq(text(&gone).split_once("/run/quorate/agent.sock").unwrap().0);
     by_its_own_word(&stage);
 }

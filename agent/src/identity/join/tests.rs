@@ -351,12 +351,12 @@ async fn an_answer_that_makes_no_sense_is_not_kept() {
         ])
         .await;
     spoil(|answer| answer.credentials.as_mut().unwrap().trust.clear());
-    stage.check_refused(&expect!["the collector's answer is invalid: its certificate does not match this node's key: no trusted CA is known"]).await;
+    stage.check_refused(&expect!["the collector's answer is invalid: cannot use its certificates with this node's key: no trusted CA is known"]).await;
     spoil(|answer| {
         let credentials = answer.credentials.as_mut().unwrap();
         credentials.chain = credentials.trust.clone();
     });
-    stage.check_refused(&expect!["the collector's answer is invalid: its certificate is for , not for quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/node/pve-01"]).await;
+    stage.check_refused(&expect!["the collector's answer is invalid: its certificate is for nothing, not for quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/node/pve-01"]).await;
     spoil(|_| {});
     stage
         .collector

@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 
 use anstyle::Style;
+use facts::identity::short_name;
+use facts::name_list::group_by_words;
 use proto::v1;
 
 use crate::client::StatusAnswer;
@@ -52,7 +54,7 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
             text.push_str(&terminal::wrap(&format!("    {line}"), INDENT, width));
         };
         tell(&format!(
-            "{}; quorate explain {}",
+            "{}; background: `quorate explain {}`",
             since(one),
             terminal::foreign(&one.rule)
         ));
@@ -68,18 +70,11 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
                 one.number
             )),
         }
-        for seen in &one.evidence {
-            tell(&format!(
-                "{}: {}",
-                terminal::foreign(&seen.node),
-                evidence(seen)
-            ));
-        }
-        if !one.remedy.is_empty() {
-            tell(&terminal::foreign(&one.remedy));
-        }
+        evidence(one).for_each(|line| tell(&format!("seen on {line}")));
+        text.push_str(&terminal::remedy(&one.remedy, width));
         if !one.way_back.is_empty() {
-            tell(&format!("To undo: {}", terminal::foreign(&one.way_back)));
+            let line = format!("    To undo: {}", terminal::foreign(&one.way_back));
+            text.push_str(&terminal::wrap(&line, INDENT, width));
         }
     }
 }
@@ -111,11 +106,14 @@ pub(super) fn of_one(
         terminal::foreign(&one.rule)
     ));
     waiting(status, width, &mut text);
-    let seen = one.evidence.iter();
-    let seen = seen.map(|seen| format!("{}: {}", terminal::foreign(&seen.node), evidence(seen)));
-    section("Evidence", seen, width, &mut text);
+    section("Evidence", evidence(one), width, &mut text);
     let line = |line: &str| Some(terminal::foreign(line)).filter(|line| !line.is_empty());
-    section("What to do", line(&one.remedy), width, &mut text);
+    section(
+        "What to do",
+        terminal::remedy_steps(&one.remedy),
+        width,
+        &mut text,
+    );
     section("To undo", line(&one.way_back), width, &mut text);
     section(
         "Effects",
@@ -188,11 +186,19 @@ fn style(one: &v1::Incident) -> Style {
     }
 }
 
-fn evidence(seen: &v1::Evidence) -> String {
-    let age = seen.age_ms.map_or("age unknown".to_owned(), |ms| {
-        format!("{} ago", terminal::age(ms))
-    });
-    format!("{} ({age})", terminal::foreign(&seen.words))
+/// `pve-01..03: eth1: no carrier (2 s ago)`, with the age of the oldest reading.
+fn evidence(one: &v1::Incident) -> impl Iterator<Item = String> {
+    let groups = group_by_words(&one.evidence, |seen| (&seen.node, &seen.words));
+    groups.into_iter().map(|seen| {
+        let oldest_ms = seen
+            .lines
+            .iter()
+            .try_fold(0, |oldest, line| Some(line.age_ms?.max(oldest)));
+        let age = oldest_ms.map_or("age unknown".to_owned(), |ms| {
+            format!("{} ago", terminal::age(ms))
+        });
+        terminal::foreign(&format!("{}: {} ({age})", seen.nodes, seen.words))
+    })
 }
 
 /// `since 2026-11-21 14:00:00, came back 2 times`
@@ -209,24 +215,28 @@ fn since(one: &v1::Incident) -> String {
             let _ = write!(line, ", came back {many} times");
         }
     }
-    if one.closed_unix_ms.is_none() && !one.is_found {
-        line.push_str(", unconfirmed: it has just ended, or its node does not report");
-    }
+
     line
 }
 
-/// What people said of it: who knows of it, and until when nobody is told.
+/// Why it is not found now, who knows of it, and until when nobody is told.
 fn notes(one: &v1::Incident) -> Vec<String> {
     let known = one.acknowledgement.as_ref().map(|known| {
         let at = terminal::moment(known.at_unix_ms);
-        format!("acknowledged by {} at {at}: {}", known.by, known.reason)
+        format!(
+            "acknowledged by {} at {at}: {}",
+            short_name(&known.by),
+            known.reason
+        )
     });
     let silence = one.silence.as_ref().map(|silence| {
         let until = terminal::moment(silence.until_unix_ms);
-        let (id, by, reason) = (silence.id, &silence.by, &silence.reason);
+        let (id, by, reason) = (silence.id, short_name(&silence.by), &silence.reason);
         format!("silenced until {until} by {by} (silence {id}): {reason}")
     });
-    let lines = [known, silence].into_iter().flatten();
+    let lines = [one.why_not_found().map(str::to_owned), known, silence]
+        .into_iter()
+        .flatten();
     lines.map(|line| terminal::foreign(&line)).collect()
 }
 

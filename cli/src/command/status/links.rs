@@ -1,6 +1,7 @@
 //! The matrix of corosync's links: a row says whom its node has connected, a letter for each other node.
 
 use anstyle::Style;
+use facts::name_list::listed;
 use proto::v1::{LinkMatrix, LinkWays, Way};
 
 use super::grid::{Cell, GridColumn};
@@ -129,6 +130,14 @@ impl<'a> MatrixView<'a> {
         self.matrix.links.iter().map(column).collect()
     }
 
+    /// `column 1 is pve-01`
+    pub(super) fn column_example(&self) -> String {
+        let first = self.labels.ends.first().zip(self.matrix.nodes.first());
+        first
+            .map(|(label, node)| terminal::foreign(&format!("column {label} is {node}")))
+            .unwrap_or_default()
+    }
+
     /// What its letters mean, as far as they occur.
     pub(super) fn legend(&self) -> Vec<&'static str> {
         let count = self.matrix.nodes.len();
@@ -146,29 +155,51 @@ impl<'a> MatrixView<'a> {
         marks.into_iter().map(LinkMark::legend).collect()
     }
 
-    /// The connections that are down or one-way, in sentences.
-    pub(super) fn faults(&self) -> Vec<String> {
-        self.matrix
-            .links
-            .iter()
-            .flat_map(|ways| self.faults_of(ways))
-            .collect()
+    /// The state of each link, in sentences.
+    pub(super) fn summary(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for ways in &self.matrix.links {
+            let mut states = self.faults_of(ways);
+            if states.is_empty() {
+                states.push(self.state_without_fault(ways).to_owned());
+            }
+            lines.extend(
+                states
+                    .iter()
+                    .map(|state| format!("corosync link {}: {state}", ways.link)),
+            );
+        }
+        lines
+    }
+
+    fn state_without_fault(&self, ways: &LinkWays) -> &'static str {
+        let nodes = || 0..self.matrix.nodes.len();
+        let has = |mark| nodes().any(|from| nodes().any(|to| self.mark(ways, from, to) == mark));
+        match (has(LinkMark::Connected), has(LinkMark::Unknown)) {
+            (true, false) => "OK",
+            (true, true) => "partly unknown",
+            (false, _) => "unknown",
+        }
     }
 
     fn faults_of(&self, ways: &LinkWays) -> Vec<String> {
-        let (link, nodes) = (ways.link, &self.matrix.nodes);
+        let nodes = &self.matrix.nodes;
         let mut faults = Vec::new();
         for (from, one) in nodes.iter().enumerate() {
             for (to, other) in nodes.iter().enumerate().skip(from + 1) {
                 let fault = match (self.mark(ways, from, to), self.mark(ways, to, from)) {
-                    (LinkMark::OnlyBack, _) => format!("one-way: {one} does not hear {other}"),
-                    (LinkMark::OnlyThere, _) => format!("one-way: {other} does not hear {one}"),
+                    (LinkMark::OnlyBack, _) => {
+                        format!("one-way, {one} receives nothing from {other}")
+                    }
+                    (LinkMark::OnlyThere, _) => {
+                        format!("one-way, {other} receives nothing from {one}")
+                    }
                     (LinkMark::Disconnected, _) | (_, LinkMark::Disconnected) => {
                         format!("down between {one} and {other}")
                     }
                     _ => continue,
                 };
-                faults.push(([one, other], format!("link {link} is {fault}")));
+                faults.push(([one, other], fault));
             }
         }
         let count = faults.len();
@@ -179,8 +210,14 @@ impl<'a> MatrixView<'a> {
             .iter()
             .find(|node| faults.iter().all(|(pair, _)| pair.contains(node)));
         vec![match common {
-            Some(node) => format!("link {link} is broken between {node} and {count} other nodes"),
-            None => format!("link {link} is broken between {count} pairs of nodes"),
+            Some(node) => {
+                let others = faults
+                    .iter()
+                    .flat_map(|(pair, _)| *pair)
+                    .filter(|other| *other != node);
+                format!("broken between {node} and {}", listed(others))
+            }
+            None => format!("broken between {count} pairs of nodes"),
         }]
     }
 

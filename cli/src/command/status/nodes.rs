@@ -66,19 +66,17 @@ fn legend(matrix: &MatrixView<'_>, width: usize) -> String {
     if legend.is_empty() {
         return String::new();
     }
-    let mut lines = vec![
-        "  corosync links, from the row's node to the column's node:".to_owned(),
-        format!("    {}", legend.join("; ")),
-    ];
-    let faults = matrix.faults();
+    let mut lines = vec![format!(
+        "  ({}; {})",
+        matrix.column_example(),
+        legend.join(", ")
+    )];
     lines.extend(
-        faults
+        matrix
+            .summary()
             .iter()
-            .map(|fault| format!("  now: {}", terminal::foreign(fault))),
+            .map(|line| format!("  {}", terminal::foreign(line))),
     );
-    if !faults.is_empty() {
-        lines.push("    Check these nodes, their cables, switch ports and firewalls.".to_owned());
-    }
     lines
         .iter()
         .map(|line| terminal::wrap(line, INDENT * 2, Some(width)))
@@ -211,7 +209,7 @@ fn columns(rows: &[NodeRow<'_>]) -> Vec<GridColumn> {
     };
     let mut columns = vec![
         GridColumn::new("NODE", rows.iter().map(|row| Cell::plain(row.name.clone()))),
-        GridColumn::new("HEARD", rows.iter().map(heard)),
+        GridColumn::new("REPORTED", rows.iter().map(heard)),
         column("QUORATE", quorate),
     ];
     if any(|node| node.skew_ms.is_some_and(is_off)) {
@@ -225,7 +223,10 @@ fn columns(rows: &[NodeRow<'_>]) -> Vec<GridColumn> {
     if versions().any(|version| !version.is_empty() && Some(version) != first) {
         columns.push(column("AGENT", agent));
     }
-    if any(|node| !node.bonds.as_ref().is_some_and(has_none)) {
+    // A silent node alone is no reason for this column: its row says that it is silent.
+    if any(|node| {
+        node.standing() != v1::Standing::Silent && !node.bonds.as_ref().is_some_and(has_none)
+    }) {
         columns.push(column("BONDS", bonds));
     }
     columns
@@ -249,7 +250,7 @@ fn heard(node: &v1::NodeStatus) -> Said {
     match (node.standing(), ago) {
         (v1::Standing::Connected, Some(ago)) => (format!("{ago} ago"), PLAIN),
         (v1::Standing::Connected, None) => ("just now".to_owned(), PLAIN),
-        (v1::Standing::Silent, Some(ago)) => (format!("silent, {ago} ago"), BAD),
+        (v1::Standing::Silent, Some(ago)) => (format!("silent for {ago}"), BAD),
         (v1::Standing::Silent, None) => ("silent".to_owned(), BAD),
         (v1::Standing::NeverHeard, _) => ("never".to_owned(), DOUBTFUL),
         (v1::Standing::Revoked, _) => ("revoked".to_owned(), DOUBTFUL),

@@ -14,7 +14,7 @@ use super::nodes::of_nodes;
 use super::receivers;
 use crate::client::{ReceiverStates, StatusAnswer};
 use crate::command::severity;
-use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD};
+use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 
 /// What is shown of a cluster's id beside its name.
 const ID_CHARS: usize = 8;
@@ -41,6 +41,12 @@ pub(super) fn of_status(answered: &StatusAnswer, width: usize) -> String {
             text.push('\n');
         }
         let receivers = receivers::receivers_of(answered, cluster);
+        votes(
+            cluster,
+            &title(cluster, clusters.len() > 1),
+            width,
+            &mut text,
+        );
         of_cluster(cluster, receivers, width, &mut text);
     }
     text.push_str(&of_store);
@@ -62,7 +68,6 @@ fn of_cluster(
     width: usize,
     text: &mut String,
 ) {
-    votes(status, width, text);
     if !status.is_authority {
         let of = match &status.authority {
             Some(authority) => terminal::foreign(&authority.collector),
@@ -76,22 +81,23 @@ fn of_cluster(
         let line = format!("  {what}; deciding collector: {of}");
         text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     }
+    incidents(status, width, text);
     for finding in &status.findings {
         let line = format!("  ! {}", terminal::foreign(finding));
         push(text, &line, INDENT * 2, width, DOUBTFUL);
     }
-    incidents(status, width, text);
     for line in receivers::failing(receivers, Timestamp::now()) {
         push(text, &format!("  ! {line}"), INDENT * 2, width, DOUBTFUL);
     }
+    text.push('\n');
     text.push_str(&of_nodes(status, width));
 }
 
 /// What each partition says; the first stands beside the cluster's name.
-fn votes(status: &v1::ClusterStatus, width: usize, text: &mut String) {
-    let title = title(status);
-    let line =
-        |word: &v1::VotesWord| terminal::foreign(&format!("{} ({})", word.sentence, word.whose));
+fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut String) {
+    let line = |word: &v1::VotesWord| {
+        terminal::foreign(&format!("quorum {} ({})", word.sentence, word.whose))
+    };
     let style = |word: &v1::VotesWord| match word.quorate {
         true => GOOD,
         false => BAD,
@@ -138,7 +144,7 @@ fn votes(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     }
 }
 
-/// The causes that are open, the worst first; what they hide is counted.
+/// The causes that are open, the worst first. `quorate incidents` has their effects.
 fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     let open = || {
         status
@@ -155,8 +161,8 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         1 => "  1 open incident".to_owned(),
         many => format!("  {many} open incidents"),
     };
-    if let Some(worst) = causes.first() {
-        let _ = write!(line, "; details: `quorate incidents {}`", worst.number);
+    if !causes.is_empty() {
+        line.push_str("; details: `quorate incidents`");
     }
     text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     if status.incident_steps_waiting > 0 {
@@ -173,8 +179,7 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     let (told, not_found): (Vec<&v1::Incident>, Vec<&v1::Incident>) =
         causes.into_iter().partition(is_told);
     for one in told {
-        let effects = open().filter(|other| other.cause == Some(one.number));
-        incident(one, effects.count(), width, text);
+        incident(one, width, text);
     }
     not_found_now(not_found.len(), width, text);
     if !weak_points.is_empty() {
@@ -199,39 +204,38 @@ fn not_found_now(count: usize, width: usize, text: &mut String) {
     push(text, &line, INDENT * 2, width, DOUBTFUL);
 }
 
-/// `#4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)`
-fn incident(one: &v1::Incident, effects: usize, width: usize, text: &mut String) {
-    let mut line = format!(
-        "  {}#{} {}: {}",
-        terminal::symbol(severity::style(one.severity())),
-        one.number,
+/// `#4 critical: pve-08 is not in the membership `, and below it what to do.
+fn incident(one: &v1::Incident, width: usize, text: &mut String) {
+    let (word, style) = (
         severity::word(one.severity()),
-        terminal::foreign(&one.sentence)
+        severity::style(one.severity()),
     );
-    match effects {
-        0 => {}
-        1 => line.push_str(" (1 effect)"),
-        many => {
-            let _ = write!(line, " ({many} effects)");
-        }
-    }
+    let (label, sentence, style) = match (one.is_found, one.is_recovering()) {
+        (true, _) => (word.to_owned(), &one.sentence, style),
+        (false, true) => ("recovering".to_owned(), &one.recovery, PLAIN),
+        (false, false) => (format!("{word}, last known state"), &one.sentence, style),
+    };
+    let mut line = format!(
+        "  {}#{} {label}: {}",
+        terminal::symbol(style),
+        one.number,
+        terminal::foreign(sentence)
+    );
+
     let said = [
         (one.acknowledgement.is_some(), " (acknowledged)"),
         (one.silence.is_some(), " (silenced)"),
-        (!one.is_found, " (seen earlier)"),
     ];
     line.extend(
         said.iter()
             .filter(|(is_so, _)| *is_so)
             .map(|(_, word)| *word),
     );
-    push(
-        text,
-        &line,
-        INDENT * 2,
-        width,
-        severity::style(one.severity()),
-    );
+    push(text, &line, INDENT * 2, width, style);
+    text.push_str(&match one.why_not_found() {
+        Some(why) => terminal::wrap(&format!("    {why}"), INDENT * 2, Some(width)),
+        None => terminal::remedy(&one.remedy, Some(width)),
+    });
 }
 
 fn push(text: &mut String, line: &str, indent: usize, width: usize, style: Style) {
@@ -239,8 +243,8 @@ fn push(text: &mut String, line: &str, indent: usize, width: usize, style: Style
     let _ = writeln!(text, "{style}{}{style:#}", wrapped.trim_end_matches('\n'));
 }
 
-/// `pve (0b9d3a52)`: many clusters have the same name.
-fn title(status: &v1::ClusterStatus) -> String {
+/// `pve`, or `pve (0b9d3a52)` among several: many clusters have the same name.
+fn title(status: &v1::ClusterStatus, is_one_of_several: bool) -> String {
     let Some(cluster) = &status.cluster else {
         return "unknown cluster".to_owned();
     };
@@ -248,7 +252,8 @@ fn title(status: &v1::ClusterStatus) -> String {
     let id: String = terminal::foreign(id).chars().take(ID_CHARS).collect();
     match cluster.name.as_str() {
         "" => format!("cluster without a name ({id})"),
-        name => format!("{} ({id})", terminal::foreign(name)),
+        name if is_one_of_several => format!("{} ({id})", terminal::foreign(name)),
+        name => terminal::foreign(name),
     }
 }
 

@@ -136,6 +136,7 @@ fn view(nodes: &[(&str, Says)]) -> ClusterView {
         findings: Vec::new(),
         seen: Arc::default(),
         found: Arc::default(),
+        recovering: [].into(),
         incidents: Arc::default(),
         leases: None,
         alerts: Arc::default(),

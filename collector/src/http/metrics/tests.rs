@@ -80,6 +80,7 @@ fn view(name: &str, says: &[Says]) -> ClusterView {
         findings: Vec::new(),
         seen: Arc::default(),
         found: Arc::default(),
+        recovering: [].into(),
         incidents: Arc::default(),
         leases: Some(Arc::new(Leases::default())),
         alerts: Arc::default(),

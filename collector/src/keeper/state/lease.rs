@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use model::finding::Thing;
@@ -248,8 +249,8 @@ impl KeeperState {
                 let verdict = gate::end(&scene, leases, of, ending);
                 let is_over = verdict.answer == Answer::Go && leases.of_part(of).is_some();
                 let words = match reboot {
-                    Reboot::AsPlanned => format!("ended by {by}"),
-                    Reboot::NotDone => format!("given back by {by}: not rebooted"),
+                    Reboot::AsPlanned => format!("ended by {}", short_name(by)),
+                    Reboot::NotDone => format!("ended by {} without a reboot", short_name(by)),
                 };
                 let by = Some(by.clone());
                 (verdict, is_over.then_some(LeaseStep::Ended { by, words }))

@@ -49,6 +49,7 @@ fn an_incident_outlives_the_collector_under_its_number() {
         numbers,
         "nobody was heard: nothing is over"
     );
+    assert!(again.view().recovering.is_empty());
     let stream = again.open(hello("pve-01"));
     let bond = bond_of(&again);
     again.say(stream, report(1, vec![bond]));

@@ -82,8 +82,7 @@ fn one_incident_is_opened_up() {
                 bond-degraded` says what it means
 
             Evidence
-              pve-01: eno2: MII status down (3 s ago)
-              pve-02: eno2: MII status down (age unknown)
+              pve-01, pve-02: eno2: MII status down (age unknown)
 
             What to do
               Look at the switch: its power, its management page.
@@ -172,12 +171,13 @@ fn the_list_has_each_cause_once() {
             : 1 open incident
               #7 critical: switch sw-a is gone: 2 nodes have no carrier
                 on their ports to it
-                since THEN, came back 2 times; quorate
-                  explain bond-degraded
+                since THEN, came back 2 times;
+                  background: `quorate explain bond-degraded`
                 it causes 2 more incidents: see quorate incidents 7
-                pve-01: eno2: MII status down (3 s ago)
-                pve-02: eno2: MII status down (age unknown)
-                Look at the switch: its power, its management page.
+                seen on pve-01, pve-02: eno2: MII status down (age
+                  unknown)
+                What to do: Look at the switch: its power, its
+                  management page.
                 To undo: Put the old cable back.
         "#]],
     );

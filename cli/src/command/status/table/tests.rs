@@ -58,10 +58,7 @@ fn cluster(names: &[String]) -> v1::ClusterStatus {
         ways: (0..count * count).map(way).collect(),
     };
     let votes = v1::VotesWord {
-        sentence: format!(
-            "quorate: {count} of {count} votes, {} needed",
-            count / 2 + 1
-        ),
+        sentence: format!("OK, {count} of {count} votes, {} needed", count / 2 + 1),
         quorate: true,
         whose: match count {
             1 => "pve-01 says so".to_owned(),
@@ -137,6 +134,41 @@ fn plain(clusters: Vec<v1::ClusterStatus>, width: usize) -> String {
 }
 
 #[test]
+fn an_incident_has_its_remedy_until_it_recovers() {
+    let found = v1::Incident {
+        remedy: "1. Look.\n2. Repair.".to_owned(),
+        ..incident(4, v1::Severity::Critical, None, "switch sw-a is down")
+    };
+    let recovering = v1::Incident {
+        is_found: false,
+        recovery: "switch sw-b is back".to_owned(),
+        ..incident(5, v1::Severity::Critical, None, "switch sw-b is down")
+    };
+    let cluster = v1::ClusterStatus {
+        is_authority: true,
+        incidents: vec![recovering, found],
+        ..v1::ClusterStatus::default()
+    };
+    check(
+        vec![cluster],
+        80,
+        expect![[r#"
+            unknown cluster: votes unknown
+              2 open incidents; details: `quorate incidents`
+              #4 critical: switch sw-a is down
+                What to do:
+                  1. Look.
+                  2. Repair.
+              #5 recovering: switch sw-b is back
+                The fault is no longer seen. Wait: the incident closes once that is stable,
+                usually after 30 s.
+
+              no node has joined
+        "#]],
+    );
+}
+
+#[test]
 fn what_is_known_or_silenced_is_told_and_says_so() {
     let known = v1::Incident {
         acknowledgement: Some(v1::Acknowledgement::default()),
@@ -153,12 +185,15 @@ fn what_is_known_or_silenced_is_told_and_says_so() {
     };
     let text = plain(vec![cluster], 80);
     expect![[r#"
-        pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
-          2 open incidents; details: `quorate incidents 4`
+        pve: quorum OK, 1 of 1 votes, 1 needed (pve-01 says so)
+          2 open incidents; details: `quorate incidents`
           #4 critical: switch sw-a is gone (acknowledged)
-          #5 critical: switch sw-b is gone (silenced) (seen earlier)
-          NODE    HEARD    QUORATE  BONDS
-          pve-01  1 s ago  yes      bond0 2/2 802.3ad
+          #5 critical, last known state: switch sw-b is gone (silenced)
+            This may be out of date, because data from a node is missing. Fix that node
+            first.
+
+          NODE    REPORTED  QUORATE  BONDS
+          pve-01  1 s ago   yes      bond0 2/2 802.3ad
     "#]]
     .assert_eq(&text);
 }
@@ -175,12 +210,13 @@ fn how_the_cluster_is_built_is_a_list_and_no_incident() {
     };
     let text = plain(vec![cluster], 80);
     expect![[r#"
-        pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
+        pve: quorum OK, 1 of 1 votes, 1 needed (pve-01 says so)
           no open incident
           weak points (not urgent):
           - corosync has one link (#6)
-          NODE    HEARD    QUORATE  BONDS
-          pve-01  1 s ago  yes      bond0 2/2 802.3ad
+
+          NODE    REPORTED  QUORATE  BONDS
+          pve-01  1 s ago   yes      bond0 2/2 802.3ad
     "#]]
     .assert_eq(&text);
 }
@@ -191,20 +227,22 @@ fn eight_healthy_nodes_fit_on_eighty_columns() {
         vec![cluster(&names(8))],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes agree)
+            pve: quorum OK, 8 of 8 votes, 5 needed (all 8 nodes agree)
               no open incident
-                                        LINK 0           LINK 1
-              NODE    HEARD    QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  BONDS
-              pve-01  1 s ago  yes      . + + + + + + +  . + + + + + + +  bond0 2/2 802.3ad
-              pve-02  1 s ago  yes      + . + + + + + +  + . + + + + + +  bond0 2/2 802.3ad
-              pve-03  1 s ago  yes      + + . + + + + +  + + . + + + + +  bond0 2/2 802.3ad
-              pve-04  1 s ago  yes      + + + . + + + +  + + + . + + + +  bond0 2/2 802.3ad
-              pve-05  1 s ago  yes      + + + + . + + +  + + + + . + + +  bond0 2/2 802.3ad
-              pve-06  1 s ago  yes      + + + + + . + +  + + + + + . + +  bond0 2/2 802.3ad
-              pve-07  1 s ago  yes      + + + + + + . +  + + + + + + . +  bond0 2/2 802.3ad
-              pve-08  1 s ago  yes      + + + + + + + .  + + + + + + + .  bond0 2/2 802.3ad
-              corosync links, from the row's node to the column's node:
-                + connected; . itself
+
+                                         LINK 0           LINK 1
+              NODE    REPORTED  QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  BONDS
+              pve-01  1 s ago   yes      . + + + + + + +  . + + + + + + +  bond0 2/2 802.3ad
+              pve-02  1 s ago   yes      + . + + + + + +  + . + + + + + +  bond0 2/2 802.3ad
+              pve-03  1 s ago   yes      + + . + + + + +  + + . + + + + +  bond0 2/2 802.3ad
+              pve-04  1 s ago   yes      + + + . + + + +  + + + . + + + +  bond0 2/2 802.3ad
+              pve-05  1 s ago   yes      + + + + . + + +  + + + + . + + +  bond0 2/2 802.3ad
+              pve-06  1 s ago   yes      + + + + + . + +  + + + + + . + +  bond0 2/2 802.3ad
+              pve-07  1 s ago   yes      + + + + + + . +  + + + + + + . +  bond0 2/2 802.3ad
+              pve-08  1 s ago   yes      + + + + + + + .  + + + + + + + .  bond0 2/2 802.3ad
+              (column 1 is pve-01; + connected, . itself)
+              corosync link 0: OK
+              corosync link 1: OK
         "#]],
     );
 }
@@ -216,7 +254,7 @@ fn troubled() -> v1::ClusterStatus {
     status.is_authority = false;
     status.is_observer = true;
     status.votes.push(v1::VotesWord {
-        sentence: "not quorate: 1 of 8 votes, 5 needed, 4 too few".to_owned(),
+        sentence: "lost, 1 of 8 votes, 5 needed, 4 too few".to_owned(),
         whose: "pve-08 says so".to_owned(),
         ..v1::VotesWord::default()
     });
@@ -288,31 +326,30 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
         vec![troubled()],
         120,
         expect![[r#"
-            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes agree)
-              not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
+            pve: quorum OK, 8 of 8 votes, 5 needed (all 8 nodes agree)
+              quorum lost, 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
               this collector is a read-only observer; deciding collector: unknown
-              ! pve-05 has not been heard for 3 min\u{1b}[2J
-              2 open incidents; details: `quorate incidents 4`
-              #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
+              2 open incidents; details: `quorate incidents`
+              #4 critical: pve-08 is not in the membership of 6 of 6 peers
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
-                                                  LINK 0           LINK 1
-              NODE    HEARD              QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  CLOCK          DROPPED    BONDS
-              pve-01  1 s ago            yes      . + + + + + + -  . + + + + + + -  2400 ms ahead  12 events  bond0 2/2 802.3ad
-              pve-02  1 s ago            yes      + . + + + + + -  + . + > + + + -  within 100 ms  nothing    bond0 2/2 802.3ad
-              pve-03  1 s ago            yes      + + . + + + + -  + + . + + + + -  within 100 ms  nothing    bond0 1/2 802.3ad:
-                                                                                                              eno2 down
-              pve-04  1 s ago            yes      + + + . + + + -  + < + . + + + -  within 100 ms  nothing    unknown: permission
-                                                                                                              denied
-              pve-05  silent, 3 min ago  unknown  ? ? ? ? . ? ? ?  ? ? ? ? . ? ? ?  within 100 ms  nothing    unknown: the node does
-                                                                                                              not report
-              pve-06  1 s ago            yes      + + + + + . + -  + + + + + . + -  within 100 ms  nothing    bond0 2/2 802.3ad
-              pve-07  1 s ago            yes      + + + + + + . -  + + + + + + . -  within 100 ms  nothing    bond0 2/2 802.3ad
-              pve-08  1 s ago            no       - - - - - - - .  - - - - - - - .  within 100 ms  nothing    bond0 2/2 802.3ad
-              corosync links, from the row's node to the column's node:
-                + connected; - not connected; < only receives; > only sends; ? unknown; . itself
-              now: link 0 is broken between pve-08 and 7 other nodes
-              now: link 1 is broken between 8 pairs of nodes
-                Check these nodes, their cables, switch ports and firewalls.
+              ! pve-05 has not been heard for 3 min\u{1b}[2J
+
+                                                 LINK 0           LINK 1
+              NODE    REPORTED          QUORATE  1 2 3 4 5 6 7 8  1 2 3 4 5 6 7 8  CLOCK          DROPPED    BONDS
+              pve-01  1 s ago           yes      . + + + + + + -  . + + + + + + -  2400 ms ahead  12 events  bond0 2/2 802.3ad
+              pve-02  1 s ago           yes      + . + + + + + -  + . + > + + + -  within 100 ms  nothing    bond0 2/2 802.3ad
+              pve-03  1 s ago           yes      + + . + + + + -  + + . + + + + -  within 100 ms  nothing    bond0 1/2 802.3ad: eno2
+                                                                                                             down
+              pve-04  1 s ago           yes      + + + . + + + -  + < + . + + + -  within 100 ms  nothing    unknown: permission
+                                                                                                             denied
+              pve-05  silent for 3 min  unknown  ? ? ? ? . ? ? ?  ? ? ? ? . ? ? ?  within 100 ms  nothing    unknown: the node does
+                                                                                                             not report
+              pve-06  1 s ago           yes      + + + + + . + -  + + + + + . + -  within 100 ms  nothing    bond0 2/2 802.3ad
+              pve-07  1 s ago           yes      + + + + + + . -  + + + + + + . -  within 100 ms  nothing    bond0 2/2 802.3ad
+              pve-08  1 s ago           no       - - - - - - - .  - - - - - - - .  within 100 ms  nothing    bond0 2/2 802.3ad
+              (column 1 is pve-01; + connected, - not connected, < only receives, > only sends, ? unknown, . itself)
+              corosync link 0: broken between pve-08 and pve-01..07
+              corosync link 1: broken between 8 pairs of nodes
         "#]],
     );
 }
@@ -323,13 +360,14 @@ fn on_eighty_columns_the_same_is_set_apart() {
         vec![troubled()],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 8 of 8 votes, 5 needed (all 8 nodes agree)
-              not quorate: 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
+            pve: quorum OK, 8 of 8 votes, 5 needed (all 8 nodes agree)
+              quorum lost, 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
               this collector is a read-only observer; deciding collector: unknown
-              ! pve-05 has not been heard for 3 min\u{1b}[2J
-              2 open incidents; details: `quorate incidents 4`
-              #4 critical: pve-08 is not in the membership of 6 of 6 peers (2 effects)
+              2 open incidents; details: `quorate incidents`
+              #4 critical: pve-08 is not in the membership of 6 of 6 peers
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
+              ! pve-05 has not been heard for 3 min\u{1b}[2J
+
                       LINK 0    LINK 1
               NODE    12345678  12345678
               pve-01  .++++++-  .++++++-
@@ -340,16 +378,14 @@ fn on_eighty_columns_the_same_is_set_apart() {
               pve-06  +++++.+-  +++++.+-
               pve-07  ++++++.-  ++++++.-
               pve-08  -------.  -------.
-              corosync links, from the row's node to the column's node:
-                + connected; - not connected; < only receives; > only sends; ? unknown; .
-                itself
-              now: link 0 is broken between pve-08 and 7 other nodes
-              now: link 1 is broken between 8 pairs of nodes
-                Check these nodes, their cables, switch ports and firewalls.
+              (column 1 is pve-01; + connected, - not connected, < only receives, > only
+                sends, ? unknown, . itself)
+              corosync link 0: broken between pve-08 and pve-01..07
+              corosync link 1: broken between 8 pairs of nodes
               pve-01: its clock is 2400 ms ahead; lost 12 events
               pve-03: bond0 1/2 802.3ad: eno2 down
               pve-04: bonds unknown: permission denied
-              pve-05: silent, 3 min ago; quorum unknown; bonds unknown: the node does not
+              pve-05: silent for 3 min; quorum unknown; bonds unknown: the node does not
                 report
               pve-08: not quorate
               the other 3 nodes are reporting and quorate, all 6 ports of their bonds are up
@@ -367,8 +403,9 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
         vec![status],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 32 of 32 votes, 17 needed (all 32 nodes agree)
+            pve: quorum OK, 32 of 32 votes, 17 needed (all 32 nodes agree)
               no open incident
+
                       LINK 0                            LINK 1
                       00000000011111111112222222222333  00000000011111111112222222222333
               NODE    12345678901234567890123456789012  12345678901234567890123456789012
@@ -404,10 +441,10 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
               pve-30  +++++++++++++++++++++++++++++.++  +++++++++++++++++++++++++++++.++
               pve-31  ++++++++++++++++++++++++++++++.+  ++>+++++++++++++++++++++++++++.+
               pve-32  +++++++++++++++++++++++++++++++.  +++++++++++++++++++++++++++++++.
-              corosync links, from the row's node to the column's node:
-                + connected; < only receives; > only sends; ? unknown; . itself
-              now: link 1 is one-way: pve-31 does not hear pve-03
-                Check these nodes, their cables, switch ports and firewalls.
+              (column 01 is pve-01; + connected, < only receives, > only sends, ? unknown, .
+                itself)
+              corosync link 0: partly unknown
+              corosync link 1: one-way, pve-31 receives nothing from pve-03
               pve-07: bond0 1/2 802.3ad: eno2 down
               the other 31 nodes are reporting and quorate, all 62 ports of their bonds are
                 up
@@ -432,14 +469,14 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
         vec![status],
         16,
         expect![[r#"
-            pve (0b9d3a52):
-              quorate: 3 of
-              3 votes, 2
-              needed
+            pve: quorum OK,
+              3 of 3 votes,
+              2 needed
               (all 3 nodes
               agree)
               no open
                 incident
+
                       LINK 0
               NODE    123
               pve-01  .++
@@ -450,29 +487,23 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
               pve-01  .>+
               pve-02  <.+
               pve-03  ++.
-              corosync
-                links, from
-                the row's
-                node to the
-                column's
-                node:
-                + connected;
-                < only
-                receives; >
-                only sends;
-                ? unknown; .
-                itself
-              now: link 1 is
-                one-way:
-                pve-01 does
-                not hear
+              (column 1 is
+                pve-01; +
+                connected, <
+                only
+                receives, >
+                only sends,
+                ? unknown, .
+                itself)
+              corosync link
+                0: partly
+                unknown
+              corosync link
+                1: one-way,
+                pve-01
+                receives
+                nothing from
                 pve-02
-                Check these
-                nodes, their
-                cables,
-                switch ports
-                and
-                firewalls.
               all 3 nodes
                 are
                 reporting
@@ -494,15 +525,17 @@ fn names_that_do_not_end_alike_are_numbered() {
         vec![status],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 3 of 3 votes, 2 needed (all 3 nodes agree)
+            pve: quorum OK, 3 of 3 votes, 2 needed (all 3 nodes agree)
               no open incident
-                                          LINK 0  LINK 1
-              NODE      HEARD    QUORATE  1 2 3   1 2 3   BONDS
-               1 alpha  1 s ago  yes      . +     . + +   bond0 2/2 802.3ad
-               2 beta   1 s ago  yes      + . +   + . +   bond0 2/2 802.3ad
-               3 gamma  1 s ago  yes        + .   + + .   bond0 2/2 802.3ad
-              corosync links, from the row's node to the column's node:
-                + connected; blank: no such link; . itself
+
+                                           LINK 0  LINK 1
+              NODE      REPORTED  QUORATE  1 2 3   1 2 3   BONDS
+               1 alpha  1 s ago   yes      . +     . + +   bond0 2/2 802.3ad
+               2 beta   1 s ago   yes      + . +   + . +   bond0 2/2 802.3ad
+               3 gamma  1 s ago   yes        + .   + + .   bond0 2/2 802.3ad
+              (column 1 is alpha; + connected, blank: no such link, . itself)
+              corosync link 0: OK
+              corosync link 1: OK
         "#]],
     );
 }
@@ -520,15 +553,17 @@ fn a_node_without_an_agent_has_a_row_all_the_same() {
         vec![status],
         80,
         expect![[r#"
-            pve (0b9d3a52): quorate: 3 of 3 votes, 2 needed (all 3 nodes agree)
+            pve: quorum OK, 3 of 3 votes, 2 needed (all 3 nodes agree)
               no open incident
+
                                          LINK 0  LINK 1
-              NODE    HEARD     QUORATE  1 2 3   1 2 3   BONDS
+              NODE    REPORTED  QUORATE  1 2 3   1 2 3   BONDS
               pve-01  1 s ago   yes      . + +   . + +   bond0 2/2 802.3ad
               pve-02  no agent  unknown  ? . ?   ? . ?   unknown
               pve-03  1 s ago   yes      + + .   + + .   bond0 2/2 802.3ad
-              corosync links, from the row's node to the column's node:
-                + connected; ? unknown; . itself
+              (column 1 is pve-01; + connected, ? unknown, . itself)
+              corosync link 0: partly unknown
+              corosync link 1: partly unknown
         "#]],
     );
 }
@@ -547,14 +582,16 @@ fn a_reading_that_is_too_old_is_unknown() {
         vec![status],
         80,
         expect![[r#"
-            pve (0b9d3a52): votes unknown: no node reports them
+            pve: votes unknown: no node reports them
               no open incident
-                                        LINK 0  LINK 1
-              NODE    HEARD    QUORATE  1 2     1 2     BONDS
-              pve-01  1 s ago  unknown  . ?     . ?     bond0 2/2 802.3ad
-              pve-02  1 s ago  unknown  ? .     ? .     bond0 2/2 802.3ad
-              corosync links, from the row's node to the column's node:
-                ? unknown; . itself
+
+                                         LINK 0  LINK 1
+              NODE    REPORTED  QUORATE  1 2     1 2     BONDS
+              pve-01  1 s ago   unknown  . ?     . ?     bond0 2/2 802.3ad
+              pve-02  1 s ago   unknown  ? .     ? .     bond0 2/2 802.3ad
+              (column 1 is pve-01; ? unknown, . itself)
+              corosync link 0: unknown
+              corosync link 1: unknown
         "#]],
     );
 }
@@ -568,13 +605,14 @@ fn a_collector_that_is_not_sure_to_decide_says_so() {
         vec![status],
         100,
         expect![[r#"
-            pve (0b9d3a52): quorate: 1 of 1 votes, 1 needed (pve-01 says so)
+            pve: quorum OK, 1 of 1 votes, 1 needed (pve-01 says so)
               this collector gives no verdicts while another one also claims the cluster; deciding collector:
                 unknown
               no open incident
               ! newer changes are not shown: the collector has not saved them yet
-              NODE    HEARD    QUORATE  BONDS
-              pve-01  1 s ago  yes      bond0 2/2 802.3ad
+
+              NODE    REPORTED  QUORATE  BONDS
+              pve-01  1 s ago   yes      bond0 2/2 802.3ad
         "#]],
     );
 }
@@ -591,17 +629,20 @@ fn several_clusters_of_one_name_are_told_apart_and_none_is_said() {
         vec![cluster(&names(2)), digest],
         100,
         expect![[r#"
-            pve (0b9d3a52): quorate: 2 of 2 votes, 2 needed (all 2 nodes agree)
+            pve (0b9d3a52): quorum OK, 2 of 2 votes, 2 needed (all 2 nodes agree)
               no open incident
-                                        LINK 0  LINK 1
-              NODE    HEARD    QUORATE  1 2     1 2     BONDS
-              pve-01  1 s ago  yes      . +     . +     bond0 2/2 802.3ad
-              pve-02  1 s ago  yes      + .     + .     bond0 2/2 802.3ad
-              corosync links, from the row's node to the column's node:
-                + connected; . itself
+
+                                         LINK 0  LINK 1
+              NODE    REPORTED  QUORATE  1 2     1 2     BONDS
+              pve-01  1 s ago   yes      . +     . +     bond0 2/2 802.3ad
+              pve-02  1 s ago   yes      + .     + .     bond0 2/2 802.3ad
+              (column 1 is pve-01; + connected, . itself)
+              corosync link 0: OK
+              corosync link 1: OK
 
             pve (0f0f0f0f): votes unknown
               no open incident
+
               no node has joined
         "#]],
     );
