@@ -27,7 +27,7 @@ fn not_written() -> String {
 }
 
 fn not_taken() -> String {
-    let node = NodeName::new(&ANY.to_string()).unwrap();
+    let node = NodeName::new(ANY.to_string()).unwrap();
     FleetFinding::EventsNotTaken { node, count: ANY }.to_string()
 }
 
