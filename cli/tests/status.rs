@@ -695,7 +695,7 @@ fn risks_show_the_edge_and_what_costs_more_than_redundancy() {
 
             Result of each failure below: all nodes lose quorum
               - the worst
-            This is a simulation. `--all` shows 1 more failures that quorum survives.
+            This is a simulation. `--all` shows 1 milder cases.
         "#]],
     );
 }

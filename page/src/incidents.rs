@@ -78,7 +78,7 @@ impl IncidentsPage<'_> {
                 if one.is_recovering() {
                     "no longer seen"
                 } else {
-                    "no fresh data"
+                    "unconfirmed"
                 }
                 .to_owned(),
             );

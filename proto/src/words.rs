@@ -47,7 +47,7 @@ impl Incident {
         let words = if self.is_recovering() {
             "The fault is no longer seen. Wait: the incident closes once that is stable, usually after 30 s."
         } else {
-            "This may be out of date, because data from a node is missing. Fix that node first."
+            "Not confirmed now: the fault is changing, or data is missing. Look again in a minute."
         };
         (self.closed_unix_ms.is_none() && !self.is_found).then_some(words)
     }

@@ -224,7 +224,7 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, is_safe: bool) -> Vec<String
     let planned = terminal::age(u64::from(lease.planned_s) * 1_000);
     lines.extend([
         format!("The reservation ends by itself after the reboot, once all is healthy for {settles_s} s."),
-        format!("If you need more than {planned}, you keep it, and Quorate sends a warning."),
+        format!("If you need more than {planned}, the reservation stays, and Quorate sends a warning."),
         format!("To end it without a reboot: `quorate maintenance end {name} --not-rebooted`"),
     ]);
     lines
@@ -340,7 +340,7 @@ mod tests {
               3. Upgrade pve-01, pve-02.
               4. With HA, afterwards: `ha-manager crm-command node-maintenance disable NODE`
             The reservation ends by itself after the reboot, once all is healthy for 30 s.
-            If you need more than 60 min, you keep it, and Quorate sends a warning.
+            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]].assert_eq(&steps(&["pve-01", "pve-02"], ActionArg::Upgrade, true));
         expect![[r#"
             You have reserved switch sw-b. Until you finish, all other maintenance gets NO-GO.
@@ -348,7 +348,7 @@ mod tests {
               1. Check again right before you start: `quorate check --switch sw-b`
               2. Work on the switch.
             The reservation ends by itself after the reboot, once all is healthy for 30 s.
-            If you need more than 60 min, you keep it, and Quorate sends a warning.
+            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end --switch sw-b --not-rebooted`"#]]
         .assert_eq(&steps(&[], ActionArg::Reboot, true));
     }
@@ -358,7 +358,7 @@ mod tests {
         expect![[r#"
             You used --override, so you have reserved pve-01 anyway. You risk an outage.
             The reservation ends by itself after the reboot, once all is healthy for 30 s.
-            If you need more than 60 min, you keep it, and Quorate sends a warning.
+            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]]
         .assert_eq(&steps(&["pve-01"], ActionArg::Reboot, false));
     }

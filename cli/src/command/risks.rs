@@ -116,9 +116,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
     let line = match found.risks.len() - shown.len() {
         0 => "This is a simulation.".to_owned(),
         rest => {
-            format!(
-                "This is a simulation. `--all` shows {rest} more failures that quorum survives."
-            )
+            format!("This is a simulation. `--all` shows {rest} milder cases.")
         }
     };
     text + &terminal::wrap(&line, 2, width)

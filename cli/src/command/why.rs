@@ -228,7 +228,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
                 "it lasted {}",
                 lasting(closed.saturating_sub(one.opened_unix_ms))
             ),
-            None => "still open".to_owned(),
+            None => format!("not resolved yet, see `quorate incidents {}`", one.number),
         };
         // The first words are what began; later ones can be of its end.
         let first = one

@@ -182,8 +182,8 @@ impl RuleEngine {
         Arc::clone(&self.seen)
     }
 
-    pub(super) fn recovering(&self) -> BTreeSet<Number> {
-        self.watch.recovering()
+    pub(super) fn recovering(&self, incidents: &Incidents) -> BTreeSet<Number> {
+        self.watch.recovering(incidents, &self.found)
     }
 
     /// What the rules found last.

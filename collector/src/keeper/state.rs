@@ -335,7 +335,7 @@ impl KeeperState {
             findings,
             seen: self.rules.cluster(),
             found: self.rules.findings(),
-            recovering: self.rules.recovering(),
+            recovering: self.rules.recovering(&incidents),
             incidents,
             leases: self.events.leases_kept(),
             alerts: self.alerts_to_tell(now),

@@ -108,14 +108,24 @@ fn only_fresh_data_without_the_fault_means_recovering() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
-    assert!(watched.watch.recovering().is_empty());
+    assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
     watched.port(MiiStatus::Up);
     watched.wait_s(10);
-    assert_eq!(watched.watch.recovering(), [1].into());
+    assert_eq!(
+        watched.watch.recovering(&watched.incidents, &[]),
+        [1].into()
+    );
+    let (newer, _) = switch_and_bonds();
+    assert!(
+        watched
+            .watch
+            .recovering(&watched.incidents, &[newer])
+            .is_empty()
+    );
     watched.world.hearing("pve-03", Hearing::Silent);
     watched.wait_s(10);
     assert_eq!(watched.open().len(), 1);
-    assert!(watched.watch.recovering().is_empty());
+    assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
 }
 
 #[test]

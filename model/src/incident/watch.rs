@@ -9,7 +9,7 @@ use super::{
     CloseReason, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, MAX_OPEN,
     Number, RETURN_MS,
 };
-use crate::finding::{Finding, OF_LEASES, SETTLES_MS, Thing};
+use crate::finding::{Finding, OF_LEASES, SETTLES_MS, Severity, Thing};
 use crate::scene::Scene;
 use facts::report::Facts as _;
 
@@ -85,8 +85,31 @@ impl IncidentWatch {
     }
 
     /// The open incidents that fresh data no longer shows. They close unless they come back.
-    pub fn recovering(&self) -> BTreeSet<Number> {
-        self.missing_ms.keys().copied().collect()
+    ///
+    /// A fault can turn into another one, as a dead link into a one-way link. So none recovers while a newer fault is found.
+    pub fn recovering(&self, incidents: &Incidents, findings: &[Finding]) -> BTreeSet<Number> {
+        let began_ms = |found: &Finding| {
+            let open = incidents
+                .about(found.rule, &found.subject)
+                .filter(|one| one.is_open());
+            open.map_or(i64::MAX, |one| {
+                one.returns_unix_ms
+                    .iter()
+                    .copied()
+                    .fold(one.opened_unix_ms, i64::max)
+            })
+        };
+        let faults = findings
+            .iter()
+            .filter(|found| found.severity > Severity::Info);
+        let newest_ms = faults.map(began_ms).max();
+        let missing = incidents
+            .open()
+            .filter(|one| self.missing_ms.contains_key(&one.number));
+        missing
+            .filter(|one| newest_ms < Some(one.opened_unix_ms))
+            .map(|one| one.number)
+            .collect()
     }
 
     /// What is to be written down, in this order. The caller folds it once it is.

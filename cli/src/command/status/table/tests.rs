@@ -189,8 +189,8 @@ fn what_is_known_or_silenced_is_told_and_says_so() {
           2 open incidents; details: `quorate incidents`
           #4 critical: switch sw-a is gone (acknowledged)
           #5 critical, last known state: switch sw-b is gone (silenced)
-            This may be out of date, because data from a node is missing. Fix that node
-            first.
+            Not confirmed now: the fault is changing, or data is missing. Look again in
+            a minute.
 
           NODE    REPORTED  QUORATE  BONDS
           pve-01  1 s ago   yes      bond0 2/2 802.3ad
