@@ -45,7 +45,7 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
 fn hangs(name: &NodeName, why: &str) -> Finding {
     // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset itself.
     let sentence = format!(
-        "pmxcfs on {name} hangs, so do not reboot any node: that would block /etc/pve everywhere and fence (hard-reset) all nodes with active HA"
+        "pmxcfs on {name} hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active"
     );
     described(name, why, Severity::Critical, sentence)
 }
@@ -107,7 +107,7 @@ mod tests {
             let why = "/etc/pve/.members did not answer within 5 s".to_owned();
             report.members = Reading::Failed { why };
         });
-        expect!["critical pve-02: pmxcfs on pve-02 hangs, so do not reboot any node: that would block /etc/pve everywhere and fence (hard-reset) all nodes with active HA"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-02: pmxcfs on pve-02 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active"].assert_eq(&world.sentences(RULE));
         with_ha(&mut world);
         dies(&mut world);
         expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: pmxcfs does not answer, and the HA watchdog is armed"].assert_eq(&world.sentences(RULE));
