@@ -96,6 +96,7 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
         v1::Weight::Blocker => ("no-go", BAD),
         v1::Weight::Missing => ("unknown", BAD),
         v1::Weight::Warning => ("warning", DOUBTFUL),
+        v1::Weight::Note if reason.kind == "votes" => ("during the work", PLAIN),
         v1::Weight::Note => ("note", PLAIN),
         // One that a newer collector knows weighs at least as much as a warning.
         v1::Weight::Unspecified => ("reason", DOUBTFUL),

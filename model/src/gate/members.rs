@@ -64,7 +64,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         [] => {}
         [one] => {
             let sentence = format!(
-                "the agent on {one} does not report, so a fault there would go unseen; {one} is still in the cluster"
+                "the agent on {one} does not report; {one} is up, but Quorate cannot check its health"
             );
             reasons.push(
                 Reason::warning(

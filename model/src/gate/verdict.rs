@@ -305,10 +305,6 @@ pub(super) fn more_reasons(count: usize) -> String {
     }
 }
 
-fn heaviest(reasons: &[Reason]) -> Option<ReasonKind> {
-    reasons.first().map(|reason| reason.kind)
-}
-
 fn sentence(
     request: &Request,
     answer: Answer,
@@ -325,18 +321,7 @@ fn sentence(
     let votes = || votes.map_or_else(String::new, ToString::to_string);
     match answer {
         Answer::Go => format!("GO - safe to {command}: {}", votes()),
-        // The votes are said already.
-        Answer::Warn if heaviest(reasons) == Some(ReasonKind::NoMargin) => {
-            format!(
-                "WARN - {command} only if you must: {}",
-                first(Weight::Warning)
-            )
-        }
-        Answer::Warn => format!(
-            "WARN - {command} only if you must: {}. Quorum stays OK: {}",
-            first(Weight::Warning),
-            votes()
-        ),
+        Answer::Warn => format!("WARN - risky to {command}: {}", first(Weight::Warning)),
         Answer::NoGo => format!("NO-GO - do not {command}: {}", first(Weight::Blocker)),
         Answer::Unknown => format!(
             "UNKNOWN - cannot tell if it is safe to {command}: {}",

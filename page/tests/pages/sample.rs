@@ -594,7 +594,7 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
             )
         }
         _ => {
-            let sentence = format!("WARN - reboot {name} only if you must: switch sw-b is down");
+            let sentence = format!("WARN - risky to reboot {name}: switch sw-b is down");
             verdict(v1::Answer::Warn, &sentence, vec![one_path, note])
         }
     }
