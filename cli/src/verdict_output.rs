@@ -72,6 +72,11 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
             }
         }
     }
+    if verdict.answer() == v1::Answer::Warn && !is_replayed {
+        let meaning =
+            "  WARN means: wait if you can. If it is urgent, go ahead and accept the risk above.";
+        text.push_str(&terminal::wrap(meaning, 4, width));
+    }
     let valid = format!("this answer is valid for {} s", verdict.valid_ms / 1_000);
     let replay = format!(
         "to see it again: `quorate replay {}`",
@@ -96,7 +101,7 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
         v1::Weight::Blocker => ("no-go", BAD),
         v1::Weight::Missing => ("unknown", BAD),
         v1::Weight::Warning => ("warning", DOUBTFUL),
-        v1::Weight::Note if reason.kind == "votes" => ("during the work", PLAIN),
+        v1::Weight::Note if reason.kind == "votes" => ("quorum meanwhile", PLAIN),
         v1::Weight::Note => ("note", PLAIN),
         // One that a newer collector knows weighs at least as much as a warning.
         v1::Weight::Unspecified => ("reason", DOUBTFUL),
