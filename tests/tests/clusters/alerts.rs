@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use expect_test::expect;
 use nix::sys::signal::Signal;
 use quorate_collector::RELOADED;
 use quorate_tests::{
@@ -58,7 +59,7 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
     let locked: String = headline.chars().take(80).collect();
     assert!(locked.contains(news), "{headline}");
     let quorum = heard[0].body["quorum"].as_str().unwrap();
-    assert!(quorum.starts_with("quorate"), "{quorum}");
+    expect!["OK"].assert_eq(quorum.split_once(',').unwrap().0);
     heard[0].clone()
 }
 
