@@ -250,7 +250,7 @@ fn finding(
     let remedy = if has_no_quorum {
         format!("Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`.")
     } else {
-        format!("Check switch {switch}: power, console, uplinks, log. Avoid reboots until it is back: one more network fault could cut nodes off.")
+        format!("Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.")
     };
     let found = Finding::new(severity, Thing::Switch(switch.to_owned()), sentence)
         .takes([Thing::Switch(switch.to_owned())])

@@ -521,7 +521,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
             told("ops-slack", "more", Some(9)),
             told("oncall", "more", None),
         ],
-        remedy: "Check switch sw-b: power, console, uplinks, log. Avoid reboots until it is back: one more network fault could cut nodes off.".to_owned(),
+        remedy: "Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned(),
         way_back: "Undo the last change of its configuration.".to_owned(),
         evidence: nodes.iter().take(3).map(evidence).collect(),
         ..cause
@@ -676,7 +676,7 @@ fn troubled_three() -> Sample {
         set(status, 0, other, 2, v1::Way::Disconnected);
     }
     status.incidents.push(v1::Incident {
-        remedy: "Check switch sw-b: power, console, uplinks, log. Avoid reboots until it is back: one more network fault could cut nodes off.".to_owned(),
+        remedy: "Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned(),
         acknowledgement: Some(v1::Acknowledgement {
             by: "anna".to_owned(),
             reason: "I pulled the plug".to_owned(),
