@@ -90,7 +90,8 @@ mod tests {
             answer: TakeDownAnswer::Verdict(verdict),
         }];
         hide_people(&leases, &mut status, &mut take_downs);
-        expect_test::expect![""].assert_eq(&status.incidents[0].sentence);
+        expect_test::expect!["the maintenance of pve-02 was ended by force; reserved by an admin"]
+            .assert_eq(&status.incidents[0].sentence);
         let shown = format!("{status:?} {take_downs:?}");
         assert!(!shown.contains("anna") && !shown.contains("ben"), "{shown}");
     }

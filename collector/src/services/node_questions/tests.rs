@@ -76,7 +76,7 @@ async fn a_pmxcfs_that_began_to_hang_a_moment_ago_is_known_before_the_verdict() 
     let mut sentences: Vec<&str> = found.iter().map(|one| one.sentence.as_str()).collect();
     sentences.sort_unstable();
     expect![[r#"
-        pmxcfs on pve-03 hangs: if any node leaves or joins now, /etc/pve blocks everywhere and HA nodes reset themselves
+        pmxcfs on pve-03 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active
         pve-04 does not answer at this moment: it may just have gone down"#]].assert_eq(&sentences.join("\n"));
     let mut subjects: Vec<String> = found.iter().map(|one| one.subject.to_string()).collect();
     subjects.sort();
