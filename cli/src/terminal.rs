@@ -89,6 +89,14 @@ pub(crate) fn remedy(remedy: &str, width: Option<usize>) -> String {
     }
 }
 
+/// How to undo a remedy; nothing if the remedy changes nothing.
+pub(crate) fn way_back(way_back: &str, width: Option<usize>) -> String {
+    match way_back {
+        "" => String::new(),
+        words => wrap(&format!("    To undo: {}", foreign(words)), 6, width),
+    }
+}
+
 /// The lines of a remedy. Only numbered steps keep their line breaks.
 pub(crate) fn remedy_steps(remedy: &str) -> Vec<String> {
     let is_step = |(number, line): (u32, &str)| line.starts_with(&format!("{number}. "));

@@ -68,7 +68,8 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
             }
             // This advice is about setting up Quorate, not about the work at hand.
             if is_replayed || reason.kind != "collector-place-unknown" {
-                text.push_str(&remedy(reason, width));
+                text.push_str(&terminal::remedy(&reason.remedy, width));
+                text.push_str(&terminal::way_back(&reason.way_back, width));
             }
         }
     }
@@ -118,15 +119,6 @@ fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
         let age = terminal::age(oldest_ms.unwrap_or_default());
         let line = format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words);
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
-    }
-    text
-}
-
-fn remedy(reason: &v1::Reason, width: Option<usize>) -> String {
-    let mut text = terminal::remedy(&reason.remedy, width);
-    if !reason.way_back.is_empty() {
-        let line = format!("    To undo: {}", terminal::foreign(&reason.way_back));
-        text.push_str(&terminal::wrap(&line, 6, width));
     }
     text
 }

@@ -72,10 +72,7 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
         }
         evidence(one).for_each(|line| tell(&format!("seen on {line}")));
         text.push_str(&terminal::remedy(&one.remedy, width));
-        if !one.way_back.is_empty() {
-            let line = format!("    To undo: {}", terminal::foreign(&one.way_back));
-            text.push_str(&terminal::wrap(&line, INDENT, width));
-        }
+        text.push_str(&terminal::way_back(&one.way_back, width));
     }
 }
 
@@ -219,7 +216,7 @@ fn since(one: &v1::Incident) -> String {
     line
 }
 
-/// Why it is not found now, who knows of it, and until when nobody is told.
+/// The notes on an incident: recovering or unconfirmed, acknowledged, silenced.
 fn notes(one: &v1::Incident) -> Vec<String> {
     let known = one.acknowledgement.as_ref().map(|known| {
         let at = terminal::moment(known.at_unix_ms);
