@@ -115,8 +115,8 @@ impl Chat for CommandChat {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::notify::testing::{Try, is_later};
+    use expect_test::expect;
 
     use super::*;
 

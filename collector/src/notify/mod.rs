@@ -31,11 +31,26 @@ use receivers::ReceiverRow;
 pub(crate) use secret::{Secret, SecretError, SecretText, secret};
 pub(crate) use transport::Transport;
 
-/// Of one table the files of all chats, what `[[receiver.NAME]]` of the configuration is read into, and all receivers that stand there.
+// The chats.
+mod alertmanager;
+mod command;
+mod discord;
+mod gotify;
+mod mail;
+mod matrix;
+mod mattermost;
+mod ntfy;
+mod pagerduty;
+mod proxmox;
+mod rocketchat;
+mod slack;
+mod teams;
+mod telegram;
+mod webhook;
+
+/// Generates the `[[receiver.NAME]]` tables of the configuration, one for each chat.
 macro_rules! chats {
     ($($name:literal in $file:ident: $row:ident;)+) => {
-        $(mod $file;)+
-
         settings::keys! {
             struct ReceiverTables;
             list

@@ -8,13 +8,13 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    HTML, HTML_NOBODY_CALLED, SendMode, at, body, delivered, fitted, fitted_lines, http, lines, link, seconds, set, utf16,
-    way,
+    HTML, HTML_NOBODY_CALLED, SendMode, at, body, delivered, fitted, fitted_lines, http, lines,
+    link, seconds, set, utf16, way,
 };
 use super::row::{missing, name, web_address, word};
 use super::{
-    ChatAnswer, Chat, SecretText, DeliveryOutcome, Receiver, ChatRequest, Secret, SecretError, OutgoingMessage, later, summary,
-    secret,
+    Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
+    SecretText, later, secret, summary,
 };
 
 const HEADLINE_CHARS: usize = 1_000;
@@ -144,7 +144,9 @@ impl Chat for Telegram {
                     || why.contains("text is empty")
                     || answer.status == 413 =>
             {
-                DeliveryOutcome::Refused { why: summary(answer) }
+                DeliveryOutcome::Refused {
+                    why: summary(answer),
+                }
             }
             // Of a chat that is not there, a bot that was sent away, a topic that is closed: a person mends it.
             _ => later(answer),
@@ -235,7 +237,10 @@ mod tests {
             r#"{"ok":false,"description":"Unauthorized"}"#
         )));
         let refused = ask.read(MessageKind::Opened, 400, &said("message is too long"));
-        assert!(matches!(refused, DeliveryOutcome::Refused { .. }), "{refused:?}");
+        assert!(
+            matches!(refused, DeliveryOutcome::Refused { .. }),
+            "{refused:?}"
+        );
         let often = r#"{"ok":false,"error_code":429,"parameters":{"retry_after":35}}"#;
         let DeliveryOutcome::Later { after, .. } = ask.read(MessageKind::Opened, 429, often) else {
             panic!()

@@ -170,7 +170,7 @@ fn header(key: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-use expect_test::expect;
+    use expect_test::expect;
 
     use crate::notify::testing::{BodyOf as _, Try};
 
@@ -201,7 +201,7 @@ use expect_test::expect;
         assert_eq!(body["to"], "+43123456789");
         assert_eq!(body["urgent"], true);
         let text = body["text"].as_str().unwrap();
-expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3 nodes)"].assert_eq(text);
+        expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3 nodes)"].assert_eq(text);
     }
 
     #[test]

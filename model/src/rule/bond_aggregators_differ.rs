@@ -2,8 +2,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use facts::bond::Bond;
 use crate::finding::{Finding, Severity, Thing};
+use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -50,8 +50,8 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::bond::MiiStatus;
 
     const RULE: &str = "bond-aggregators-differ";

@@ -2,8 +2,8 @@
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
-use facts::bond::{Bond, BondPort, MiiStatus};
 use crate::finding::{Finding, Severity, Thing};
+use facts::bond::{Bond, BondPort, MiiStatus};
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -61,9 +61,9 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use super::*;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "bond-degraded";
 
@@ -73,7 +73,8 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(MiiStatus::Down);
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down"]
+            .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

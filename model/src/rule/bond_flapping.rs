@@ -2,8 +2,8 @@
 
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
-use facts::link::Link;
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -91,8 +91,8 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "bond-flapping";
 

@@ -4,8 +4,8 @@
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
-use facts::bond::{Bond, MiiStatus};
 use crate::finding::{Finding, Severity, Thing};
+use facts::bond::{Bond, MiiStatus};
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -25,7 +25,10 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let name = node.name();
     let subject = Thing::Iface(name.clone(), bond.name.clone());
     let sentence = match bond.slaves.len() {
-        0 => format!("{} of {name} has no port at all: no traffic passes", bond.name),
+        0 => format!(
+            "{} of {name} has no port at all: no traffic passes",
+            bond.name
+        ),
         1 => format!(
             "the only port of {} of {name} is down: no traffic passes",
             bond.name
@@ -62,9 +65,9 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use super::*;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "bond-no-active-port";
 
@@ -76,7 +79,10 @@ mod tests {
                 port.mii_status = Some(MiiStatus::Down);
             }
         });
-        expect!["critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: no traffic passes"].assert_eq(&world.sentences(RULE));
+        expect![
+            "critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: no traffic passes"
+        ]
+        .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -3,8 +3,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use facts::bond::{Bond, BondPort};
 use crate::finding::{Finding, Severity, Thing};
+use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
 
 /// A switch that comes back answers on one bond after the other, and with the slow rate only every 30 s.
@@ -97,8 +97,8 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, mac, value};
+    use expect_test::expect;
     use facts::bond::{BondMode, Churn, MiiStatus};
 
     const RULE: &str = "bond-no-lacp-partner";

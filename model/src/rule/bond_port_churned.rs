@@ -4,8 +4,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use facts::bond::{Bond, BondPort, Churn, is_passing};
 use crate::finding::{Finding, Severity, Thing};
+use facts::bond::{Bond, BondPort, Churn, is_passing};
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -62,8 +62,8 @@ fn bad_state(node: &FreshNode<'_>, port: &BondPort) -> Option<(&'static str, u32
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::bond::Churn;
 
     const RULE: &str = "bond-port-churned";

@@ -3,10 +3,10 @@
 
 use super::{NodeThresholds, configured, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
+use crate::finding::{Finding, Severity, Thing};
 use facts::bond::Bond;
 use facts::interfaces::ConfBond;
 use facts::link::Link;
-use crate::finding::{Finding, Severity, Thing};
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
@@ -137,8 +137,8 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, sentence: String) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known, value};
+    use expect_test::expect;
     use facts::interfaces::{ConfBond, Configuration, Interface, Interfaces};
     use facts::report::NodeReport;
 
@@ -195,6 +195,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves.pop();
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port; it had 2 before"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port; it had 2 before"]
+            .assert_eq(&world.sentences(RULE));
     }
 }

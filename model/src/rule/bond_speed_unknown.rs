@@ -3,8 +3,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use facts::bond::{Bond, BondPort};
 use crate::finding::{Finding, Severity, Thing};
+use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
 
 /// Drivers of network cards that know the speed of a link which is up. Virtual ones mostly do not.
@@ -73,8 +73,8 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::report::NodeReport;
 
     const RULE: &str = "bond-speed-unknown";

@@ -3,8 +3,8 @@
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
-use facts::bond::{Bond, BondPort, Duplex};
 use crate::finding::{Finding, Severity, Thing};
+use facts::bond::{Bond, BondPort, Duplex};
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -49,8 +49,8 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::bond::{BondMode, Duplex, MiiStatus};
 
     const RULE: &str = "bond-speeds-differ";

@@ -63,9 +63,8 @@ fn knows(node: &FreshNode<'_>, bridge: &str) -> bool {
 }
 
 fn not_made(node: &NodeName, bridge: &IfaceName) -> Finding {
-    let sentence = format!(
-        "{bridge} is configured on {node} but missing: guests that need it cannot start"
-    );
+    let sentence =
+        format!("{bridge} is configured on {node} but missing: guests that need it cannot start");
     Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
         .seen_in(node, Family::Interfaces, format!("iface {bridge}"))
         .seen_in(node, Family::Links, format!("no interface is called {bridge}"))
@@ -95,8 +94,8 @@ fn elsewhere(node: &NodeName, bridge: &IfaceName, have: &[&NodeName], of: usize)
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, iface, known, value};
+    use expect_test::expect;
     use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
     use facts::link::Link;
     use facts::report::NodeReport;

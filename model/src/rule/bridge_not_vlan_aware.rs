@@ -67,8 +67,8 @@ fn finding(
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "bridge-not-vlan-aware";
 

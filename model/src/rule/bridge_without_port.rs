@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use super::{Scene, configured, peers, stack, vlans};
 use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
 use facts::bridge::Bridge;
 use facts::interfaces::ConfBridge;
-use crate::finding::{Finding, Severity, Thing};
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -112,7 +112,12 @@ fn alone(node: &FreshNode<'_>, bridge: &IfaceName, have: &[&NodeName]) -> Findin
     })
 }
 
-fn finding(node: &FreshNode<'_>, bridge: &IfaceName, sentence: String, has_way_out: bool) -> Finding {
+fn finding(
+    node: &FreshNode<'_>,
+    bridge: &IfaceName,
+    sentence: String,
+    has_way_out: bool,
+) -> Finding {
     let name = node.name();
     let severity = if has_way_out {
         Severity::Warning
@@ -162,9 +167,9 @@ fn spare(node: &FreshNode<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use super::*;
     use crate::cluster::testing::{World, iface, known, value};
+    use expect_test::expect;
     use facts::interfaces::{Configuration, Interface, Interfaces};
     use facts::report::NodeReport;
 
@@ -221,7 +226,10 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bridges)[0].ports.clear()
         });
-        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 has no uplink port, unlike on 7 other nodes"].assert_eq(&world.sentences(RULE));
+        expect![
+            "critical pve-03/vmbr0: vmbr0 of pve-03 has no uplink port, unlike on 7 other nodes"
+        ]
+        .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

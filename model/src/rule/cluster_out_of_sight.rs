@@ -38,9 +38,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::fleet::Hearing;
+    use expect_test::expect;
 
     const RULE: &str = "cluster-out-of-sight";
 
@@ -52,7 +52,10 @@ mod tests {
             world.hearing(node, Hearing::Silent);
         }
         world.advance_s(40);
-        expect!["critical the cluster: Quorate sees no node: none of 3 agents reaches the collector"].assert_eq(&world.sentences(RULE));
+        expect![
+            "critical the cluster: Quorate sees no node: none of 3 agents reaches the collector"
+        ]
+        .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

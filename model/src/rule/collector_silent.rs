@@ -61,7 +61,10 @@ mod tests {
     #[test]
     fn an_observer_says_it_once_most_nodes_lost_the_collector() {
         let most = ["pve-01", "pve-02", "pve-03"];
-        expect!["critical the cluster: the collector does not answer; this observer sends its alerts"].assert_eq(&lost_by(&most, 60).sentences(RULE));
+        expect![
+            "critical the cluster: the collector does not answer; this observer sends its alerts"
+        ]
+        .assert_eq(&lost_by(&most, 60).sentences(RULE));
         assert!(lost_by(&most, 59).found(RULE).is_empty());
         assert!(lost_by(&["pve-01", "pve-02"], 600).found(RULE).is_empty());
     }

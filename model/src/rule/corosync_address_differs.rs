@@ -48,8 +48,8 @@ fn differing(node: &FreshNode<'_>) -> Option<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-address-differs";
 

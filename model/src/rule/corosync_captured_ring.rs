@@ -9,8 +9,8 @@ use ipnet::IpNet;
 use super::NodeThresholds;
 use super::membership::{between, listed};
 use crate::cluster::FreshNode;
-use facts::link::{Address, Link};
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::{Address, Link};
 use facts::name::LinkNumber;
 use facts::report::{Facts as _, Family};
 
@@ -103,8 +103,8 @@ fn home(links: &[Link], own: IpAddr) -> Option<(&Link, u8)> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, iface, value};
+    use expect_test::expect;
     use facts::link::Link;
 
     const RULE: &str = "corosync-captured-ring";

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
-use facts::corosync_conf::CorosyncConf;
 use crate::finding::{Finding, Severity, Thing};
+use facts::corosync_conf::CorosyncConf;
 use facts::report::{Facts as _, Family};
 
 /// A change of the file arrives on one node after the other, and corosync takes it over after that.
@@ -107,8 +107,8 @@ fn differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-config-drift";
 

@@ -36,8 +36,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::corosync_conf::DeviceSection;
 
     const RULE: &str = "corosync-even-votes";

@@ -52,8 +52,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-expected-lowered";
 

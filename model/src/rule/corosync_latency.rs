@@ -14,8 +14,12 @@ const SETTLES_MS: u64 = 90_000;
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let limit = scene.thresholds.latency_warning_us;
-    let mut links = nodes.iter().filter_map(Facts::cmap).flat_map(|cmap| cmap.below("stats.knet.node"));
-    if !links.any(|(key, us)| key.ends_with(".latency_ave") && us.as_count() >= Some(limit.into())) {
+    let mut links = nodes
+        .iter()
+        .filter_map(Facts::cmap)
+        .flat_map(|cmap| cmap.below("stats.knet.node"));
+    if !links.any(|(key, us)| key.ends_with(".latency_ave") && us.as_count() >= Some(limit.into()))
+    {
         return Vec::new();
     }
     let told = latencies(&nodes);
@@ -106,8 +110,8 @@ fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known};
+    use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
     const RULE: &str = "corosync-latency";
@@ -134,6 +138,9 @@ mod tests {
     fn what_is_slow_together_is_one_finding() {
         assert!(takes(|_, _| 300).found(RULE).is_empty());
         expect!["warning corosync network 1: corosync network 1 is slow between all nodes: 2.5 ms on average"].assert_eq(&takes(|_, _| 2_500).sentences(RULE));
-        expect!["critical pve-03: link 1 of pve-03 is slow to all its peers: 6.0 ms on average"].assert_eq(&takes(|from, to| if from == 3 || to == 3 { 6_000 } else { 300 }).sentences(RULE));
+        expect!["critical pve-03: link 1 of pve-03 is slow to all its peers: 6.0 ms on average"]
+            .assert_eq(
+                &takes(|from, to| if from == 3 || to == 3 { 6_000 } else { 300 }).sentences(RULE),
+            );
     }
 }

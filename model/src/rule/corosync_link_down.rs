@@ -27,7 +27,12 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let known: BTreeSet<NodePair> = pairs.keys().cloned().collect();
     let down: BTreeSet<NodePair> = pairs
         .iter()
-        .filter(|(pair, is_down)| **is_down || [&pair.one, &pair.other].iter().any(|end| dark.contains_key(&(end, pair.link))))
+        .filter(|(pair, is_down)| {
+            **is_down
+                || [&pair.one, &pair.other]
+                    .iter()
+                    .any(|end| dark.contains_key(&(end, pair.link)))
+        })
         .map(|(pair, _)| pair.clone())
         .collect();
     let waits_ms = SETTLES_MS.saturating_add(reforming_ms(&nodes));
@@ -67,7 +72,10 @@ fn dark_links<'a>(nodes: &[FreshNode<'a>]) -> DarkLinks<'a> {
             let Some(ports) = dark_ports(node, link) else {
                 continue;
             };
-            let lost_ms = ports.iter().filter_map(|port| node.node.past.ports.get(port)?.lost_carrier_ms).max();
+            let lost_ms = ports
+                .iter()
+                .filter_map(|port| node.node.past.ports.get(port)?.lost_carrier_ms)
+                .max();
             let is_news = lost_ms.is_some_and(|lost_ms| node.now.mono_ms < lost_ms + SETTLES_MS);
             dark.insert((node.name(), link.link), DarkLink { ports, is_news });
         }
@@ -84,7 +92,11 @@ fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool
 }
 
 /// The finding, and the links that it is about.
-fn finding(group: FaultGroup, known: &BTreeSet<NodePair>, dark: &DarkLinks<'_>) -> Option<(Finding, BTreeSet<Thing>)> {
+fn finding(
+    group: FaultGroup,
+    known: &BTreeSet<NodePair>,
+    dark: &DarkLinks<'_>,
+) -> Option<(Finding, BTreeSet<Thing>)> {
     let mut settles_ms = SETTLES_MS;
     let mut remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
                       switch ports, VLANs and the firewall (UDP 5405 and up)."
@@ -102,11 +114,17 @@ fn finding(group: FaultGroup, known: &BTreeSet<NodePair>, dark: &DarkLinks<'_>) 
                     settles_ms = 0;
                 }
                 dark_ports.extend(ports);
-                format!("{} of {node} lost carrier, so its corosync link {link} is down", listed(ports))
+                format!(
+                    "{} of {node} lost carrier, so its corosync link {link} is down",
+                    listed(ports)
+                )
             };
             let parts: Vec<String> = links.keys().map(part).collect();
             if !dark_ports.is_empty() {
-                remedy = format!("Check the cable and the switch port of {} on {node}.", listed(dark_ports));
+                remedy = format!(
+                    "Check the cable and the switch port of {} on {node}.",
+                    listed(dark_ports)
+                );
             }
             let about = things_of(&node, &links);
             (Thing::Node(node), parts.join("; "), about)
@@ -167,8 +185,8 @@ fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-link-down";
 
@@ -200,7 +218,8 @@ mod tests {
         for other in [1, 2, 4, 5, 6, 7, 8] {
             cut(&mut world, 3, other);
         }
-        expect!["warning pve-03: corosync link 1 of pve-03 is down"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03: corosync link 1 of pve-03 is down"]
+            .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -58,7 +58,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// The pairs that flap with the number of changes, and all pairs that are told of.
-fn flapping(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> (BTreeMap<NodePair, usize>, BTreeSet<NodePair>) {
+fn flapping(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+) -> (BTreeMap<NodePair, usize>, BTreeSet<NodePair>) {
     let (mut flapping, mut known) = (BTreeMap::new(), BTreeSet::new());
     let Some((_, conf)) = nodelist(nodes) else {
         return (flapping, known);
@@ -82,7 +85,9 @@ fn flapping(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> (BTreeMap<NodePair, u
             // A node that is restarted takes its links down and brings them back: that is told as a restart.
             let peer = scene.cluster.nodes.get(&name).map(|peer| &peer.past);
             let boots = [Some(&node.node.past), peer].into_iter().flatten();
-            let boots: usize = boots.map(|past| past.boots.within(window_ms, scene.now)).sum();
+            let boots: usize = boots
+                .map(|past| past.boots.within(window_ms, scene.now))
+                .sum();
             let pair = NodePair::new(number, node.name().clone(), name);
             let past = node.node.past.knet.get(&format!("stats.knet.node{link}"));
             let changes = past.map_or(0, |past| past.within(window_ms, scene.now));
@@ -99,8 +104,8 @@ fn flapping(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> (BTreeMap<NodePair, u
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known};
+    use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
     const RULE: &str = "corosync-link-flapping";

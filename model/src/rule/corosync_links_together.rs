@@ -6,9 +6,9 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::topology::{Site, Stack, stacks_of_links, switch_label};
 use facts::name::NodeName;
 use facts::report::Family;
-use crate::topology::{Site, Stack, stacks_of_links, switch_label};
 
 /// The thing that all links of a node have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,8 +81,8 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, iface, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-links-together";
 

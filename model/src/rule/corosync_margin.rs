@@ -31,7 +31,6 @@ impl VoteMargin {
             expected: corosync.expected_votes?,
         })
     }
-
 }
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -62,8 +61,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
+    use expect_test::expect;
 
     const RULE: &str = "corosync-margin";
 
@@ -71,6 +70,7 @@ mod tests {
     fn a_small_cluster_at_full_strength_is_as_it_was_built() {
         assert!(World::with_nodes(1).found(RULE).is_empty());
         assert!(World::with_nodes(3).found(RULE).is_empty());
-        expect!["info the cluster: no node can fail without an outage: all 2 votes are needed"].assert_eq(&World::with_nodes(2).sentences(RULE));
+        expect!["info the cluster: no node can fail without an outage: all 2 votes are needed"]
+            .assert_eq(&World::with_nodes(2).sentences(RULE));
     }
 }

@@ -37,8 +37,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             1 => "one link is left".to_owned(),
             left => format!("{left} links are left"),
         };
-        let sentence =
-            format!("corosync link {link} is down between all nodes; {rest}");
+        let sentence = format!("corosync link {link} is down between all nodes; {rest}");
         let severity = if left > 1 {
             Severity::Warning
         } else {
@@ -71,8 +70,8 @@ fn speaks(node: &FreshNode<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-network-down";
 

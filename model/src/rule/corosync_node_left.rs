@@ -51,12 +51,21 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             .corosync()
             .is_some_and(|corosync| corosync.quorate == Some(false));
         let left = left.is_loss_of(symptoms);
-        found.push(if tells_itself { left } else { left.takes(links) });
+        found.push(if tells_itself {
+            left
+        } else {
+            left.takes(links)
+        });
     }
     found
 }
 
-fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshNode<'_>]) -> Finding {
+fn left(
+    scene: &Scene<'_>,
+    name: &NodeName,
+    peers: &[&NodeName],
+    nodes: &[FreshNode<'_>],
+) -> Finding {
     let itself = nodes.iter().find(|node| node.name() == name);
     let what = match itself {
         None => "is down or cut off",
@@ -66,7 +75,11 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
     let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
     let more = match no_room {
         Some(_) => [resets(scene, itself), no_room, votes_left(nodes)],
-        None => [resets(scene, itself), votes_left(nodes), guests_of(nodes, name)],
+        None => [
+            resets(scene, itself),
+            votes_left(nodes),
+            guests_of(nodes, name),
+        ],
     };
     let more: Vec<String> = more.into_iter().flatten().collect();
     let sentence = match more.as_slice() {
@@ -74,7 +87,9 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
         more => format!("{name} {what}: {}", more.join("; ")),
     };
     let remedy = match itself {
-        None => format!("Check the console and the power of {name}. Do not reboot another node before {name} is back."),
+        None => format!(
+            "Check the console and the power of {name}. Do not reboot another node before {name} is back."
+        ),
         Some(node) if node.corosync().is_none() => {
             format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`.")
         }
@@ -97,9 +112,9 @@ fn left(scene: &Scene<'_>, name: &NodeName, peers: &[&NodeName], nodes: &[FreshN
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
     use crate::fleet::Hearing;
+    use expect_test::expect;
 
     const RULE: &str = "corosync-node-left";
 
@@ -121,7 +136,8 @@ mod tests {
         let mut world = World::with_nodes(3);
         leaves(&mut world, 3);
         world.hearing("pve-03", Hearing::Silent);
-        expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"]
+            .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

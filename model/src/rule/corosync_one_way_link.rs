@@ -172,8 +172,8 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-one-way-link";
 

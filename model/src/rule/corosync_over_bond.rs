@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
 use facts::bond::{Bond, BondMode, LacpRate};
 use facts::link::Link;
-use crate::finding::{Finding, Severity, Thing};
 use facts::name::{IfaceName, LinkNumber};
 use facts::report::{Facts, Family};
 
@@ -23,7 +23,12 @@ type Bonded<'a> = (&'a FreshNode<'a>, &'a IfaceName);
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    if nodes.iter().filter_map(Facts::bonds).flatten().all(|bond| weakness(bond).is_none()) {
+    if nodes
+        .iter()
+        .filter_map(Facts::bonds)
+        .flatten()
+        .all(|bond| weakness(bond).is_none())
+    {
         return Vec::new();
     }
     let mut told: BTreeMap<LinkNumber, (BondTrait, Vec<Bonded<'_>>)> = BTreeMap::new();
@@ -154,9 +159,9 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use super::*;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-over-bond";
 

@@ -3,11 +3,11 @@
 use super::Scene;
 use super::membership::{listed, nodelist, reforming_ms};
 use crate::cluster::FreshNode;
-use facts::corosync::Corosync;
 use crate::finding::{Finding, Severity, Thing};
+use crate::topology::{ServicePlace, SharedService, place};
+use facts::corosync::Corosync;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
-use crate::topology::{ServicePlace, SharedService, place};
 
 const SETTLES_MS: u64 = 10_000;
 
@@ -82,8 +82,8 @@ fn why(corosync: &Corosync, is_configured: bool) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::corosync::Qdevice;
 
     const RULE: &str = "corosync-qdevice-not-voting";

@@ -89,7 +89,9 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
         1 => String::new(),
         parts => format!(" in the largest of {parts} parts"),
     };
-    let votes = largest.map(|largest| largest.says(&parts)).unwrap_or_default();
+    let votes = largest
+        .map(|largest| largest.says(&parts))
+        .unwrap_or_default();
     let sentence = with_resets(scene, format!("no quorum{votes}"), nodes);
     let heard: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
@@ -132,10 +134,7 @@ fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
         let mut entries = conf.nodes.iter();
         entries.find(|entry| entry.name.as_deref() == Some(name.as_str()))
     });
-    entry
-        .and_then(|entry| entry.votes)
-        .unwrap_or(1)
-        .into()
+    entry.and_then(|entry| entry.votes).unwrap_or(1).into()
 }
 
 /// What takes all links between the parts takes the quorum.
@@ -218,8 +217,8 @@ fn lost(subject: Thing, sentence: String, nodes: &[&NodeName]) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-quorum-lost";
 
@@ -258,6 +257,7 @@ mod tests {
         let mut world = World::with_nodes(2);
         without_quorum(&mut world, &[1]);
         without_quorum(&mut world, &[2]);
-        expect!["critical the cluster: no quorum: 1 vote in the largest of 2 parts, 2 needed"].assert_eq(&world.sentences(RULE));
+        expect!["critical the cluster: no quorum: 1 vote in the largest of 2 parts, 2 needed"]
+            .assert_eq(&world.sentences(RULE));
     }
 }

@@ -43,15 +43,17 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known};
+    use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
     const RULE: &str = "corosync-retransmits";
 
     fn sent_again(world: &mut World, count: u64) {
         let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))];
-        world.edit("pve-01", |report| report.cmap = known(Cmap::from_iter(keys)));
+        world.edit("pve-01", |report| {
+            report.cmap = known(Cmap::from_iter(keys))
+        });
         world.advance_s(60);
     }
 

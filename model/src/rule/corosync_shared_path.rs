@@ -9,12 +9,12 @@ use ipnet::IpNet;
 use super::Scene;
 use super::membership::counted;
 use crate::cluster::FreshNode;
-use facts::link::{Address, Link};
-use facts::storage::{StorageConfig, StorageKind};
 use crate::finding::{Finding, Severity, Thing};
+use crate::topology::{Stack, stacks_of_addresses, stacks_of_links};
+use facts::link::{Address, Link};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
-use crate::topology::{Stack, stacks_of_addresses, stacks_of_links};
+use facts::storage::{StorageConfig, StorageKind};
 
 /// Who shares a link, by node: `storage nas1`, `migrations`.
 type Sharing = BTreeMap<LinkNumber, BTreeMap<String, BTreeSet<NodeName>>>;
@@ -152,10 +152,7 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
     let (severity, end) = if is_free {
         (Severity::Info, "another link has dedicated ports")
     } else {
-        (
-            Severity::Warning,
-            "no corosync link has dedicated ports",
-        )
+        (Severity::Warning, "no corosync link has dedicated ports")
     };
     clauses.push(end.to_owned());
     let found = Finding::new(severity, Thing::Cluster, clauses.join("; ")).remedy(
@@ -173,9 +170,9 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use super::*;
     use crate::cluster::testing::{World, known, value};
+    use expect_test::expect;
     use facts::storage::Storage;
 
     const RULE: &str = "corosync-shared-path";

@@ -31,8 +31,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-single-link";
 

@@ -39,8 +39,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known};
+    use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
     const RULE: &str = "corosync-slow-reforming";

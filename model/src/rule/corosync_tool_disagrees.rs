@@ -48,8 +48,8 @@ fn words(said: &Corosync) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known, value};
+    use expect_test::expect;
 
     const RULE: &str = "corosync-tool-disagrees";
 
@@ -68,7 +68,9 @@ mod tests {
             said.members.as_mut().unwrap().pop();
         });
         expect!["warning pve-02: corosync on pve-02 contradicts itself: 2 of 3 votes, 2 needed, members 1 2 for `pvecm status`, 3 of 3 votes, 2 needed, members 1 2 3 for the agent"].assert_eq(&world.sentences(RULE));
-        world.edit("pve-02", |report| value(&mut report.quorumtool).total_votes = None);
+        world.edit("pve-02", |report| {
+            value(&mut report.quorumtool).total_votes = None
+        });
         assert!(world.found(RULE).is_empty(), "unknown is no other number");
     }
 }

@@ -2,8 +2,8 @@
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
-use facts::report::{Facts as _, Family};
 use crate::topology::{ServicePlace, SharedService, place};
+use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let on = |service| match place(scene.cluster, scene.now, scene.site, service) {
@@ -42,10 +42,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, name, value};
-    use facts::corosync_conf::DeviceSection;
     use crate::topology::{Dependency, ServicePlace, SharedService};
+    use expect_test::expect;
+    use facts::corosync_conf::DeviceSection;
 
     const RULE: &str = "dependency-inside";
 

@@ -24,9 +24,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
     use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
     use facts::ha::{Disarm, FencingState};
 
     const RULE: &str = "ha-disarmed";
@@ -43,6 +43,7 @@ mod tests {
                 state: Some(FencingState::Disarmed),
             });
         });
-        expect!["warning the cluster: HA is disarmed: no guest is recovered when a node fails"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: HA is disarmed: no guest is recovered when a node fails"]
+            .assert_eq(&world.sentences(RULE));
     }
 }

@@ -1,11 +1,11 @@
 //! A local resource manager that has lost its lock and goes on with an armed watchdog: it resets its node unless it gets
 //! the lock back.
 
-use super::outage::resets_at;
 use super::NodeThresholds;
+use super::outage::resets_at;
 use crate::cluster::FreshNode;
-use facts::ha::LrmState;
 use crate::finding::{Finding, Severity, Thing};
+use facts::ha::LrmState;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -27,10 +27,10 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, name, value};
-    use facts::ha::LrmState;
     use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+    use facts::ha::LrmState;
 
     const RULE: &str = "ha-lrm-lost-lock";
 

@@ -1,9 +1,9 @@
 //! A local resource manager that does not write any more while its node is in the membership. Its services are not
 //! watched, and its watchdog may run out.
 
-use super::outage::resets_at;
 use super::NodeThresholds;
 use super::membership::is_quorate;
+use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use facts::ha::Armed;
@@ -18,7 +18,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     };
     let is_old = ha.lrm.get(name).and_then(|lrm| lrm.is_old) == Some(true);
     // Without quorum nobody writes, and after a boot the old word stands until the manager is started.
-    let boots = node.power().is_some_and(|power| power.state == PowerState::Booting);
+    let boots = node
+        .power()
+        .is_some_and(|power| power.state == PowerState::Booting);
     if !is_old || boots || !is_quorate(node) {
         return Vec::new();
     }
@@ -40,9 +42,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known, name, value};
     use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
     use facts::power::{Power, PowerState};
     use facts::report::NodeReport;
 

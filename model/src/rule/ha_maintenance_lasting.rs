@@ -44,10 +44,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, name, value};
-    use facts::ha::{Disarm, FencingState, HaNodeState};
     use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+    use facts::ha::{Disarm, FencingState, HaNodeState};
 
     const RULE: &str = "ha-maintenance-lasting";
 
@@ -65,7 +65,10 @@ mod tests {
         world.advance_s(3_600);
         assert!(world.found(RULE).is_empty());
         world.advance_s(60);
-        expect!["warning pve-02: pve-02 has been in HA maintenance for 61 min: it takes no HA services"].assert_eq(&world.sentences(RULE));
+        expect![
+            "warning pve-02: pve-02 has been in HA maintenance for 61 min: it takes no HA services"
+        ]
+        .assert_eq(&world.sentences(RULE));
         state(&mut world, HaNodeState::Online);
         assert!(world.found(RULE).is_empty());
     }

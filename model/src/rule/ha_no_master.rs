@@ -30,9 +30,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
     use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
 
     const RULE: &str = "ha-no-master";
 

@@ -3,8 +3,8 @@
 use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
-use facts::ha::{HaService, ServiceState};
 use crate::finding::{Finding, Severity, Thing};
+use facts::ha::{HaService, ServiceState};
 use facts::name::NodeName;
 use facts::report::Family;
 
@@ -13,7 +13,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some((reader, ha)) = best(&nodes) else {
         return Vec::new();
     };
-    let in_error = ha.services().filter(|(_, service)| service.state == Some(ServiceState::Error));
+    let in_error = ha
+        .services()
+        .filter(|(_, service)| service.state == Some(ServiceState::Error));
     in_error
         .map(|(id, service)| finding(reader, id, service))
         .collect()
@@ -39,10 +41,10 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
-    use facts::ha::ServiceState;
     use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+    use facts::ha::ServiceState;
 
     const RULE: &str = "ha-service-error";
 

@@ -1,12 +1,12 @@
 //! watchdog-mux says that a client is about to be too late, or was: the node resets itself. The last word of this boot's
 //! journal counts.
 
-use super::outage::resets_at;
 use super::NodeThresholds;
 use super::ha_view::pmxcfs_failure;
+use super::outage::resets_at;
 use crate::cluster::FreshNode;
-use facts::journal::{JournalEvent, Meaning};
 use crate::finding::{Finding, Severity, Thing};
+use facts::journal::{JournalEvent, Meaning};
 use facts::report::{Facts as _, Family};
 
 /// Whoever lives on for so long after the alarm is not reset any more, whatever the clocks differ by.
@@ -30,9 +30,17 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let name = node.name();
-    let resets = |seconds| resets_at(name, last.time.map(jiff::Timestamp::as_millisecond), seconds);
+    let resets = |seconds| {
+        resets_at(
+            name,
+            last.time.map(jiff::Timestamp::as_millisecond),
+            seconds,
+        )
+    };
     let sentence = match &last.meaning {
-        Some(Meaning::WatchdogNear) => format!("{}, unless its HA manager answers the watchdog", resets(20)),
+        Some(Meaning::WatchdogNear) => {
+            format!("{}, unless its HA manager answers the watchdog", resets(20))
+        }
         _ => format!("{}: its watchdog has expired", resets(10)),
     };
     vec![finding(node, sentence, last)]
@@ -50,8 +58,8 @@ fn finding(node: &FreshNode<'_>, sentence: String, last: &JournalEvent) -> Findi
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known};
+    use expect_test::expect;
     use facts::journal::Journal;
 
     const RULE: &str = "ha-watchdog-expiring";
@@ -77,19 +85,11 @@ mod tests {
         let late = r#""meaning": "watchdog_near""#;
         says(&mut world, &[late]);
         assert_eq!(world.found(RULE).len(), 1);
-        says(
-            &mut world,
-            &[
-                late,
-                r#""meaning": "watchdog_is_fed""#,
-            ],
-        );
+        says(&mut world, &[late, r#""meaning": "watchdog_is_fed""#]);
         assert!(world.found(RULE).is_empty());
-        says(
-            &mut world,
-            &[late, r#""meaning": "watchdog_ran_out""#],
-        );
-        expect!["critical pve-02: pve-02 resets itself within 10 s: its watchdog has expired"].assert_eq(&world.sentences(RULE));
+        says(&mut world, &[late, r#""meaning": "watchdog_ran_out""#]);
+        expect!["critical pve-02: pve-02 resets itself within 10 s: its watchdog has expired"]
+            .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

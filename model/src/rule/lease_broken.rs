@@ -26,7 +26,6 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .settles_in(0)
         .remedy(format!(
             "Make sure that its owner has stopped working on {}: others can begin maintenance now.",
-            
             lease.names()
         ));
     vec![found]
@@ -34,10 +33,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
+    use expect_test::expect;
 
     const RULE: &str = "lease-broken";
 

@@ -8,7 +8,8 @@ use crate::lease::LeaseState;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
-    let Some(lease) = lease.filter(|lease| lease.is_overdue && lease.state != LeaseState::Settled) else {
+    let Some(lease) = lease.filter(|lease| lease.is_overdue && lease.state != LeaseState::Settled)
+    else {
         return Vec::new();
     };
     let names = lease.names();
@@ -35,10 +36,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
+    use expect_test::expect;
 
     const RULE: &str = "lease-overdue";
 

@@ -5,7 +5,8 @@ use crate::finding::{Finding, Severity, Thing};
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
-    let Some((lease, verdict)) = lease.and_then(|lease| Some((lease, lease.grant.overrode.as_ref()?)))
+    let Some((lease, verdict)) =
+        lease.and_then(|lease| Some((lease, lease.grant.overrode.as_ref()?)))
     else {
         return Vec::new();
     };
@@ -19,7 +20,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .settles_in(0)
         .remedy(format!(
             "Ask its owner if this is intended. If nothing was done yet, `quorate maintenance end {} --not-rebooted` ends it.",
-            
+
             lease.word()
         ));
     vec![found]
@@ -27,10 +28,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::lease::testing::{granted, take};
-    use crate::lease::{Leases, LeaseStep};
+    use crate::lease::{LeaseStep, Leases};
+    use expect_test::expect;
 
     const RULE: &str = "lease-overridden";
 

@@ -20,7 +20,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .settles_in(0)
         .remedy(format!(
             "Tell its owner now. Run `quorate maintenance end {}`, fix the problem, and begin again.",
-            
+
             lease.word()
         ));
     vec![found]
@@ -28,10 +28,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
+    use expect_test::expect;
 
     const RULE: &str = "lease-withdrawn";
 

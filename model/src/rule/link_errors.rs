@@ -4,8 +4,8 @@
 
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
-use facts::link::Link;
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
 const WINDOW_MS: u64 = 600_000;
@@ -50,8 +50,8 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::link::Statistics;
 
     const RULE: &str = "link-errors";

@@ -4,8 +4,8 @@
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
-use facts::link::Link;
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -16,7 +16,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
 }
 
 /// How often its carrier changed within the window, if that is flapping: `12 times`.
-pub(super) fn times(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<String> {
+pub(super) fn times(
+    node: &FreshNode<'_>,
+    link: &Link,
+    tuned: &NodeThresholds<'_>,
+) -> Option<String> {
     let past = node.node.past.ports.get(&link.name)?;
     let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
     let seen = u64::try_from(past.carrier.within(window_ms, node.now)).unwrap_or(u64::MAX);
@@ -46,8 +50,8 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::link::Statistics;
 
     const RULE: &str = "link-flapping";
@@ -61,7 +65,10 @@ mod tests {
                 value(&mut report.links)[0].carrier = Some(carrier);
             });
         }
-        expect!["warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"].assert_eq(&world.sentences(RULE));
+        expect![
+            "warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"
+        ]
+        .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

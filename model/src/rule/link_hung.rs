@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
-use facts::journal::{JournalEvent, Meaning};
 use crate::finding::{Finding, Severity, Thing};
+use facts::journal::{JournalEvent, Meaning};
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
@@ -79,8 +79,7 @@ fn told_of(
         format!("{} times", hang.times)
     };
     let minutes = tuned.nic_hang_window_s() / 60;
-    let said =
-        format!("{iface} of {name} hung {times} within {minutes} minutes");
+    let said = format!("{iface} of {name} hung {times} within {minutes} minutes");
     let (severity, sentence) = if hang.is_past {
         (Severity::Warning, format!("{said}; it was reset since"))
     } else {
@@ -144,7 +143,10 @@ mod tests {
     fn a_card_that_hangs_is_told_while_its_link_is_up() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
-        let events = vec![event(&world, 20, Meaning::CardHung), event(&world, 5, Meaning::CardHung)];
+        let events = vec![
+            event(&world, 20, Meaning::CardHung),
+            event(&world, 5, Meaning::CardHung),
+        ];
         tell(&mut world, events);
         expect!["critical pve-03/eno3: eno3 of pve-03 hung 2 times within 30 minutes: its link stays up, but it sends nothing"].assert_eq(&world.sentences(RULE));
         let found = crate::rule::named(RULE).unwrap().evaluate(&world.scene());
@@ -154,9 +156,15 @@ mod tests {
                 .iter()
                 .any(|thing| matches!(thing, Thing::Knet { .. }))
         );
-        let events = vec![event(&world, 20, Meaning::CardHung), event(&world, 5, Meaning::CardIsBack)];
+        let events = vec![
+            event(&world, 20, Meaning::CardHung),
+            event(&world, 5, Meaning::CardIsBack),
+        ];
         tell(&mut world, events);
-        expect!["warning pve-03/eno3: eno3 of pve-03 hung once within 30 minutes; it was reset since"].assert_eq(&world.sentences(RULE));
+        expect![
+            "warning pve-03/eno3: eno3 of pve-03 hung once within 30 minutes; it was reset since"
+        ]
+        .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -5,8 +5,8 @@
 
 use super::NodeThresholds;
 use crate::cluster::{FreshNode, RememberedValue};
-use facts::link::Link;
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -40,8 +40,8 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "link-slower-than-before";
 
@@ -51,7 +51,10 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.links)[0].speed_mbps = Some(100);
         });
-        expect!["warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps; it ran at 10000 Mbps before"].assert_eq(&world.sentences(RULE));
+        expect![
+            "warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps; it ran at 10000 Mbps before"
+        ]
+        .assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use super::peers::{self, Majority};
 use super::{Scene, stack};
 use crate::cluster::FreshNode;
-use facts::link::Link;
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
@@ -79,9 +79,9 @@ fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::NodePast;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "link-slower-than-peers";
 

@@ -17,6 +17,83 @@ mod stack;
 mod switch_ports;
 mod vlans;
 
+// The rules.
+mod bond_aggregators_differ;
+mod bond_degraded;
+mod bond_flapping;
+mod bond_no_active_port;
+mod bond_no_lacp_partner;
+mod bond_no_monitoring;
+mod bond_partners_differ;
+mod bond_port_churned;
+mod bond_ports_missing;
+mod bond_speed_unknown;
+mod bond_speeds_differ;
+mod bridge_missing;
+mod bridge_not_vlan_aware;
+mod bridge_without_port;
+mod cluster_out_of_sight;
+mod collector_silent;
+mod corosync_address_differs;
+mod corosync_captured_ring;
+mod corosync_config_drift;
+mod corosync_even_votes;
+mod corosync_expected_lowered;
+mod corosync_latency;
+mod corosync_link_down;
+mod corosync_link_flapping;
+mod corosync_links_together;
+mod corosync_margin;
+mod corosync_network_down;
+mod corosync_node_left;
+mod corosync_one_way_link;
+mod corosync_over_bond;
+mod corosync_qdevice_not_voting;
+mod corosync_quorum_lost;
+mod corosync_retransmits;
+mod corosync_shared_path;
+mod corosync_single_link;
+mod corosync_slow_reforming;
+mod corosync_tool_disagrees;
+mod corosync_two_quorate_parts;
+mod dependency_inside;
+mod ha_disarmed;
+mod ha_lrm_lost_lock;
+mod ha_lrm_silent;
+mod ha_maintenance_lasting;
+mod ha_no_master;
+mod ha_service_error;
+mod ha_watchdog_expiring;
+mod late_history;
+mod lease_broken;
+mod lease_overdue;
+mod lease_overridden;
+mod lease_withdrawn;
+mod link_errors;
+mod link_flapping;
+mod link_hung;
+mod link_slower_than_before;
+mod link_slower_than_peers;
+mod mtu_path_smaller;
+mod mtu_peers_differ;
+mod mtu_stack_mismatch;
+mod node_certificate;
+mod node_clock_skew;
+mod node_clock_unsynchronised;
+mod node_in_maintenance;
+mod node_shutting_down;
+mod node_silent;
+mod node_versions_differ;
+mod node_would_not_return;
+mod pmxcfs_silent;
+mod switch_contradicted;
+mod switch_down;
+mod switch_in_maintenance;
+mod vlan_interface_missing;
+mod vlan_missing_on_bridge;
+mod vlan_missing_on_switch;
+mod vlan_not_seen;
+
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Thing};
 use crate::scene::{NodeThresholds, Scene};
@@ -101,11 +178,9 @@ pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
 pub(crate) use membership::listed;
 pub(crate) use switch_ports::ports_at;
 
-/// Makes of one table the modules, the rows and the pages.
+/// Builds the rows and includes the pages.
 macro_rules! rules {
     ($($file:ident: $name:literal, $scope:ident, $urgency:ident, $recovery:literal;)+) => {
-        $(mod $file;)+
-
         /// Every rule, the causes of each family before their symptoms.
         pub const ALL: &[Rule] = &[
             $(Rule {

@@ -152,8 +152,8 @@ fn shared_end(scene: &Scene<'_>, small: &[&PathMtu<'_>]) -> Option<NodeName> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known, value};
+    use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
 
     const RULE: &str = "mtu-path-smaller";

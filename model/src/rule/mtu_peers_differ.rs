@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use super::peers::{self, Majority};
 use crate::cluster::FreshNode;
-use facts::link::{Address, Link};
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::{Address, Link};
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -100,7 +100,12 @@ fn differing((network, length): Network, ports: &[PeerMtu<'_>]) -> Vec<Finding> 
         .collect()
 }
 
-fn finding(port: &PeerMtu<'_>, agreed: &Majority<u32>, network: &str, ports: &[PeerMtu<'_>]) -> Finding {
+fn finding(
+    port: &PeerMtu<'_>,
+    agreed: &Majority<u32>,
+    network: &str,
+    ports: &[PeerMtu<'_>],
+) -> Finding {
     let (name, iface) = (port.node, port.iface);
     let sentence = format!(
         "{iface} of {name} has an MTU of {} in {network}, where {} of {} other nodes have {}: large packets between \
@@ -131,8 +136,8 @@ fn finding(port: &PeerMtu<'_>, agreed: &Majority<u32>, network: &str, ports: &[P
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
 
     const RULE: &str = "mtu-peers-differ";
 

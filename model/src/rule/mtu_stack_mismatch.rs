@@ -4,8 +4,8 @@
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
-use facts::link::Link;
 use crate::finding::{Finding, Severity, Thing};
+use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -56,8 +56,8 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, iface, value};
+    use expect_test::expect;
     use facts::link::Link;
 
     const RULE: &str = "mtu-stack-mismatch";

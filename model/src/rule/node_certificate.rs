@@ -4,8 +4,8 @@
 use super::Scene;
 use super::membership::{counted, listed};
 use crate::cluster::FreshNode;
-use facts::certificate::Certificate;
 use crate::finding::{Finding, Severity, Thing};
+use facts::certificate::Certificate;
 use facts::report::{Facts as _, Family};
 
 const AUTHORITY: &str = "pve-root-ca.pem";
@@ -60,9 +60,15 @@ fn finding(node: &FreshNode<'_>, subject: Thing, says: &[String]) -> Finding {
     } else {
         name.to_string()
     };
-    Finding::new(Severity::Warning, subject, format!("a certificate of {whose} needs renewal: {}", listed(says)))
-        .seen_in(name, Family::Certificates, listed(says))
-        .remedy(format!("`pvecm updatecerts` on {name} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."))
+    Finding::new(
+        Severity::Warning,
+        subject,
+        format!("a certificate of {whose} needs renewal: {}", listed(says)),
+    )
+    .seen_in(name, Family::Certificates, listed(says))
+    .remedy(format!(
+        "`pvecm updatecerts` on {name} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."
+    ))
 }
 
 #[cfg(test)]

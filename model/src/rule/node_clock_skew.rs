@@ -70,8 +70,8 @@ fn seconds(ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
+    use expect_test::expect;
 
     const RULE: &str = "node-clock-skew";
 
@@ -86,8 +86,10 @@ mod tests {
     #[test]
     fn the_one_that_differs_from_its_peers_is_named() {
         assert!(skewed(&[0, 900, -900]).found(RULE).is_empty());
-        expect!["warning pve-02: the clock of pve-02 is 5.2 s behind those of the other nodes"].assert_eq(&skewed(&[0, -5_200, 10]).sentences(RULE));
-        expect!["warning pve-02: the clock of pve-02 is 5.2 s ahead of the collector's"].assert_eq(&skewed(&[0, 5_200]).sentences(RULE));
+        expect!["warning pve-02: the clock of pve-02 is 5.2 s behind those of the other nodes"]
+            .assert_eq(&skewed(&[0, -5_200, 10]).sentences(RULE));
+        expect!["warning pve-02: the clock of pve-02 is 5.2 s ahead of the collector's"]
+            .assert_eq(&skewed(&[0, 5_200]).sentences(RULE));
     }
 
     #[test]

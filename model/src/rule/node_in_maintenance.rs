@@ -32,12 +32,12 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, name};
     use crate::finding::Thing;
     use crate::lease::testing::{step, take};
     use crate::lease::{LeaseState, LeaseStep};
     use crate::rule;
+    use expect_test::expect;
 
     const RULE: &str = "node-in-maintenance";
 
@@ -74,7 +74,13 @@ mod tests {
             .filter(|other| planned.explains(other))
             .map(|other| &other.subject)
             .collect();
-        assert!(explained.contains(&&Thing::Node(name("pve-02"))), "{explained:?}");
-        assert!(!explained.contains(&&Thing::Node(name("pve-04"))), "{explained:?}");
+        assert!(
+            explained.contains(&&Thing::Node(name("pve-02"))),
+            "{explained:?}"
+        );
+        assert!(
+            !explained.contains(&&Thing::Node(name("pve-04"))),
+            "{explained:?}"
+        );
     }
 }

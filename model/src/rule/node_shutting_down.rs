@@ -6,10 +6,10 @@ use super::Scene;
 use super::membership::{all_have, between, listed, names, nodelist};
 use super::outage::votes_left;
 use crate::cluster::{FreshNode, Node, RememberedValue};
-use facts::power::{Power, PowerState, ShutdownKind};
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::{Lease, clock};
 use facts::name::NodeName;
+use facts::power::{Power, PowerState, ShutdownKind};
 use facts::report::{Fact, Family};
 
 /// A shutdown and a start take so long at most. Until then that the node is away is no news; after that it is.
@@ -42,7 +42,10 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
             } else {
                 let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
                 let votes = votes_left(&heard).unwrap_or_else(|| "no quorum".to_owned());
-                let sentence = format!("{name} shuts down while {} is still down: {votes}", listed(away));
+                let sentence = format!(
+                    "{name} shuts down while {} is still down: {votes}",
+                    listed(away)
+                );
                 (Severity::Critical, sentence)
             }
         }
@@ -120,9 +123,7 @@ fn sentence(scene: &Scene<'_>, node: &Node) -> Option<String> {
         } else {
             format!("{name} is shutting down")
         };
-        return Some(format!(
-            "{going}; its vote still counts"
-        ));
+        return Some(format!("{going}; its vote still counts"));
     }
     // One that was not heard since the collector started has been away since it was written down.
     let silent_ms = node.silent_for_ms(scene.now).unwrap_or_else(|| {
@@ -161,12 +162,12 @@ mod tests {
 
     use crate::cluster::testing::{World, known, name};
     use crate::cluster::{Cluster, RememberedValue};
-    use facts::power::{AnnouncedShutdown, Power, PowerState, ShutdownKind, ShutdownMode};
     use crate::fleet::Hearing;
-    use crate::incident::{Incidents, IncidentWatch};
-    use crate::maintenance::UnleasedShutdown;
+    use crate::incident::{IncidentWatch, Incidents};
     use crate::lease::testing::take;
+    use crate::maintenance::UnleasedShutdown;
     use crate::rule;
+    use facts::power::{AnnouncedShutdown, Power, PowerState, ShutdownKind, ShutdownMode};
 
     const RULE: &str = "node-shutting-down";
 
@@ -196,7 +197,8 @@ mod tests {
         power(&mut world, PowerState::Running);
         assert!(world.found(RULE).is_empty());
         power(&mut world, PowerState::ShuttingDown);
-        expect!["info pve-02: pve-02 is shutting down; its vote still counts"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is shutting down; its vote still counts"]
+            .assert_eq(&world.sentences(RULE));
         power(&mut world, PowerState::ShutdownScheduled);
         expect!["info pve-02: a shutdown of pve-02 is scheduled"].assert_eq(&world.sentences(RULE));
     }
@@ -215,14 +217,19 @@ mod tests {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         announce(&mut world, ShutdownMode::Reboot);
-        expect!["info pve-02: pve-02 is shutting down; its vote still counts"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is shutting down; its vote still counts"]
+            .assert_eq(&world.sentences(RULE));
         // A lease of a reboot is none for staying away.
         announce(&mut world, ShutdownMode::PowerOff);
         expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC); its vote still counts"].assert_eq(&world.sentences(RULE));
     }
 
     /// What the list of maintenance shows, once all that was found is written down.
-    fn unleased(world: &World, watch: &mut IncidentWatch, incidents: &mut Incidents) -> Vec<UnleasedShutdown> {
+    fn unleased(
+        world: &World,
+        watch: &mut IncidentWatch,
+        incidents: &mut Incidents,
+    ) -> Vec<UnleasedShutdown> {
         let found = rule::findings(&world.scene());
         for step in watch.update(incidents, &found, &world.scene()) {
             incidents.fold(&step);

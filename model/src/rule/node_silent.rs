@@ -42,7 +42,8 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
     let name = &node.name;
     let is_alone = scene.cluster.nodes.len() == 1;
     let (severity, sentence) = if is_alone {
-        let sentence = format!("{name} does not answer: the node, its network or its agent is down");
+        let sentence =
+            format!("{name} does not answer: the node, its network or its agent is down");
         (Severity::Critical, sentence)
     } else {
         let (_, conf) = nodelist(fresh)?;
@@ -51,7 +52,9 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
         let heard_at_ms = node.seen.heard_at_ms;
         let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
         let peers = fresh.iter().copied();
-        let peers: Vec<_> = peers.filter(|peer| has_told_since(peer, missed_at_ms)).collect();
+        let peers: Vec<_> = peers
+            .filter(|peer| has_told_since(peer, missed_at_ms))
+            .collect();
         if all_have(&peers, id_of(conf, name)?) != Some(true) {
             return None;
         }
@@ -77,9 +80,9 @@ fn has_told_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::fleet::Hearing;
+    use expect_test::expect;
 
     const RULE: &str = "node-silent";
 
@@ -90,7 +93,8 @@ mod tests {
         world.hearing("pve-04", Hearing::Silent);
         assert!(world.found(RULE).is_empty());
         world.advance_s(15);
-        expect!["warning pve-04: the agent on pve-04 stopped reporting; the node itself runs"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-04: the agent on pve-04 stopped reporting; the node itself runs"]
+            .assert_eq(&world.sentences(RULE));
         world.leave(4);
         assert!(world.found(RULE).is_empty());
     }
@@ -114,6 +118,9 @@ mod tests {
     fn a_node_by_itself_has_no_peers_to_ask() {
         let mut world = World::with_nodes(1);
         world.hearing("pve-01", Hearing::Silent);
-        expect!["critical pve-01: pve-01 does not answer: the node, its network or its agent is down"].assert_eq(&world.sentences(RULE));
+        expect![
+            "critical pve-01: pve-01 does not answer: the node, its network or its agent is down"
+        ]
+        .assert_eq(&world.sentences(RULE));
     }
 }

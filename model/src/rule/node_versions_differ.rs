@@ -44,8 +44,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known};
+    use expect_test::expect;
     use facts::packages::Packages;
 
     const RULE: &str = "node-versions-differ";

@@ -68,7 +68,12 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 /// A prepared network applies at the next boot: only what cuts the node off stands against that.
 fn network(node: &FreshNode<'_>) -> Vec<Reason> {
     if let Some(prepared) = prepared_network(node) {
-        let says = |fatal| (Family::Interfaces, format!("a network change is pending, and {fatal}"));
+        let says = |fatal| {
+            (
+                Family::Interfaces,
+                format!("a network change is pending, and {fatal}"),
+            )
+        };
         return prepared.fatal.into_iter().map(says).collect();
     }
     let is_pending = node.boot().and_then(|boot| boot.network_pending) == Some(true);
@@ -126,8 +131,8 @@ fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, known};
+    use expect_test::expect;
     use facts::boot::{Boot, FileSystem};
     use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
 

@@ -1,8 +1,8 @@
 //! A pmxcfs that hangs or has died: nobody can read or write `/etc/pve` on that node, its HA manager least of all.
 
-use super::outage::resets_at;
 use super::Scene;
 use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
+use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use facts::ha::Armed;
@@ -39,7 +39,9 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         ..Finding::new(Severity::Critical, Thing::Node(node.clone()), sentence)
     }
     .seen_in(node, Family::Members, why)
-    .remedy(format!("Check if {node} is up; `quorate status` shows it within seconds."))
+    .remedy(format!(
+        "Check if {node} is up; `quorate status` shows it within seconds."
+    ))
 }
 
 fn hangs(name: &NodeName, why: &str) -> Finding {
@@ -69,7 +71,11 @@ fn finding(node: &FreshNode<'_>, why: &str, armed: Option<Armed>) -> Finding {
 
 fn described(name: &NodeName, why: &str, severity: Severity, sentence: String) -> Finding {
     // Which file the agent tried, or skipped, does not matter.
-    let why = if why.contains(NO_ANSWER) { "/etc/pve does not answer" } else { why };
+    let why = if why.contains(NO_ANSWER) {
+        "/etc/pve does not answer"
+    } else {
+        why
+    };
     Finding::new(severity, Thing::Node(name.clone()), sentence)
         .settles_in(RESTARTS_WITHIN_MS)
         .seen_in(name, Family::Members, why)
@@ -83,9 +89,9 @@ fn described(name: &NodeName, why: &str, severity: Severity, sentence: String) -
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
     use facts::reading::Reading;
 
     const RULE: &str = "pmxcfs-silent";

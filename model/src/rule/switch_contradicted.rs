@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
-use facts::report::Family;
 use crate::topology::contradictions;
+use facts::report::Family;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // Of one switch all stands in one finding, so that it has one identity.
@@ -39,9 +39,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::World;
     use crate::topology::{DeclaredSwitch, PortPattern};
+    use expect_test::expect;
 
     const RULE: &str = "switch-contradicted";
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::membership::{between, counted, listed, nodelist};
 use super::outage::resets;
-use super::switch_ports::{are_all_up, SwitchPort, PortSignal, switches};
+use super::switch_ports::{PortSignal, SwitchPort, are_all_up, switches};
 use super::{Scene, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
@@ -51,7 +51,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.retain(|finding| !of_silence(finding));
     }
     if nodes(&strays) >= MANY {
-        let what = format!("{} lost link together", counted(strays.len() as u64, "port"));
+        let what = format!(
+            "{} lost link together",
+            counted(strays.len() as u64, "port")
+        );
         let details = format!("{}; their switch is unknown", places(&strays));
         let said = (what, details);
         found.push(finding(scene, UNKNOWN, Severity::Critical, said, &strays));
@@ -95,8 +98,13 @@ fn judged<'a>(
         }
         let what = format!("switch {switch} is down");
         let ports = counted(lost.len() as u64, "port");
-        let details = format!("all {ports} lost link ({}){}", places(&lost), also_silent(&silent));
-        let silent_nodes: BTreeSet<NodeName> = silent.iter().map(|port| port.node.clone()).collect();
+        let details = format!(
+            "all {ports} lost link ({}){}",
+            places(&lost),
+            also_silent(&silent)
+        );
+        let silent_nodes: BTreeSet<NodeName> =
+            silent.iter().map(|port| port.node.clone()).collect();
         let lost: Vec<SwitchPort<'a>> = lost.into_iter().chain(silent).collect();
         let found = finding(scene, switch, Severity::Critical, (what, details), &lost);
         // More than the loss of a switch, also where that is by plan.
@@ -108,7 +116,13 @@ fn judged<'a>(
         let what = format!("switch {switch} passes no traffic, though its links are up");
         let details = format!("it stopped answering LACP ({})", places(&mute));
         let lost: Vec<SwitchPort<'a>> = mute.into_iter().chain(up).collect();
-        return Some(finding(scene, switch, Severity::Critical, (what, details), &lost));
+        return Some(finding(
+            scene,
+            switch,
+            Severity::Critical,
+            (what, details),
+            &lost,
+        ));
     }
     if nodes(&silent) >= 2
         && dark.is_empty()
@@ -119,20 +133,38 @@ fn judged<'a>(
         let names: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
         let what = format!("switch {switch} or its rack is down");
         let details = format!("{} went silent together", listed(names));
-        return Some(finding(scene, switch, Severity::Critical, (what, details), &silent));
+        return Some(finding(
+            scene,
+            switch,
+            Severity::Critical,
+            (what, details),
+            &silent,
+        ));
     }
     let flapping: Vec<SwitchPort<'a>> = ports.iter().filter(|port| port.flaps).cloned().collect();
     if nodes(&flapping) >= MANY {
         let what = format!("switch {switch} loses its links again and again");
         let (some, all) = (flapping.len(), counted(ports.len() as u64, "port"));
         let details = format!("{some} of {all} ({})", places(&flapping));
-        return Some(finding(scene, switch, Severity::Critical, (what, details), &flapping));
+        return Some(finding(
+            scene,
+            switch,
+            Severity::Critical,
+            (what, details),
+            &flapping,
+        ));
     }
     let at_once = together(&dark);
     if nodes(&at_once) >= MANY {
         let (some, all) = (at_once.len(), counted(ports.len() as u64, "port"));
         let what = format!("switch {switch} lost {some} of {all} at once");
-        return Some(finding(scene, switch, Severity::Warning, (what, places(&at_once)), &at_once));
+        return Some(finding(
+            scene,
+            switch,
+            Severity::Warning,
+            (what, places(&at_once)),
+            &at_once,
+        ));
     }
     None
 }
@@ -231,8 +263,15 @@ fn finding(
     let takes = hidden_things(lost);
     let networks = networks(scene, &takes);
     if !networks.is_empty() {
-        let (links, are) = if networks.len() == 1 { ("link", "is") } else { ("links", "are") };
-        details.push_str(&format!("; corosync {links} {} {are} down", listed(networks)));
+        let (links, are) = if networks.len() == 1 {
+            ("link", "is")
+        } else {
+            ("links", "are")
+        };
+        details.push_str(&format!(
+            "; corosync {links} {} {are} down",
+            listed(networks)
+        ));
     }
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let says = |quorate: bool| {
@@ -241,16 +280,28 @@ fn finding(
     };
     // That decides what is to be done, and how soon.
     let has_no_quorum = says(false) && !says(true);
-    let what = if has_no_quorum { format!("no quorum: {what}") } else { what };
+    let what = if has_no_quorum {
+        format!("no quorum: {what}")
+    } else {
+        what
+    };
     let sentence = match resets(scene, &heard) {
         Some(resets) => format!("{what}; {resets}; {details}"),
         None => format!("{what}: {details}"),
     };
-    let recovery = if switch == UNKNOWN { "the links are back".to_owned() } else { format!("switch {switch} is back") };
-    let remedy = if has_no_quorum {
-        format!("Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`.")
+    let recovery = if switch == UNKNOWN {
+        "the links are back".to_owned()
     } else {
-        format!("Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.")
+        format!("switch {switch} is back")
+    };
+    let remedy = if has_no_quorum {
+        format!(
+            "Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`."
+        )
+    } else {
+        format!(
+            "Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
+        )
     };
     let found = Finding::new(severity, Thing::Switch(switch.to_owned()), sentence)
         .takes([Thing::Switch(switch.to_owned())])
@@ -348,9 +399,9 @@ fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name:
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
     use crate::fleet::Hearing;
+    use expect_test::expect;
     use facts::report::NodeReport;
 
     const RULE: &str = "switch-down";
@@ -395,7 +446,10 @@ mod tests {
         let mut world = World::healthy();
         let forget = |world: &mut World| {
             for node in world.cluster.nodes.values_mut() {
-                for port in std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).past).ports.values_mut() {
+                for port in std::sync::Arc::make_mut(&mut std::sync::Arc::make_mut(node).past)
+                    .ports
+                    .values_mut()
+                {
                     (port.chassis, port.lacp_partner) = (None, None);
                 }
             }

@@ -41,12 +41,12 @@ pub(super) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Thing
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
     use crate::finding::Finding;
     use crate::fleet::Hearing;
     use crate::lease::testing::take_switch;
     use crate::rule;
+    use expect_test::expect;
 
     const RULE: &str = "switch-in-maintenance";
 

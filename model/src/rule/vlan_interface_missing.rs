@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::{Scene, configured, peers, vlans};
 use crate::cluster::FreshNode;
-use facts::interfaces::Interface;
 use crate::finding::{Finding, Severity, Thing};
+use facts::interfaces::Interface;
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::{Facts as _, Family};
 
@@ -71,9 +71,8 @@ fn not_made(node: &FreshNode<'_>) -> Vec<Finding> {
     });
     let told = |interface: &Interface| {
         let iface = IfaceName::new(interface.name.clone()).ok()?;
-        let sentence = format!(
-            "{iface} is configured on {name} but missing: whatever uses it has no network"
-        );
+        let sentence =
+            format!("{iface} is configured on {name} but missing: whatever uses it has no network");
         let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence)
             .seen_in(name, Family::Interfaces, format!("iface {iface}"))
             .seen_in(name, Family::Links, format!("no interface is called {iface}"))
@@ -114,8 +113,8 @@ fn elsewhere(
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, iface, known, value};
+    use expect_test::expect;
     use facts::interfaces::{ConfVlan, Configuration, Interface, Interfaces};
     use facts::link::Link;
     use facts::name::VlanId;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
-use facts::bridge::Bridge;
 use crate::finding::{Finding, Severity, Thing};
+use facts::bridge::Bridge;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -51,7 +51,12 @@ fn lacking(bridge: &IfaceName, ways: &[BridgePath<'_>]) -> Vec<Finding> {
         .collect()
 }
 
-fn finding(bridge: &IfaceName, way: &BridgePath<'_>, lack: &vlans::MissingVlans, ways: &[BridgePath<'_>]) -> Finding {
+fn finding(
+    bridge: &IfaceName,
+    way: &BridgePath<'_>,
+    lack: &vlans::MissingVlans,
+    ways: &[BridgePath<'_>],
+) -> Finding {
     let BridgePath { node, ports, .. } = way;
     let sentence = format!(
         "{bridge} of {node} does not carry {} on {ports}, unlike {} of {} nodes: a guest that needs it has no network there",
@@ -68,11 +73,7 @@ fn finding(bridge: &IfaceName, way: &BridgePath<'_>, lack: &vlans::MissingVlans,
         Family::Bridges,
         format!("{ports}: without {}", lack.vlans),
     );
-    let found = found.seen_in(
-        node,
-        Family::Links,
-        format!("{ports}: uplink"),
-    );
+    let found = found.seen_in(node, Family::Links, format!("{ports}: uplink"));
     let others = ways.iter().filter(|other| other.node != *node);
     others.fold(found, |found, other| {
         found.seen_in(
@@ -85,8 +86,8 @@ fn finding(bridge: &IfaceName, way: &BridgePath<'_>, lack: &vlans::MissingVlans,
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::name::VlanId;
 
     const RULE: &str = "vlan-missing-on-bridge";

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
-use facts::lldp::Neighbour;
 use crate::finding::{Finding, Severity, Thing};
+use facts::lldp::Neighbour;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -47,7 +47,12 @@ fn lacking(port: &IfaceName, told: &[AnnouncedVlans<'_>]) -> Vec<Finding> {
         .collect()
 }
 
-fn finding(port: &IfaceName, here: &AnnouncedVlans<'_>, lack: &vlans::MissingVlans, told: &[AnnouncedVlans<'_>]) -> Finding {
+fn finding(
+    port: &IfaceName,
+    here: &AnnouncedVlans<'_>,
+    lack: &vlans::MissingVlans,
+    told: &[AnnouncedVlans<'_>],
+) -> Finding {
     let node = here.node;
     let switch = here
         .neighbour
@@ -77,8 +82,8 @@ fn finding(port: &IfaceName, here: &AnnouncedVlans<'_>, lack: &vlans::MissingVla
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, value};
+    use expect_test::expect;
     use facts::name::VlanId;
     use facts::report::NodeReport;
 

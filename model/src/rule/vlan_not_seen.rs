@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
-use facts::bridge::{Bridge, BridgePort};
 use crate::finding::{Finding, Severity, Thing};
+use facts::bridge::{Bridge, BridgePort};
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::{Facts as _, Family};
 
@@ -132,8 +132,8 @@ fn finding(
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use crate::cluster::testing::{World, iface, value};
+    use expect_test::expect;
     use facts::bridge::LearntAddresses;
     use facts::name::VlanId;
     use facts::report::NodeReport;
