@@ -12,6 +12,7 @@ pub mod json;
 pub mod machine;
 pub mod redirect;
 pub mod role;
+mod subject;
 pub mod tls;
 pub mod token;
 pub mod verdict;

@@ -3,10 +3,13 @@
 //!
 //! The code is checked in, so that building needs none of this; the test command makes it again and compares.
 
+mod json;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use prost::Message as _;
+use protox::prost_reflect::DescriptorPool;
 
 const SOURCES: &str = "proto/proto";
 const GENERATED: &str = "proto/src/generated";
@@ -43,7 +46,8 @@ fn generate(into: &Path) -> Result<()> {
     sources.sort();
     let descriptors = protox::compile(&sources, [SOURCES])?;
     let server = r#"#[cfg(feature = "server")]"#;
-    tonic_prost_build::configure()
+    let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
+    json::derive(tonic_prost_build::configure(), &pool)
         .out_dir(into)
         .server_mod_attribute(".", server)
         .codec_path("crate::codec::BoundedCodec")

@@ -1,6 +1,23 @@
-//! Answers as the JSON that the terminal prints with `--json` and the page's API gives: one shape for both. What the collector writes as
-//! JSON itself (verdicts, leases, silences) is in the messages.
+//! The JSON form of answers, for `--json` and the HTTP API.
+//!
+//! The protobuf message is the one type of an answer. `cargo xtask gen` derives `Serialize` and
+//! `JsonSchema` for every message in query.proto, gate.proto, alerts.proto and subject.proto whose
+//! name does not end in `Request`, and for the types that these contain. Comments in the .proto
+//! files become the descriptions in the schema.
+//!
+//! | in the .proto file | in JSON |
+//! | --- | --- |
+//! | any field | always present, under its name; integers are numbers |
+//! | unset `optional` or message field | `null` |
+//! | enum value `RANK_NO_MARGIN` | `"no_margin"` |
+//! | `…_UNSPECIFIED`, or a number from a newer version | `"unknown"` |
+//! | the gate's `Answer` | `"GO"`, `"WARN"`, `"NO-GO"`, `"UNKNOWN"` |
+//! | `int64 opened_unix_ms`, `int64 opened_unix_s` | `"opened": "2026-01-31T14:02:07Z"` |
+//! | `string event_json` | `"event": {…}`, embedded as a value |
+//! | `bytes` | a string of hex digits |
+//! | `oneof` | only the key of the member that is set, next to the other fields |
 
+pub(crate) mod field;
 mod incidents;
 mod risks;
 mod status;
@@ -13,9 +30,9 @@ use serde::Serialize;
 
 use crate::v1::{Rank, Severity};
 
-/// One object in one line.
+/// Serializes an answer as one line of JSON, with the newline.
 pub fn to_line(answer: &impl Serialize) -> String {
-    // Plain numbers, words and lists: there is nothing in it that JSON could not hold.
+    // Messages hold nothing that JSON cannot represent, so this does not fail.
     let line = serde_json::to_string(answer);
     line.unwrap_or_else(|error| format!("{{\"error\": \"{error}\"}}")) + "\n"
 }
@@ -62,3 +79,6 @@ pub fn ranks(certain: Rank, worst: Rank) -> String {
         false => format!("{}; at worst, {}", rank_words(certain), rank_words(worst)),
     }
 }
+
+#[cfg(test)]
+mod tests;

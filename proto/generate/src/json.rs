@@ -1,0 +1,172 @@
+//! Chooses the serde and schemars attributes that give answers their JSON form.
+//!
+//! The mapping is documented in `proto/src/json/mod.rs`. It follows from the types and names in the
+//! .proto files, so a new message or field needs no change here.
+
+use std::collections::BTreeSet;
+
+use protox::prost_reflect::{
+    DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor,
+};
+use tonic_prost_build::Builder;
+
+/// Every message in these files is an answer or part of one, except for the requests.
+const ANSWER_FILES: &[&str] = &[
+    "quorate/v1/alerts.proto",
+    "quorate/v1/gate.proto",
+    "quorate/v1/query.proto",
+    "quorate/v1/subject.proto",
+];
+/// The gate's answer is spelled as the terminal prints it: `NO-GO`.
+const UPPER_CASE_ENUM: &str = "quorate.v1.Answer";
+const DERIVE: &str = "#[derive(serde::Serialize, schemars::JsonSchema)]";
+
+/// Adds the attributes for all answers, and for the types that they contain.
+///
+/// Paths have no leading dot. With one, prost would also apply an attribute to everything nested
+/// in the item, such as the variants of a oneof.
+pub(crate) fn derive(mut builder: Builder, pool: &DescriptorPool) -> Builder {
+    let types = answer_types(pool);
+    for message in pool.all_messages() {
+        if types.contains(message.full_name()) {
+            builder = derive_message(builder, &message);
+        }
+    }
+    for enumeration in pool.all_enums() {
+        if types.contains(enumeration.full_name()) {
+            builder = derive_enum(builder, &enumeration);
+        }
+    }
+    builder
+}
+
+/// The full names of the answers and of all messages and enums that they refer to.
+fn answer_types(pool: &DescriptorPool) -> BTreeSet<String> {
+    let is_answer = |message: &MessageDescriptor| {
+        ANSWER_FILES.contains(&message.parent_file().name()) && !message.name().ends_with("Request")
+    };
+    let mut pending: Vec<_> = pool.all_messages().filter(is_answer).collect();
+    let mut types = BTreeSet::new();
+    while let Some(message) = pending.pop() {
+        if !types.insert(message.full_name().to_owned()) {
+            continue;
+        }
+        for field in message.fields() {
+            match field.kind() {
+                Kind::Message(inner) => pending.push(inner),
+                Kind::Enum(inner) => types.extend([inner.full_name().to_owned()]),
+                _ => {}
+            }
+        }
+    }
+    types
+}
+
+fn derive_message(mut builder: Builder, message: &MessageDescriptor) -> Builder {
+    builder = builder.type_attribute(message.full_name(), DERIVE);
+    for oneof in message.oneofs().filter(|oneof| !oneof.is_synthetic()) {
+        builder = builder
+            .type_attribute(oneof.full_name(), DERIVE)
+            .type_attribute(oneof.full_name(), r#"#[serde(rename_all = "snake_case")]"#)
+            .field_attribute(oneof.full_name(), "#[serde(flatten)]");
+    }
+    for field in message.fields() {
+        let Some(conversion) = conversion(&field) else {
+            continue;
+        };
+        let oneof = field.containing_oneof();
+        let (parent, schema) = match &oneof {
+            Some(oneof) if !oneof.is_synthetic() => (oneof.full_name(), conversion.schema),
+            Some(_) => (
+                message.full_name(),
+                format!("Option<{}>", conversion.schema),
+            ),
+            None if field.is_list() => (message.full_name(), format!("Vec<{}>", conversion.schema)),
+            None => (message.full_name(), conversion.schema),
+        };
+        let FieldConversion { key, function, .. } = conversion;
+        let attributes = format!(
+            "#[serde(rename = {key:?}, serialize_with = \"crate::json::field::{function}\")]\n\
+             #[schemars(with = {schema:?})]"
+        );
+        builder = builder.field_attribute(format!("{parent}.{}", field.name()), attributes);
+    }
+    builder
+}
+
+/// The JSON form of a field that differs from its Rust type.
+struct FieldConversion {
+    key: String,
+    /// The function in `proto::json::field` that serializes it.
+    function: String,
+    /// The Rust type whose schema describes one value.
+    schema: String,
+}
+
+fn conversion(field: &FieldDescriptor) -> Option<FieldConversion> {
+    let name = field.name();
+    let new = |key: &str, function: &str, schema: &str| FieldConversion {
+        key: key.to_owned(),
+        function: function.to_owned(),
+        schema: schema.to_owned(),
+    };
+    let by_suffix = |suffix: &str, function: &str, schema: &str| {
+        Some(new(name.strip_suffix(suffix)?, function, schema))
+    };
+    match field.kind() {
+        Kind::Enum(enumeration) => {
+            let path = rust_path(&enumeration);
+            Some(new(name, &format!("word::<{path}, _>"), &path))
+        }
+        Kind::Int64 => by_suffix("_unix_ms", "unix_ms", "jiff::Timestamp")
+            .or_else(|| by_suffix("_unix_s", "unix_s", "jiff::Timestamp")),
+        Kind::String => by_suffix("_json", "embedded", "serde_json::Value"),
+        Kind::Bytes => Some(new(name, "hex", "String")),
+        _ => None,
+    }
+}
+
+fn derive_enum(mut builder: Builder, enumeration: &EnumDescriptor) -> Builder {
+    builder = builder.type_attribute(enumeration.full_name(), DERIVE);
+    let prefix = format!("{}_", snake_case(enumeration.name()).to_uppercase());
+    let has_unknown = enumeration.get_value_by_name(&format!("{prefix}UNKNOWN"));
+    for value in enumeration.values() {
+        let path = format!("{}.{}", enumeration.full_name(), value.name());
+        let mut name = value.name().strip_prefix(&prefix).unwrap_or(value.name());
+        if name == "UNSPECIFIED" {
+            name = "UNKNOWN";
+            if has_unknown.is_some() {
+                // A word that is listed twice in `oneOf` is invalid.
+                builder = builder.field_attribute(&path, "#[schemars(skip)]");
+            }
+        }
+        let word = match enumeration.full_name() {
+            UPPER_CASE_ENUM => name.replace('_', "-"),
+            _ => name.to_lowercase(),
+        };
+        builder = builder.field_attribute(&path, format!("#[serde(rename = {word:?})]"));
+    }
+    builder
+}
+
+/// The path of the generated enum. Prost puts nested types into a module named after the message.
+fn rust_path(enumeration: &EnumDescriptor) -> String {
+    let mut path = enumeration.name().to_owned();
+    let mut parent = enumeration.parent_message();
+    while let Some(message) = parent {
+        path = format!("{}::{path}", snake_case(message.name()));
+        parent = message.parent_message();
+    }
+    format!("crate::v1::{path}")
+}
+
+fn snake_case(camel_case: &str) -> String {
+    let mut snake = String::new();
+    for letter in camel_case.chars() {
+        if letter.is_uppercase() && !snake.is_empty() {
+            snake.push('_');
+        }
+        snake.push(letter.to_ascii_lowercase());
+    }
+    snake
+}

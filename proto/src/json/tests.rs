@@ -1,0 +1,82 @@
+use expect_test::expect;
+use schemars::generate::SchemaSettings;
+use serde_json::{Value, json};
+
+use super::to_line;
+use crate::v1;
+
+fn value(message: &impl serde::Serialize) -> Value {
+    serde_json::from_str(&to_line(message)).unwrap()
+}
+
+fn schema<T: schemars::JsonSchema>() -> Value {
+    let generator = SchemaSettings::draft2020_12().for_serialize();
+    let schema = generator.into_generator().into_root_schema_for::<T>();
+    schema.to_value()
+}
+
+#[test]
+fn enums_are_words() {
+    let rank = |rank: i32| {
+        let risk = v1::Risk {
+            rank,
+            ..v1::Risk::default()
+        };
+        value(&risk)["rank"].clone()
+    };
+    assert_eq!(rank(v1::Rank::NoMargin.into()), "no_margin");
+    assert_eq!(rank(v1::Rank::Unspecified.into()), "unknown");
+    assert_eq!(rank(99), "unknown");
+}
+
+#[test]
+fn gate_answers_are_upper_case() {
+    use v1::Answer::{Go, NoGo, Unknown, Unspecified, Warn};
+    assert_eq!(
+        value(&[Go, Warn, NoGo, Unknown, Unspecified]),
+        json!(["GO", "WARN", "NO-GO", "UNKNOWN", "UNKNOWN"])
+    );
+    let schema = schema::<v1::Answer>().to_string();
+    assert_eq!(schema.matches(r#""UNKNOWN""#).count(), 1, "{schema}");
+}
+
+#[test]
+fn times_are_rfc_3339() {
+    let incident = |opened_unix_ms| {
+        value(&v1::Incident {
+            opened_unix_ms,
+            ..v1::Incident::default()
+        })
+    };
+    let open = incident(1_700_000_000_123);
+    assert_eq!(open["opened"], "2023-11-14T22:13:20.123Z");
+    assert_eq!(open.get("closed"), Some(&Value::Null));
+    assert_eq!(incident(i64::MIN)["opened"], "0000-01-01T00:00:00Z");
+    let status = v1::GetStatusResponse {
+        newest_backup_unix_s: Some(1_700_000_000),
+        ..v1::GetStatusResponse::default()
+    };
+    assert_eq!(value(&status)["newest_backup"], "2023-11-14T22:13:20Z");
+}
+
+#[test]
+fn oneofs_are_flat_and_payloads_embedded() {
+    let event = v1::Event {
+        number: 7,
+        event: Some(v1::event::Event::ChangeJson(r#"{"up":false}"#.to_owned())),
+    };
+    expect![[r#"
+        {"number":7,"change":{"up":false}}
+    "#]]
+    .assert_eq(&to_line(&event));
+}
+
+#[test]
+fn schemas_follow_the_mapping() {
+    let schema = schema::<v1::Incident>();
+    let closed = &schema["properties"]["closed"];
+    assert_eq!(closed["type"], json!(["string", "null"]));
+    assert_eq!(closed["format"], "date-time");
+    assert!(closed["description"].is_string());
+    assert_eq!(schema["properties"]["severity"]["$ref"], "#/$defs/Severity");
+}

@@ -1,0 +1,70 @@
+//! The subject of an incident or a reason as a message.
+
+use model::finding::Thing;
+
+use crate::v1::subject::Kind;
+use crate::v1::{Absent, InterfaceVlan, KnetPath, NodeInterface, Subject};
+
+impl From<&Thing> for Subject {
+    fn from(thing: &Thing) -> Self {
+        let kind = match thing {
+            Thing::Cluster => Kind::Cluster(Absent {}),
+            Thing::Node(node) => Kind::Node(node.to_string()),
+            Thing::Iface(node, name) => Kind::Interface(NodeInterface {
+                node: node.to_string(),
+                name: name.to_string(),
+            }),
+            Thing::Vlan(node, interface, id) => Kind::Vlan(InterfaceVlan {
+                node: node.to_string(),
+                interface: interface.to_string(),
+                id: (*id).into(),
+            }),
+            Thing::Network(link) => Kind::Network((*link).into()),
+            Thing::Knet { from, to, link } => Kind::Path(KnetPath {
+                from: from.to_string(),
+                to: to.to_string(),
+                link: (*link).into(),
+            }),
+            Thing::Switch(id) => Kind::Switch(id.clone()),
+            Thing::Qdevice => Kind::Qdevice(Absent {}),
+            Thing::Margin => Kind::SpareVotes(Absent {}),
+            Thing::Service(service) => Kind::HaService(service.clone()),
+            Thing::Guest(number) => Kind::Guest(*number),
+            Thing::Ceph(name) => Kind::Ceph(name.clone()),
+        };
+        Self {
+            label: thing.to_string(),
+            kind: Some(kind),
+        }
+    }
+}
+
+impl Subject {
+    /// Whether the subject is this node or one of its interfaces.
+    pub fn is_on_node(&self, name: &str) -> bool {
+        match &self.kind {
+            Some(
+                Kind::Node(node)
+                | Kind::Interface(NodeInterface { node, .. })
+                | Kind::Vlan(InterfaceVlan { node, .. }),
+            ) => node == name,
+            _ => false,
+        }
+    }
+
+    /// Whether the subject is on this node, or is a corosync path from or to it.
+    pub fn involves_node(&self, name: &str) -> bool {
+        match &self.kind {
+            Some(Kind::Path(path)) => path.from == name || path.to == name,
+            _ => self.is_on_node(name),
+        }
+    }
+
+    /// The id of the switch, if the subject is one.
+    pub fn switch(&self) -> Option<&str> {
+        match &self.kind {
+            Some(Kind::Switch(id)) => Some(id),
+            _ => None,
+        }
+    }
+}
