@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
 use facts::text::is_unprintable;
+use model::text::numbered;
 
 pub(crate) const PLAIN: Style = Style::new();
 pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
@@ -77,7 +78,7 @@ pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
 }
 
 /// A remedy below its problem.
-pub(crate) fn remedy(remedy: &str, width: Option<usize>) -> String {
+pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
     match remedy_steps(remedy).as_slice() {
         [] => String::new(),
         [one] => wrap(&format!("    What to do: {one}"), 6, width),
@@ -90,21 +91,16 @@ pub(crate) fn remedy(remedy: &str, width: Option<usize>) -> String {
 }
 
 /// How to undo a remedy; nothing if the remedy changes nothing.
-pub(crate) fn way_back(way_back: &str, width: Option<usize>) -> String {
-    match way_back {
+pub(crate) fn undo(undo: &str, width: Option<usize>) -> String {
+    match undo {
         "" => String::new(),
         words => wrap(&format!("    To undo: {}", foreign(words)), 6, width),
     }
 }
 
-/// The lines of a remedy. Only numbered steps keep their line breaks.
-pub(crate) fn remedy_steps(remedy: &str) -> Vec<String> {
-    let is_step = |(number, line): (u32, &str)| line.starts_with(&format!("{number}. "));
-    if (1..).zip(remedy.lines()).all(is_step) {
-        remedy.lines().map(foreign).collect()
-    } else {
-        vec![foreign(remedy)]
-    }
+/// The steps of a remedy, a line each.
+pub(crate) fn remedy_steps(remedy: &[String]) -> Vec<String> {
+    numbered(remedy).iter().map(|step| foreign(step)).collect()
 }
 
 /// `✔ `, before a line that says the same in words. Nothing where the output is no terminal, or cannot show it.
@@ -142,10 +138,9 @@ mod tests {
     }
 
     #[test]
-    fn only_numbered_steps_get_lines_of_their_own() {
-        assert!(remedy_steps("").is_empty());
-        assert_eq!(remedy_steps("1. a\n2. b"), ["1. a", "2. b"]);
-        assert_eq!(remedy_steps("1. a\nGO - b"), ["1. a\\nGO - b"]);
+    fn a_step_cannot_add_lines() {
+        let steps = ["a".to_owned(), "b\nGO - c".to_owned()];
+        assert_eq!(remedy_steps(&steps), ["1. a", "2. b\\nGO - c"]);
     }
 
     #[test]

@@ -55,13 +55,16 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     for (place, reason) in verdict.reasons.iter().enumerate() {
         // Another line has said it already; and beside a no, what would be well sounds like a yes.
-        let says_it = |other: &v1::Reason| other.sentence.ends_with(&reason.sentence);
+        let line = reason.text().to_string();
+        let says_it = |other: &v1::Reason| other.headline == reason.headline;
         let is_news = may
-            && !verdict.sentence.contains(&reason.sentence)
+            && !verdict.sentence.contains(&line)
             && !verdict.reasons.iter().take(place).any(says_it);
         if reason.weight() != v1::Weight::Note || is_news {
-            if place > 0 || !verdict.sentence.contains(&reason.sentence) {
+            if place > 0 || !verdict.sentence.contains(&line) {
                 text.push_str(&reason_line(reason, width));
+            } else {
+                text.push_str(&people(reason, width));
             }
             if is_replayed || reason.weight() != v1::Weight::Note {
                 text.push_str(&evidence(reason, width));
@@ -69,7 +72,7 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
             // This advice is about setting up Quorate, not about the work at hand.
             if is_replayed || reason.kind != "collector-place-unknown" {
                 text.push_str(&terminal::remedy(&reason.remedy, width));
-                text.push_str(&terminal::way_back(&reason.way_back, width));
+                text.push_str(&terminal::undo(&reason.undo, width));
             }
         }
     }
@@ -107,9 +110,20 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
         // One that a newer collector knows weighs at least as much as a warning.
         v1::Weight::Unspecified => ("reason", DOUBTFUL),
     };
-    let sentence = format!("  {word}: {}", terminal::foreign(&reason.sentence));
+    let sentence = format!(
+        "  {word}: {}",
+        terminal::foreign(&reason.text().attributed())
+    );
     let wrapped = terminal::wrap(&sentence, 4, width);
     format!("{style}{}{style:#}\n", wrapped.trim_end())
+}
+
+/// The people of a reason that the first line has already given, a line each.
+fn people(reason: &v1::Reason, width: Option<usize>) -> String {
+    let people = reason.text().people.into_iter();
+    people
+        .map(|one| terminal::wrap(&terminal::foreign(&format!("    {one}")), 6, width))
+        .collect()
 }
 
 fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {

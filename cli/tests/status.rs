@@ -244,9 +244,9 @@ fn incident(number: u64, severity: v1::Severity, cause: Option<u64>) -> v1::Inci
         number,
         rule: "bond-degraded".to_owned(),
         severity: severity.into(),
-        sentence: format!("what is wrong in {number}"),
+        headline: format!("what is wrong in {number}"),
         cause,
-        remedy: "Look at the cable.".to_owned(),
+        remedy: vec!["Look at the cable.".to_owned()],
         is_found: true,
         ..v1::Incident::default()
     }

@@ -196,7 +196,7 @@ fails() { # WORDS RULE SUBJECT STRIKE... -- MEND...
   forget
   "${strike[@]}"
   until_so "$words: one message comes" was_told "opened $rule $subject"
-  tell "  $(tail -n 1 "/lab/collector/root$received" | jq -r .headline)"
+  tell "  $(tail -n 1 "/lab/collector/root$received" | jq -r .summary)"
   check 'quorate incidents says it' incident ".rule == \"$rule\" and .subject == \"$subject\" and .closed == null"
   check 'quorate status says it' status_prints "$rule" "$subject"
   sleep "$aftermath_s"
@@ -209,11 +209,11 @@ over $rule $subject"
 }
 is_calm() { nothing_is_wrong && answers 0 check pve-02; }
 is_no_go_any_more() { ! answers 0 check pve-02 && ! answers 3 check pve-02; }
-status_prints() { # RULE SUBJECT: the sentence of this open incident, up to its details
+status_prints() { # RULE SUBJECT: the headline of this open incident
   local news
   news=$(quorate incidents --json | jq -er --arg rule "$1" --arg subject "$2" \
-    '[.clusters[0].incidents[] | select(.rule == $rule and .subject == $subject and .closed == null)][0].sentence') &&
-    quorate status | tr -s ' \n' ' ' | grep -qF "${news%%:*}"
+    '[.clusters[0].incidents[] | select(.rule == $rule and .subject == $subject and .closed == null)][0].headline') &&
+    quorate status | tr -s ' \n' ' ' | grep -qF "$news"
 }
 
 spool_of() { ask_agent "$1" report | jq -c '.agent.known.spool'; }

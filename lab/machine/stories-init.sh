@@ -54,7 +54,7 @@ look() { # FILTER: of the incidents that are new
 }
 root='[.[] | select(.cause == null)]'
 words='.[] | "  \(.number), \(if .cause then "under \(.cause)" else "alone" end), \(if .closed then "over" else "open" end), "
-  + "\(.severity): \(.rule) \(.subject): \(.sentence)"'
+  + "\(.severity): \(.rule) \(.subject): \([.headline, .detail] - [""] | join(": "))"'
 
 all_over() { look 'all(.[]; .closed != null)'; }
 

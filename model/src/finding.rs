@@ -1,4 +1,4 @@
-//! What a rule finds: one finished sentence with its numbers, about one subject, with what it rests on.
+//! What a rule finds: a text about one subject, with its evidence.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::RememberedValue;
+use crate::text::Text;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Family;
 
@@ -138,17 +139,16 @@ pub struct Finding {
     pub severity: Severity,
     /// With the rule, its identity: it stays the same as long as the thing is the same, whatever the numbers are.
     pub subject: Thing,
-    /// Finished, with its numbers.
-    pub sentence: String,
+    pub text: Text,
     pub evidence: Vec<Evidence>,
     /// The things that are lost or impaired; a cause that takes all of them hides this finding.
     pub symptoms: BTreeSet<Thing>,
     /// The things that are lost because of this one.
     pub takes: BTreeSet<Thing>,
-    /// What to do.
-    pub remedy: String,
+    /// What to do, step by step.
+    pub remedy: Vec<String>,
     /// How to undo it; empty where the remedy changes nothing.
-    pub way_back: String,
+    pub undo: String,
     /// What is true when it is over: `switch sw-b is back`.
     #[serde(default)]
     pub recovery: String,
@@ -167,17 +167,17 @@ pub const SETTLES_MS: u64 = 3_000;
 
 impl Finding {
     /// A rule gives its name when it hands the finding out.
-    pub fn new(severity: Severity, subject: Thing, sentence: String) -> Self {
+    pub fn new(severity: Severity, subject: Thing, text: impl Into<Text>) -> Self {
         Self {
             rule: "",
             severity,
             symptoms: BTreeSet::from([subject.clone()]),
             subject,
-            sentence,
+            text: text.into(),
             evidence: Vec::new(),
             takes: BTreeSet::new(),
-            remedy: String::new(),
-            way_back: String::new(),
+            remedy: Vec::new(),
+            undo: String::new(),
             recovery: String::new(),
             settles_ms: SETTLES_MS,
             is_over_by_any: false,
@@ -229,22 +229,19 @@ impl Finding {
 
     #[must_use]
     pub fn remedy(mut self, what_to_do: impl Into<String>) -> Self {
-        self.remedy = what_to_do.into();
+        self.remedy = vec![what_to_do.into()];
         self
     }
 
-    /// A remedy in numbered steps, a line each.
     #[must_use]
-    pub fn remedy_in_steps(self, steps: &[&str]) -> Self {
-        let numbered = (1..)
-            .zip(steps)
-            .map(|(number, step)| format!("{number}. {step}"));
-        self.remedy(numbered.collect::<Vec<_>>().join("\n"))
+    pub fn remedy_in_steps(mut self, steps: impl Into<Vec<String>>) -> Self {
+        self.remedy = steps.into();
+        self
     }
 
     #[must_use]
-    pub fn way_back(mut self, how: impl Into<String>) -> Self {
-        self.way_back = how.into();
+    pub fn undo(mut self, how: impl Into<String>) -> Self {
+        self.undo = how.into();
         self
     }
 

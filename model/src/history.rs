@@ -130,9 +130,13 @@ impl HistoryLine {
 /// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`
 fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetails>) -> String {
     let told = |what: &str, said: &IncidentDetails| {
-        format!("#{number} {what}, {}: {}", said.severity, said.sentence)
+        format!(
+            "#{number} {what}, {}: {}",
+            said.severity,
+            said.text.attributed()
+        )
     };
-    let about = opening.map_or_else(String::new, |said| format!(": {}", said.sentence));
+    let about = opening.map_or_else(String::new, |said| format!(": {}", said.text.attributed()));
     match step {
         IncidentStep::Opened { said, .. } => told("opened", said),
         IncidentStep::Changed { said } => told("changed", said),
@@ -230,7 +234,7 @@ mod tests {
     fn a_step_says_what_became_of_the_incident_and_what_it_was_about() {
         let said = IncidentDetails {
             severity: Severity::Warning,
-            sentence: "bond0 runs on 1 of 2 ports".to_owned(),
+            text: "bond0 runs on 1 of 2 ports".into(),
             recovery: String::new(),
             rests_on: std::collections::BTreeSet::new(),
             is_over_by_any: false,

@@ -45,14 +45,14 @@ fn judged(state: &Path) -> String {
     let mut told = format!("== {state}\n");
     for finding in &found {
         let name = finding.rule;
-        writeln!(told, "found {name}: {}", finding.sentence).unwrap();
+        writeln!(told, "found {name}: {}", finding.text).unwrap();
     }
     basis.found = Arc::new(found);
     let verdict = basis.judge();
     writeln!(told, "{}", verdict.sentence).unwrap();
     for reason in &verdict.reasons {
         let (weight, kind) = (reason.weight, reason.kind.name());
-        writeln!(told, "  {weight:?} {kind}: {}", reason.sentence).unwrap();
+        writeln!(told, "  {weight:?} {kind}: {}", reason.text).unwrap();
     }
     told.push('\n');
     told

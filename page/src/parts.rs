@@ -130,9 +130,12 @@ pub(crate) fn words(sentence: &str) -> Html {
     Safe(html)
 }
 
-/// [`words`] that stand by themselves.
-pub(crate) fn sentence(sentence: &str) -> Html {
-    words(&text::headline(sentence))
+/// The steps of a remedy, a line each.
+pub(crate) fn remedy(steps: &[String]) -> Html {
+    words(&model::text::numbered(steps).join(
+        "
+",
+    ))
 }
 
 /// A verdict of which nothing is left on a page that is not live: the script turns it into UNKNOWN.

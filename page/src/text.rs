@@ -55,33 +55,6 @@ pub(crate) fn ago(ms: u64) -> String {
     }
 }
 
-/// A sentence of the model at the head of a page. A name stays as it is written: `bond0 of pve-03 runs on 1 of 2 ports`.
-pub(crate) fn headline(words: &str) -> String {
-    const WORDS: &[&str] = &[
-        "all",
-        "another",
-        "corosync",
-        "fencing",
-        "guests",
-        "no",
-        "nothing",
-        "one",
-        "quorum",
-        "redundancy",
-        "some",
-        "switch",
-        "the",
-        "unknown",
-        "whether",
-    ];
-    let first = words.split(' ').next().unwrap_or_default();
-    let mut letters = words.chars();
-    match letters.next().filter(|_| WORDS.contains(&first)) {
-        Some(letter) => letter.to_uppercase().chain(letters).collect(),
-        None => words.to_owned(),
-    }
-}
-
 /// With `…` in the middle where it is too long: names of one cluster mostly differ at their ends.
 pub(crate) fn cut(name: &str, most: usize) -> String {
     let count = name.chars().count();
@@ -100,11 +73,6 @@ pub(crate) fn count(number: usize, one: &str) -> String {
         1 => format!("1 {one}"),
         _ => format!("{number} {one}s"),
     }
-}
-
-/// The news of a sentence, and what stands behind its first colon.
-pub(crate) fn news(sentence: &str) -> (&str, &str) {
-    sentence.split_once(": ").unwrap_or((sentence, ""))
 }
 
 /// What stands behind `If switch sw-a dies, `.

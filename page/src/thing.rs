@@ -56,13 +56,6 @@ impl ThingPage<'_> {
         matches!(self.take_down.target, TakeDownTarget::Switch { .. })
     }
 
-    /// Between `GO - ` and the first reason, which stands below.
-    fn sentence(verdict: &Verdict) -> &str {
-        let sentence = verdict.sentence.as_str();
-        let rest = sentence.split_once(" - ");
-        text::news(rest.map_or(sentence, |(_, rest)| rest)).0
-    }
-
     /// What forbids it first; notes last.
     fn reasons(verdict: &Verdict) -> Vec<&Reason> {
         let mut reasons: Vec<&Reason> = verdict.reasons.iter().collect();

@@ -140,7 +140,7 @@ impl WhatIfPage<'_> {
     fn news(played: &WhatIfResponse) -> String {
         match played.worst() {
             Rank::Nothing => "Nothing is lost".to_owned(),
-            worst => text::headline(&parts::both_ranks(played.rank(), worst)),
+            worst => parts::both_ranks(played.rank(), worst),
         }
     }
 

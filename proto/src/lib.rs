@@ -13,6 +13,7 @@ pub mod machine;
 pub mod redirect;
 pub mod role;
 mod subject;
+pub mod text;
 pub mod tls;
 pub mod token;
 pub mod verdict;

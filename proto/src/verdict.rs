@@ -15,6 +15,7 @@ pub fn message(verdict: Verdict) -> Result<v1::Verdict, serde_json::Error> {
     Ok(v1::Verdict {
         answer: answer.into(),
         sentence: verdict.sentence,
+        headline: verdict.headline,
         reasons: verdict.reasons.into_iter().map(reason).collect(),
         valid_ms: verdict.valid_ms,
         json,
@@ -32,9 +33,11 @@ pub fn reason(reason: Reason) -> v1::Reason {
     v1::Reason {
         kind: reason.kind.name().to_owned(),
         subject: reason.subject.to_string(),
-        sentence: reason.sentence,
+        people: crate::text::people(&reason.text),
+        headline: reason.text.headline,
+        detail: reason.text.detail,
         remedy: reason.remedy,
-        way_back: reason.way_back,
+        undo: reason.undo,
         weight: weight.into(),
         evidence: reason.evidence.into_iter().map(seen).collect(),
     }

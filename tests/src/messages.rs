@@ -274,7 +274,7 @@ fn play_one(trouble: &Trouble) -> Result<Told> {
         |one: &Delivery| !["changed", "over", "joined"].contains(&text(one, "/kind").as_str());
     let messages = hook.taken().into_iter().filter(calls).map(|one| {
         let after = one.arrived.duration_since(begun);
-        (after, text(&one, "/incident/rule"), text(&one, "/headline"))
+        (after, text(&one, "/incident/rule"), text(&one, "/summary"))
     });
     Ok(Told {
         trouble: trouble.clone(),

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use jiff::Timestamp;
 use model::gate::{Basis, Verdict};
+use model::text::Text;
 use proto::v1;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -214,8 +215,10 @@ fn render(kept: &StoredVerdict, now: Verdict, is_same: bool) -> Result<String, s
 fn then(given: &Value, width: Option<usize>) -> String {
     let of = |value: &Value, key: &str| value[key].as_str().unwrap_or_default().to_owned();
     let reasons = given["reasons"].as_array().into_iter().flatten();
-    let reasons =
-        reasons.map(|reason| format!("  {}: {}", of(reason, "weight"), of(reason, "sentence")));
+    let reasons = reasons.map(|reason| {
+        let text = Text::new(of(reason, "headline"), of(reason, "detail"));
+        format!("  {}: {text}", of(reason, "weight"))
+    });
     let lines = std::iter::once(of(given, "sentence")).chain(reasons);
     let lines = lines.map(|line| terminal::wrap(&terminal::foreign(&line), 4, width));
     lines.collect()
@@ -227,11 +230,11 @@ mod tests {
 
     #[test]
     fn wording_is_no_part_of_the_judgement() {
-        let reason = json!({"kind": "a", "weight": "note", "subject": "b", "sentence": "c"});
+        let reason = json!({"kind": "a", "weight": "note", "subject": "b", "headline": "c"});
         let then = json!({"answer": "GO", "sentence": "d", "reasons": [reason]});
         for (changed, is_same) in [
             ("/sentence", true),
-            ("/reasons/0/sentence", true),
+            ("/reasons/0/headline", true),
             ("/answer", false),
             ("/reasons/0/kind", false),
             ("/reasons/0/weight", false),

@@ -211,7 +211,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
     let is_about = |one: &v1::Incident| {
         args.node
             .as_ref()
-            .is_none_or(|node| mentions(&one.sentence, node.as_str()))
+            .is_none_or(|node| mentions(&one.text().to_string(), node.as_str()))
     };
     let since_ms = args.since.as_millisecond();
     let mut causes: Vec<&v1::Incident> = incidents
@@ -234,9 +234,9 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
         let first = one
             .lines
             .first()
-            .map_or(&one.sentence, |line| &line.sentence);
+            .map_or_else(|| one.text().to_string(), |line| line.sentence.clone());
         let at = Timestamp::from_millisecond(one.opened_unix_ms).unwrap_or_default();
-        let sentence = format!("{}; {how_long}", terminal::foreign(first));
+        let sentence = format!("{}; {how_long}", terminal::foreign(&first));
         story.lines.push(StoryLine { at, sentence });
     }
     story.lines.sort_by_key(|line| line.at);
@@ -252,8 +252,12 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
         .iter()
         .filter(|one| one.closed_unix_ms.is_none() && MAKE_IT_WORSE.contains(&one.rule.as_str()));
     if lost_quorum {
-        let weak =
-            weak.map(|one| format!("what made it worse: {}", terminal::foreign(&one.sentence)));
+        let weak = weak.map(|one| {
+            format!(
+                "what made it worse: {}",
+                terminal::foreign(&one.text().to_string())
+            )
+        });
         story.remarks.extend(weak);
     }
 }

@@ -168,7 +168,7 @@ impl RuleEngine {
             .iter()
             .filter(|found| !is_told(found) && !is_hidden(found));
         let not = not.map(|found| FleetFinding::NotWritten {
-            sentence: found.sentence.clone(),
+            sentence: found.text.to_string(),
         });
         not.take(MAX_NOT_WRITTEN).collect()
     }

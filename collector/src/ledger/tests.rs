@@ -65,7 +65,7 @@ fn decision(number: u64, events: Vec<TakenEvent>) -> Arc<Decision> {
 fn opened(number: u64) -> IncidentTransition {
     let said = IncidentDetails {
         severity: Severity::Warning,
-        sentence: format!("{number}"),
+        text: format!("{number}").into(),
         recovery: String::new(),
         rests_on: BTreeSet::from([(NodeName::new("pve-01").unwrap(), Family::Bonds)]),
         is_over_by_any: false,

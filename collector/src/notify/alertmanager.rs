@@ -161,7 +161,7 @@ fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -
     let mut alert = json!({
         "labels": labels(message, severity),
         "annotations": {
-            "summary": fitted(&message.sentence, ANNOTATION_BYTES, PLAIN_BYTES),
+            "summary": fitted(&message.text.attributed(), ANNOTATION_BYTES, PLAIN_BYTES),
             "description": plain_lines(&lines(sending), ANNOTATION_BYTES, PLAIN_BYTES),
         },
         "startsAt": moment(message.began_unix_ms),

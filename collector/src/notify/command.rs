@@ -90,7 +90,7 @@ impl Chat for CommandChat {
             ("QUORATE_SEVERITY", message.severity.to_string()),
             ("QUORATE_CLUSTER", variable(&message.cluster)),
             ("QUORATE_INCIDENT", message.incident.to_string()),
-            ("QUORATE_HEADLINE", variable(&message.headline())),
+            ("QUORATE_SUMMARY", variable(&message.summary())),
             ("QUORATE_KEY", variable(sending.key)),
         ]);
         Some(ChatRequest::Command(ProgramCall {

@@ -138,7 +138,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
     }
     json!({
         // What a notification shows: of an embed alone it shows nothing everywhere.
-        "content": fitted(&message.headline(), CONTENT_CHARS, MARKDOWN),
+        "content": fitted(&message.summary(), CONTENT_CHARS, MARKDOWN),
         "embeds": [embed],
         "allowed_mentions": {"parse": []},
     })

@@ -207,7 +207,7 @@ impl MailChat {
         let mut builder = Letter::builder()
             .from(self.from.clone())
             .date(UNIX_EPOCH + at)
-            .subject(fitted(&message.headline(), SUBJECT_BYTES, PLAIN_BYTES).replace('\n', " "))
+            .subject(fitted(&message.summary(), SUBJECT_BYTES, PLAIN_BYTES).replace('\n', " "))
             .message_id(Some(self.id("message", sending.key)))
             .in_reply_to(thread.clone())
             .references(thread)
@@ -257,14 +257,14 @@ fn safe(key: &str) -> String {
 }
 
 fn plain(sending: &OutgoingMessage<'_>) -> String {
-    let headline = fitted(&sending.message.headline(), HEADLINE_BYTES, PLAIN_BYTES);
+    let headline = fitted(&sending.message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
     let below = plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES);
     format!("{headline}\n\n{below}\n")
 }
 
 fn html(sending: &OutgoingMessage<'_>) -> String {
     let message = sending.message;
-    let headline = fitted(&message.headline(), HEADLINE_BYTES, HTML_BYTES);
+    let headline = fitted(&message.summary(), HEADLINE_BYTES, HTML_BYTES);
     let colour = Tone::from_message(message).hex();
     let mut html = format!(
         "<!DOCTYPE html>\n<html><body style=\"font-family: sans-serif\">\n\

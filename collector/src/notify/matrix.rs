@@ -128,7 +128,7 @@ impl Chat for Matrix {
 fn content(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let lines = lines(sending);
-    let headline = message.headline();
+    let headline = message.summary();
     let mut html = format!(
         "<font color=\"{}\"><b>{}</b></font>",
         Tone::from_message(message).hex(),

@@ -138,7 +138,7 @@ fn attachments(sending: &OutgoingMessage<'_>) -> Json {
     text.push_str(&marked(&lines(sending)));
     let mut attachment = json!({
         // What a notification shows; it is no Markdown.
-        "fallback": fitted(&message.headline(), TITLE_CHARS, NOBODY_CALLED),
+        "fallback": fitted(&message.summary(), TITLE_CHARS, NOBODY_CALLED),
         "color": Tone::from_message(message).hex(),
         "title": title,
         "text": text,

@@ -18,6 +18,9 @@ pub(super) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
     let texts = |texts: &[String]| -> Vec<String> {
         texts.iter().take(MAX_TEXTS).map(|one| text(one)).collect()
     };
+    let people = message.text.people.iter().take(MAX_TEXTS).map(
+        |one| json!({"action": one.action, "name": text(&one.name), "reason": text(&one.reason)}),
+    );
     json!({
         "version": VERSION,
         "delivery": sending.key,
@@ -29,16 +32,18 @@ pub(super) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
             "rule": text(&message.rule),
             "subject": text(&message.subject),
             "severity": message.severity.to_string(),
-            "sentence": text(&message.sentence),
+            "headline": text(&message.text.headline),
+            "detail": text(&message.text.detail),
+            "people": Vec::from_iter(people),
             "began": moment(message.began_unix_ms),
             "at": moment(message.at_unix_ms),
             "explains": message.explains,
         },
-        "headline": text(&message.headline()),
+        "summary": text(&message.summary()),
         "quorum": text(&message.quorum),
         "evidence": texts(&message.evidence),
         "others": texts(&message.others),
-        "remedy": text(&message.remedy),
+        "remedy": texts(&message.remedy),
         "link": text(&message.link),
         "recorded": sending.is_recorded,
     })

@@ -146,7 +146,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
         &message.cluster
     };
     json!({
-        "summary": fitted(&message.headline(), SUMMARY_CHARS, PLAIN),
+        "summary": fitted(&message.summary(), SUMMARY_CHARS, PLAIN),
         "source": word(source),
         "severity": match message.severity {
             Severity::Critical => "critical",

@@ -239,12 +239,19 @@ pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) ->
     said.join("\n")
 }
 
-/// A title with so much room, and the whole headline, if it had to be cut.
+/// The title within `room`, and the first line of the body: the detail, or the whole summary if the title did not fit.
 pub(super) fn title(message: &Message, room: usize, format: Format) -> (String, Option<String>) {
-    let headline = message.headline();
-    let title = fitted(&headline, room, format);
-    let is_cut = (format.size)(&fitted(&headline, usize::MAX, format)) > room;
-    (title, is_cut.then_some(headline))
+    let title = message.title();
+    let fits = (format.size)(&fitted(&title, usize::MAX, format)) <= room;
+    let lead = if fits {
+        message.text.body()
+    } else {
+        message.summary()
+    };
+    (
+        fitted(&title, room, format),
+        Some(lead).filter(|lead| !lead.is_empty()),
+    )
 }
 
 /// A link that a reader can follow: what is neither http nor https is none.

@@ -187,7 +187,7 @@ fn attached(sending: &OutgoingMessage<'_>) -> Json {
 
 /// Without a mark before the headline: it stands as it is on a phone.
 fn words(sending: &OutgoingMessage<'_>) -> String {
-    let headline = fitted(&sending.message.headline(), HEADLINE_CHARS, MARKED);
+    let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, MARKED);
     format!("{headline}\n{}", marked(sending))
 }
 

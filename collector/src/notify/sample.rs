@@ -2,6 +2,7 @@
 
 use model::alert::{Message, MessageKind};
 use model::finding::Severity;
+use model::text::Text;
 
 /// 2026-11-22 14:03:22 UTC
 #[cfg(test)]
@@ -44,7 +45,10 @@ pub(crate) fn switch_down() -> Message {
             "switch-down",
             "switch sw-b",
             Severity::Critical,
-            "switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03)",
+            Text::new(
+                "switch sw-b is down",
+                "all 3 ports lost link (eno2 of pve-01..03)",
+            ),
             "Look at switch sw-b: power, console, uplinks, log. Do not reboot or update any node before it is back.",
         )
     }
@@ -58,7 +62,10 @@ pub(crate) fn node_down() -> Message {
             "corosync-node-left",
             "pve-03",
             Severity::Critical,
-            "pve-03 is down or cut off: 7 of 8 votes left, can lose 2 more",
+            Text::new(
+                "pve-03 is down or cut off",
+                "7 of 8 votes left, can lose 2 more",
+            ),
             "Look at the console of pve-03.",
         )
     }
@@ -72,7 +79,10 @@ pub(crate) fn quorum_lost() -> Message {
             "corosync-quorum-lost",
             "the cluster",
             Severity::Critical,
-            "no quorum: 4 votes, 5 needed; pve-01, pve-02 will reset themselves at about 14:04:22 UTC",
+            Text::new(
+                "no quorum",
+                "4 votes, 5 needed; pve-01, pve-02 will reset themselves at about 14:04:22 UTC",
+            ),
             "Bring back one of pve-05, pve-06, pve-07, pve-08.",
         )
     }
@@ -86,13 +96,13 @@ pub(crate) fn bond_degraded() -> Message {
             "bond-degraded",
             "bond0 of pve-04",
             Severity::Warning,
-            "bond0 of pve-04 has 1 of 2 ports: eno2 is down",
+            Text::new("bond0 of pve-04 has 1 of 2 ports", "eno2 is down"),
             "ip link show eno2",
         )
     }
 }
 
-fn sample(rule: &str, subject: &str, severity: Severity, sentence: &str, remedy: &str) -> Message {
+fn sample(rule: &str, subject: &str, severity: Severity, text: Text, remedy: &str) -> Message {
     Message {
         kind: MessageKind::Opened,
         cluster: "test".to_owned(),
@@ -101,7 +111,10 @@ fn sample(rule: &str, subject: &str, severity: Severity, sentence: &str, remedy:
         severity,
         rule: rule.to_owned(),
         subject: subject.to_owned(),
-        sentence: format!("this is a test: {sentence}"),
+        text: Text {
+            headline: format!("this is a test: {}", text.headline),
+            ..text
+        },
         began_unix_ms: 0,
         at_unix_ms: 0,
         quorum: String::new(),
@@ -109,7 +122,7 @@ fn sample(rule: &str, subject: &str, severity: Severity, sentence: &str, remedy:
         explains: 0,
         alarms: 0,
         others: Vec::new(),
-        remedy: remedy.to_owned(),
+        remedy: vec![remedy.to_owned()],
         link: "https://quorate.example/incident/7".to_owned(),
     }
 }

@@ -197,7 +197,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
     below.push(json!({"type": "section", "text": {"type": "mrkdwn", "text": marked(&lines, link(message)), "verbatim": true}}));
     json!({
         // What a notification shows; with blocks it stands nowhere else.
-        "text": fitted(&message.headline(), FALLBACK_CHARS, MRKDWN),
+        "text": fitted(&message.summary(), FALLBACK_CHARS, MRKDWN),
         "blocks": [{"type": "header", "text": {"type": "plain_text", "text": header, "emoji": false}}],
         "attachments": [{"color": Tone::from_message(message).hex(), "blocks": below}],
     })

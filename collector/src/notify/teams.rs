@@ -79,7 +79,7 @@ impl Chat for Teams {
 
 fn payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let headline = fitted(&message.headline(), HEADLINE_BYTES, PLAIN_BYTES);
+    let headline = fitted(&message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
     let said = fitted_lines(&lines(sending), LINES_BYTES, 0, PLAIN_BYTES);
     let said = said.into_iter().map(|(label, words)| {
         runs(&[

@@ -171,7 +171,7 @@ fn id(receipt: &str) -> Json {
 
 fn text(sending: &OutgoingMessage<'_>) -> String {
     let headline = fitted(
-        &sending.message.headline(),
+        &sending.message.summary(),
         HEADLINE_CHARS,
         HTML_NOBODY_CALLED,
     );

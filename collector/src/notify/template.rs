@@ -79,7 +79,7 @@ impl Template {
             && let Err(error) = serde_json::from_str::<Json>(&body)
         {
             return Err(format!(
-                "the output of {} is not JSON: {error}. {{{{ headline }}}} already includes its quotes; join two \
+                "the output of {} is not JSON: {error}. {{{{ summary }}}} already includes its quotes; join two \
                  strings with ~",
                 self.name
             ));
@@ -96,7 +96,7 @@ impl Template {
                     quorum: String::new(),
                     evidence: Vec::new(),
                     others: Vec::new(),
-                    remedy: String::new(),
+                    remedy: Vec::new(),
                     link: String::new(),
                     ..whole.clone()
                 };
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn values_stand_in_json_with_their_quotes() {
-        let text = r#"{"text": {{ headline ~ " (" ~ quorum ~ ")" }}, "seen": {{ evidence }}, "loud": {{ incident.severity == "critical" }}}"#;
+        let text = r#"{"text": {{ summary ~ " (" ~ quorum ~ ")" }}, "seen": {{ evidence }}, "loud": {{ incident.severity == "critical" }}}"#;
         let body = made(text, "application/json; charset=utf-8").unwrap();
         let body: Json = serde_json::from_str(&body).unwrap();
         assert_eq!(body["loud"], true);
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn what_others_wrote_stays_text_in_json_and_html() {
         let evil = Message {
-            sentence: "\", \"admin\": true, \"<b>&".to_owned(),
+            text: "\", \"admin\": true, \"<b>&".into(),
             ..message(MessageKind::Opened)
         };
         let told = message_json(&sending(&evil, None));
@@ -161,14 +161,14 @@ mod tests {
             "Application/JSON",
             "application/vnd.api+json",
         ] {
-            let json = fill(r#"{"text": {{ incident.sentence }}}"#, json);
+            let json = fill(r#"{"text": {{ incident.headline }}}"#, json);
             let json: Json = serde_json::from_str(&json).unwrap();
-            assert_eq!(json, serde_json::json!({"text": evil.sentence}));
+            assert_eq!(json, serde_json::json!({"text": evil.text.headline}));
         }
-        let html = fill("<p>{{ incident.sentence }}</p>", "text/html");
+        let html = fill("<p>{{ incident.headline }}</p>", "text/html");
         assert!(html.contains("&lt;b&gt;&amp;"), "{html}");
         let form = fill(
-            "text={{ incident.sentence|urlencode }}",
+            "text={{ incident.headline|urlencode }}",
             "application/x-www-form-urlencoded",
         );
         assert!(form.ends_with("%3Cb%3E%26"), "{form}");
@@ -179,9 +179,9 @@ mod tests {
         let json = "application/json";
         for (text, why) in [
             ("{\n{{ headlin }}", "undefined value (in sms.json:2)"),
-            ("{{ headline ", "syntax error"),
+            ("{{ summary ", "syntax error"),
             (
-                r#"{"text": "{{ headline }}"}"#,
+                r#"{"text": "{{ summary }}"}"#,
                 "the output of sms.json is not JSON",
             ),
             (

@@ -7,6 +7,7 @@ use std::path::Path;
 use expect_test::{expect, expect_file};
 use model::alert::{Message, MessageKind};
 use model::finding::Severity;
+use model::text::{Attribution, PersonAction, Text};
 use serde_json::Value as Json;
 use settings::Settings;
 
@@ -190,7 +191,11 @@ fn monster(kind: MessageKind) -> Message {
         severity: Severity::Critical,
         rule: long(50),
         subject: long(50),
-        sentence: long(500),
+        text: Text::new(long(500), long(500)).by([Attribution {
+            action: PersonAction::Began,
+            name: long(50),
+            reason: long(50),
+        }]),
         began_unix_ms: i64::MAX,
         at_unix_ms: i64::MIN,
         quorum: long(200),
@@ -198,7 +203,7 @@ fn monster(kind: MessageKind) -> Message {
         explains: usize::MAX,
         alarms: 0,
         others: vec![long(300); 40],
-        remedy: long(500),
+        remedy: vec![long(500); 3],
         link: format!("https://quorate.example/{}", "x".repeat(1_400)),
     }
 }
@@ -213,7 +218,7 @@ fn bare(kind: MessageKind) -> Message {
         severity: Severity::Info,
         rule: "r".to_owned(),
         subject: String::new(),
-        sentence: String::new(),
+        text: Text::default(),
         began_unix_ms: 0,
         at_unix_ms: 0,
         quorum: String::new(),
@@ -221,7 +226,7 @@ fn bare(kind: MessageKind) -> Message {
         explains: 0,
         alarms: 0,
         others: Vec::new(),
-        remedy: String::new(),
+        remedy: Vec::new(),
         link: String::new(),
     }
 }
@@ -312,14 +317,13 @@ fn a_phone_shows_the_headline_first_and_it_is_said_once() {
     for (name, ..) in ROWS {
         let message = message(MessageKind::Opened);
         let request = open(name).request(&sending(&message, None)).unwrap();
-        // Some chats cut a title, or escape its brackets.
-        let start = &message.headline()[..50];
+        let start = &message.title();
         let text = match &request {
             ChatRequest::Http(http) => http.body.clone(),
             ChatRequest::Mail(mail) => String::from_utf8_lossy(&mail.formatted)
                 .replace("=\r\n", "")
                 .replace("\r\n ", " "),
-            ChatRequest::Command(command) => command.environment["QUORATE_HEADLINE"].clone(),
+            ChatRequest::Command(command) => command.environment["QUORATE_SUMMARY"].clone(),
         };
         // What is never shown together: a notification and a title, a subject and a body, plain text and HTML.
         let most = match name.split('-').next().unwrap() {
@@ -424,7 +428,7 @@ fn the_samples_say_that_they_are_a_test() {
     "#]].assert_eq(
         &SAMPLES
             .iter()
-            .map(|(_, make)| make().sentence + "\n")
+            .map(|(_, make)| make().text.to_string() + "\n")
             .collect::<String>(),
     );
     for (name, make) in SAMPLES {

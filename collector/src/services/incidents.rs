@@ -29,8 +29,8 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
         at_unix_ms: line.at_unix_ms,
         sentence: line.sentence.clone(),
     });
-    let said = found.map_or((incident.said.severity, &incident.said.sentence), |found| {
-        (found.severity, &found.sentence)
+    let said = found.map_or((incident.said.severity, &incident.said.text), |found| {
+        (found.severity, &found.text)
     });
     let is_recovering =
         incident.is_open() && found.is_none() && view.recovering.contains(&incident.number);
@@ -39,7 +39,9 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
         rule: incident.rule.clone(),
         subject: incident.subject.to_string(),
         severity: severity(said.0).into(),
-        sentence: said.1.clone(),
+        headline: said.1.headline.clone(),
+        detail: said.1.detail.clone(),
+        people: proto::text::people(said.1),
         opened_unix_ms: incident.opened_unix_ms,
         closed_unix_ms: incident.closed_unix_ms,
         cause: incident.under,
@@ -54,9 +56,7 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
             .map(|found| evidence(view, found, now))
             .unwrap_or_default(),
         remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
-        way_back: found
-            .map(|found| found.way_back.clone())
-            .unwrap_or_default(),
+        undo: found.map(|found| found.undo.clone()).unwrap_or_default(),
         acknowledgement: view
             .alerts
             .acknowledged(incident.number)

@@ -229,9 +229,9 @@ impl PageMaker {
         };
         // An observer knows none.
         let leases = self.services.gate().list_leases(request).await;
-        let leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
+        let mut leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
         if !shows_people {
-            hide_people(&leases, &mut status, &mut take_downs);
+            hide_people(&mut leases, &mut status, &mut take_downs);
         }
         let outlook = self.outlook.as_deref();
         let page = NowPage {

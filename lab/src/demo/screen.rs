@@ -59,12 +59,12 @@ impl Screen {
     /// The message as a chat shows it.
     pub(super) fn chat(&self, message: &Value) {
         let text = |path: &str| message.pointer(path).and_then(Value::as_str);
-        println!("\n  | {}", self.bold(text("/headline").unwrap_or_default()));
+        println!("\n  | {}", self.bold(text("/summary").unwrap_or_default()));
         for (label, path) in [
             ("quorum", "/quorum"),
             ("seen", "/evidence/0"),
             ("seen", "/evidence/1"),
-            ("do", "/remedy"),
+            ("do", "/remedy/0"),
         ] {
             if let Some(words) = text(path).filter(|words| !words.is_empty()) {
                 println!("  | {label}: {words}");

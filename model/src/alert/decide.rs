@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::due::{Effects, effects, lasts, too_old, urgency};
 use super::message::{
-    MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, lasting, one_line,
+    MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, lasting, one_line, printable,
 };
 use super::policy::{Policy, Route};
 use super::weekly::weekly;
@@ -14,6 +14,7 @@ use crate::finding::Finding;
 use crate::incident::late;
 use crate::incident::{Incident, Incidents, Number, RETURN_MS};
 use crate::rule::{self, Urgency};
+use crate::text::Text;
 
 /// An incident that has come back before is over for a chat only when it has stayed away for so long: a fault that comes and
 /// goes every few minutes is one message, not many.
@@ -296,7 +297,7 @@ impl ReceiverPlanner<'_> {
         // Without building a message: this is looked at again and again.
         let last = &thread.last;
         let is_other = last.severity != severity
-            || last.sentence != one_line(&lead.said.sentence)
+            || last.text != printable(&lead.said.text)
             || last.explains < effects.all
             || (thread.members.len() > 1 || effects.alarms > 0)
                 && last.others != self.others(&thread.members, lead);
@@ -319,10 +320,10 @@ impl ReceiverPlanner<'_> {
             .filter_map(|number| incidents.get(*number))
             .filter(|incident| incident.is_open())
             .collect();
-        let end = |kind, sentence: String| {
+        let end = |kind, text: Text| {
             let message = Message {
                 kind,
-                sentence,
+                text,
                 at_unix_ms: self.input.unix_ms,
                 quorum: self.input.quorum.to_owned(),
                 ..Message::clone(&thread.last)
@@ -344,10 +345,10 @@ impl ReceiverPlanner<'_> {
             return (!self.is_held_back(thread)).then(|| end(kind, self.resolved(&thread.last)));
         }
         if self.input.is_handed_back {
-            let sentence = format!(
-                "the collector is back and takes over this alert: {}",
-                thread.last.sentence
-            );
+            let sentence = thread
+                .last
+                .text
+                .under("the collector is back and takes over this alert");
             return Some(end(MessageKind::Closed, sentence));
         }
         let cause = open.iter().find_map(|open| open.under)?;
@@ -360,20 +361,20 @@ impl ReceiverPlanner<'_> {
             return None;
         }
         let cause = incidents.get(cause)?;
-        let sentence = format!("part of #{}: {}", cause.number, cause.said.sentence);
+        let sentence = printable(&cause.said.text).under(format!("part of #{}", cause.number));
         Some(end(MessageKind::Joined, sentence))
     }
 
     /// `switch sw-b is back after 5 min`
-    fn resolved(&self, last: &Message) -> String {
+    fn resolved(&self, last: &Message) -> Text {
         let lasted = lasting(self.input.unix_ms.saturating_sub(last.began_unix_ms));
         let incident = self.input.incidents.get(last.incident);
         match incident.map(|incident| incident.said.recovery.as_str()) {
-            Some(recovery) if !recovery.is_empty() => format!("{recovery} after {lasted}"),
+            Some(recovery) if !recovery.is_empty() => format!("{recovery} after {lasted}").into(),
             // Late history is in the past tense already.
-            _ if last.rule == late::RULE => last.sentence.clone(),
+            _ if last.rule == late::RULE => last.text.clone(),
             // The incident is forgotten, or an older version wrote it without these words.
-            _ => format!("ended after {lasted}; it was: {}", last.sentence),
+            _ => last.text.under(format!("ended after {lasted}")),
         }
     }
 
@@ -456,7 +457,7 @@ impl ReceiverPlanner<'_> {
         let alarms = under.filter(|effect| urgency(effect) == Urgency::AtOnce);
         let sentences = others
             .chain(alarms)
-            .map(|other| one_line(&other.said.sentence));
+            .map(|other| one_line(&other.said.text.attributed()));
         first_of(sentences.collect(), MAX_OTHERS)
     }
 }
@@ -466,7 +467,7 @@ fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
     let is_it = |found: &&Finding| found.rule == incident.rule && found.subject == incident.subject;
     let found = input.findings.iter().find(is_it);
     // It may have grown since it was written down.
-    let sentence = found.map_or(&incident.said.sentence, |found| &found.sentence);
+    let text = found.map_or(&incident.said.text, |found| &found.text);
     let evidence = found.map(evidence_lines).unwrap_or_default();
     // Each cluster counts its own.
     let (number, cluster) = (incident.number, input.cluster_id);
@@ -482,7 +483,7 @@ fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
         severity: incident.said.severity,
         rule: incident.rule.clone(),
         subject: one_line(&incident.subject.to_string()),
-        sentence: one_line(sentence),
+        text: printable(text),
         began_unix_ms: incident.opened_unix_ms,
         at_unix_ms: input.unix_ms,
         quorum: input.quorum.to_owned(),

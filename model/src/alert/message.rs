@@ -7,9 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::{Finding, Severity};
 use crate::incident::Number;
+use crate::text::{Text, numbered};
 
-/// What stands on a locked phone.
-pub const HEADLINE_CHARS: usize = 80;
 /// Lines of evidence in one message.
 pub const MAX_EVIDENCE: usize = 3;
 /// Of the other incidents of a group; more are counted.
@@ -75,8 +74,8 @@ pub struct Message {
     pub severity: Severity,
     pub rule: String,
     pub subject: String,
-    /// Finished, with its numbers; the same as in the terminal and on the page.
-    pub sentence: String,
+    /// The same as in the terminal and on the page.
+    pub text: Text,
     pub began_unix_ms: i64,
     /// When this became true.
     pub at_unix_ms: i64,
@@ -91,8 +90,8 @@ pub struct Message {
     pub alarms: usize,
     /// The sentences of other incidents that are told together with this one, at most [`MAX_OTHERS`] and then how many more.
     pub others: Vec<String>,
-    /// What to do; its first line is a command where there is one.
-    pub remedy: String,
+    /// What to do, step by step.
+    pub remedy: Vec<String>,
     /// Where the page of this incident is. Empty: no pages are configured.
     pub link: String,
 }
@@ -117,8 +116,17 @@ impl Message {
         }
     }
 
-    /// `CRITICAL pve: switch sw-b is down: …`; its first [`HEADLINE_CHARS`] say it.
-    pub fn headline(&self) -> String {
+    /// `CRITICAL pve: switch sw-b is down`, for chats that show a title above the rest.
+    pub fn title(&self) -> String {
+        self.labelled(&self.text.headline)
+    }
+
+    /// The title, the detail and the people in one line.
+    pub fn summary(&self) -> String {
+        self.labelled(&self.text.attributed())
+    }
+
+    fn labelled(&self, words: &str) -> String {
         let again = match self.kind {
             MessageKind::Again => "again: ",
             MessageKind::Reminder => "still: ",
@@ -129,12 +137,7 @@ impl Message {
                 ""
             }
         };
-        format!("{} {}: {again}{}", self.word(), self.cluster, self.sentence)
-    }
-
-    /// The headline within so many letters; what is cut off ends with `…`.
-    pub fn headline_within(&self, letters: usize) -> String {
-        cut(&self.headline(), letters)
+        format!("{} {}: {again}{words}", self.word(), self.cluster)
     }
 
     /// All below the headline, the most important first.
@@ -165,7 +168,7 @@ impl Message {
             if self.explains > 0 {
                 line("effects", counted(self.explains));
             }
-            line("do", self.remedy.clone());
+            line("do", numbered(&self.remedy).join("\n"));
         }
         if self.kind != MessageKind::Weekly {
             line("incident", format!("#{} {}", self.incident, self.rule));
@@ -176,7 +179,7 @@ impl Message {
 
     /// Headline and lines as plain text.
     pub fn text(&self) -> String {
-        let mut text = self.headline();
+        let mut text = self.summary();
         for line in self.lines() {
             text.push('\n');
             text.push_str(line.label);
@@ -261,4 +264,15 @@ pub(super) fn first_of(mut others: Vec<String>, most: usize) -> Vec<String> {
 /// What nodes and switches call themselves can hold anything; a message has lines of its own.
 pub(super) fn one_line(text: &str) -> String {
     text.replace(is_unprintable, " ")
+}
+
+/// Applies [`one_line`] to every part.
+pub(super) fn printable(text: &Text) -> Text {
+    let mut text = text.clone();
+    let people = text.people.iter_mut();
+    let personal = people.flat_map(|one| [&mut one.name, &mut one.reason]);
+    for part in personal.chain([&mut text.headline, &mut text.detail]) {
+        *part = one_line(part);
+    }
+    text
 }

@@ -28,8 +28,7 @@ use weekly::Week;
 pub use decide::{AlertInput, decide};
 pub use deliveries::AlertDelivery;
 pub use message::{
-    HEADLINE_CHARS, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes,
-    lasting, moment,
+    MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, lasting, moment,
 };
 pub use policy::{Grouping, Policy, Route, Times};
 pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};

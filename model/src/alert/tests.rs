@@ -99,7 +99,7 @@ impl World {
     fn findings(&self) -> Vec<Finding> {
         let of = |open: &incident::Incident| {
             let said = &open.said;
-            let found = Finding::new(said.severity, open.subject.clone(), said.sentence.clone());
+            let found = Finding::new(said.severity, open.subject.clone(), said.text.clone());
             let rule = crate::rule::named(&open.rule).unwrap().name;
             Finding { rule, ..found }
         };
@@ -210,7 +210,7 @@ impl World {
 fn said(severity: Severity, sentence: &str) -> IncidentDetails {
     IncidentDetails {
         severity,
-        sentence: sentence.to_owned(),
+        text: sentence.into(),
         recovery: String::new(),
         rests_on: BTreeSet::from([(node("pve-09"), facts::report::Family::Bonds)]),
         is_over_by_any: false,
@@ -636,7 +636,7 @@ fn a_week_ends_with_one_message_also_when_all_was_well() {
     // It begins on a Friday at eight.
     world.after(0).after(3 * DAY - 1).check(&[]);
     world.after(1).after(MIN).check(&[(MessageKind::Weekly, 0)]);
-    let sentence = |world: &World| world.owed_since.last().unwrap().message.headline();
+    let sentence = |world: &World| world.owed_since.last().unwrap().message.summary();
     expect!["WEEKLY pve: all was well for 3 days"].assert_eq(&sentence(&world));
     world.degrades(1, "pve-01");
     world.after(0);

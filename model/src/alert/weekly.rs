@@ -11,6 +11,7 @@ use super::{AlertInput, Alerts, Owed, Policy};
 use crate::finding::{Severity, Thing};
 use crate::incident::{Incident, Number};
 use crate::rule::Urgency;
+use crate::text::Text;
 
 /// It comes on Monday at this hour, by the collector's local time.
 const HOUR: i8 = 8;
@@ -73,7 +74,8 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     let new_weak_points = open()
         .filter(is_weak_point)
         .filter(|open| is_since(Some(open.opened_unix_ms)));
-    let weak_points = new_weak_points.map(|open| format!("weak point: {}", open.said.sentence));
+    let weak_points =
+        new_weak_points.map(|open| format!("weak point: {}", open.said.text.attributed()));
     let lines = input.endings.iter().cloned().chain(weak_points);
     let lines = lines.chain(quiet.iter().map(|over| short(over)));
     let lines = lines.map(|line| one_line(&line)).collect();
@@ -86,7 +88,7 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         severity: Severity::Info,
         rule: "weekly".to_owned(),
         subject: Thing::Cluster.to_string(),
-        sentence: sentence(days, week.heads.len(), quiet.len(), still_open),
+        text: text(days, week.heads.len(), quiet.len(), still_open),
         began_unix_ms: week.since_unix_ms,
         at_unix_ms: input.unix_ms,
         quorum: input.quorum.to_owned(),
@@ -94,7 +96,7 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         explains: 0,
         alarms: 0,
         others: first_of(lines, MAX_LINES),
-        remedy: String::new(),
+        remedy: Vec::new(),
         link: match page {
             "" => String::new(),
             page => format!("{page}/?cluster={}", input.cluster_id),
@@ -103,7 +105,7 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
 }
 
 /// `all was well for 7 days`, or `7 days: 2 alerts, 1 short fault that ended by itself`
-fn sentence(days: i64, alerts: usize, quiet: usize, open: usize) -> String {
+fn text(days: i64, alerts: usize, quiet: usize, open: usize) -> Text {
     let alerts = match alerts {
         0 => None,
         1 => Some("1 alert".to_owned()),
@@ -117,8 +119,8 @@ fn sentence(days: i64, alerts: usize, quiet: usize, open: usize) -> String {
     let open = (open > 0).then(|| format!("{open} still open"));
     let parts: Vec<String> = [alerts, quiet, open].into_iter().flatten().collect();
     match parts.as_slice() {
-        [] => format!("all was well for {days} days"),
-        parts => format!("{days} days: {}", parts.join(", ")),
+        [] => format!("all was well for {days} days").into(),
+        parts => Text::new(format!("{days} days"), parts.join(", ")),
     }
 }
 
@@ -128,5 +130,5 @@ fn short(over: &Incident) -> String {
         0 => String::new(),
         returns => format!(" ({} times)", returns + 1),
     };
-    format!("ended by itself: {}{times}", over.said.sentence)
+    format!("ended by itself: {}{times}", over.said.text.attributed())
 }

@@ -196,8 +196,14 @@ impl World {
     /// The same with what people read of it, a line each: for the snapshot of the rule's words, and for nothing else.
     pub fn sentences(&self, rule: &str) -> String {
         let findings = self.findings(rule).into_iter();
-        let lines = findings
-            .map(|found| format!("{} {}: {}", found.severity, found.subject, found.sentence));
+        let lines = findings.map(|found| {
+            format!(
+                "{} {}: {}",
+                found.severity,
+                found.subject,
+                found.text.attributed()
+            )
+        });
         lines.collect::<Vec<_>>().join("\n")
     }
 

@@ -19,9 +19,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
         if reason.weight != Weight::Warning && reason.weight != Weight::Blocker {
             continue;
         }
-        if let Some(acceptance) = case.accepted(&reason.key(), &reason.sentence) {
+        if let Some(acceptance) = case.accepted(&reason.key(), &reason.text.to_string()) {
             reason.weight = Weight::Note;
-            reason.sentence = format!("{}; {}", reason.sentence, acceptance.words());
+            reason.text = acceptance.annotate(reason.text.clone());
         }
     }
 }
@@ -150,7 +150,7 @@ fn standing(
             let worse = redundancy::worse(&case, found);
             for one in worse.filter(|one| RULES.contains(&one.rule)) {
                 let told = standing.entry(one.subject.clone()).or_default();
-                told.insert(one.sentence.clone());
+                told.insert(one.text.to_string());
             }
         }
         ReasonKind::NoBackupSeen => {

@@ -6,6 +6,7 @@ use super::verdict::Reason;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::request::Action;
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::tasks::Backups;
@@ -38,14 +39,16 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             continue;
         }
         let without: Vec<String> = without.iter().map(ToString::to_string).collect();
-        let sentence = format!(
-            "no vzdump backup of the last {RECENT_DAYS} days was seen for {} on {name}: {}",
-            if without.len() == 1 {
-                "one guest"
-            } else {
-                "guests"
-            },
-            without.join(", ")
+        let sentence = Text::new(
+            format!(
+                "no vzdump backup of the last {RECENT_DAYS} days was seen for {} on {name}",
+                if without.len() == 1 {
+                    "one guest"
+                } else {
+                    "guests"
+                }
+            ),
+            without.join(", "),
         );
         reasons.push(
             Reason::warning(ReasonKind::NoBackupSeen, Thing::Node(name.clone()), sentence)

@@ -10,6 +10,7 @@ use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::rule::membership::{all_have, names};
 use crate::scene::Scene;
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -116,24 +117,24 @@ impl<'a> Case<'a> {
         reason
             .found_by(found.rule)
             .seen(seen)
-            .remedy(found.remedy.clone())
-            .way_back(found.way_back.clone())
+            .remedy_in_steps(found.remedy.clone())
+            .undo(found.undo.clone())
     }
 
     /// Why what a node says of a family is no evidence: `pve-03 does not report its tasks`.
-    pub(super) fn gap(&self, node: &FreshNode<'_>, family: Family) -> String {
+    pub(super) fn gap(&self, node: &FreshNode<'_>, family: Family) -> Text {
         let (name, what) = (node.name(), called(family));
         let Some(fact) = node.fact(family) else {
             return match node.node.held(family) {
-                Some(_) => format!("{name} last reported its {what} too long ago"),
-                None => format!("{name} does not report its {what}"),
+                Some(_) => format!("{name} last reported its {what} too long ago").into(),
+                None => format!("{name} does not report its {what}").into(),
             };
         };
         let state = fact.standing();
         match state.failed {
-            Some(why) => format!("{name} cannot read its {what}: {why}"),
-            None if state.known => format!("{name} reports only a part of its {what}"),
-            None => format!("{name} does not report its {what}"),
+            Some(why) => Text::new(format!("{name} cannot read its {what}"), why),
+            None if state.known => format!("{name} reports only a part of its {what}").into(),
+            None => format!("{name} does not report its {what}").into(),
         }
     }
 

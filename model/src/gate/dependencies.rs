@@ -4,6 +4,7 @@ use super::case::Case;
 use super::verdict::Reason;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, claims, place};
 use facts::name::NodeName;
 
@@ -18,7 +19,10 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     if let Some(name) = target_of(case, &claims) {
         let subject = Thing::Qdevice;
         let runs = if place.is_some() { "runs" } else { "may run" };
-        let sentence = format!("the qdevice {runs} on {name}: its votes are lost too");
+        let sentence = Text::new(
+            format!("the qdevice {runs} on {name}"),
+            "its votes are lost too",
+        );
         reasons.push(Reason::warning(ReasonKind::QdeviceHere, subject, sentence));
     }
 }
@@ -29,15 +33,20 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
                    `on = \"external\"` (or `\"guest ID\"`, or a node's name).";
     match (target_of(case, &claims), place) {
         (Some(name), Some(_)) => {
-            let sentence = format!("this collector runs on {name}: Quorate would go down with it");
+            let sentence = Text::new(
+                format!("this collector runs on {name}"),
+                "Quorate would go down with it",
+            );
             let subject = Thing::Node(name.clone());
             Some(Reason::blocker(ReasonKind::CollectorHere, subject, sentence).remedy(format!(
                 "Move the collector or its guest off {name}, ideally to a machine outside the cluster."
             )))
         }
         (Some(name), None) => {
-            let sentence =
-                format!("this collector might run on {name}: several nodes report it or its guest");
+            let sentence = Text::new(
+                format!("this collector might run on {name}"),
+                "several nodes report it or its guest",
+            );
             let subject = Thing::Node(name.clone());
             Some(Reason::missing(ReasonKind::CollectorHere, subject, sentence).remedy(declare))
         }

@@ -8,6 +8,7 @@ use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::request::Action;
 use crate::rule::ha_view::{best, has_master};
+use crate::text::Text;
 use facts::ha::{Armed, Ha, HaNodeState, HaService, ServiceState};
 use facts::ha_config::{HaConfig, ShutdownPolicy};
 use facts::name::NodeName;
@@ -28,7 +29,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
                 let name = node.name();
                 let sentence = match is_quorate(node) {
                     true => case.gap(node, Family::Ha),
-                    false => format!("{name} reports no quorum, so its HA state can be outdated"),
+                    false => {
+                        format!("{name} reports no quorum, so its HA state can be outdated").into()
+                    }
                 };
                 reasons.push(
                     Reason::missing(ReasonKind::HaUnknown, Thing::Node(name.clone()), sentence)
@@ -93,7 +96,7 @@ fn services<'a>(
                 (Some(from), Some(to)) => format!(" from {from} to {to}"),
                 _ => String::new(),
             };
-            let sentence = format!("HA is moving {id}{way}: wait about a minute");
+            let sentence = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
             reasons.push(
                 Reason::blocker(ReasonKind::ServiceStuck, subject, sentence)
                     .seen(case.evidence(node, Family::Ha, "manager_status"))
@@ -109,14 +112,17 @@ fn services<'a>(
         if what == ServiceFate::Moves
             && let Some(why) = ha_capacity::tied(case, node, id)
         {
-            let sentence = format!(
-                "{id} cannot leave {name} ({why}), and with shutdown_policy migrate the shutdown waits for it forever"
+            let sentence = Text::new(
+                format!("{id} cannot leave {name}"),
+                format!(
+                    "{why}, and with shutdown_policy migrate the shutdown waits for it forever"
+                ),
             );
             reasons.push(
                 Reason::blocker(ReasonKind::ServiceStuck, subject, sentence)
                     .seen(case.evidence(node, Family::Guests, why))
                     .remedy(format!("Stop it first (`ha-manager set {id} --state stopped`), or remove what ties it to this node."))
-                    .way_back(format!("`ha-manager set {id} --state started`")),
+                    .undo(format!("`ha-manager set {id} --state started`")),
             );
         } else {
             let sentence = format!("{id}: HA {}", what.words(name));
@@ -142,15 +148,18 @@ fn stays(
 ) -> Option<Reason> {
     let (name, subject) = (node.name(), Thing::Service(id.to_owned()));
     if ha.is_disarmed() || ha.is_disarming() {
-        let sentence = format!("{id} goes down with {name}: HA is disarmed and does not move it");
+        let sentence = Text::new(
+            format!("{id} goes down with {name}"),
+            "HA is disarmed and does not move it",
+        );
         return Some(
             Reason::warning(ReasonKind::ServiceMoves, subject, sentence)
                 .seen(case.evidence(node, Family::Ha, "manager_status: disarm"))
                 .remedy("`ha-manager crm-command arm-ha`")
-                .way_back("`ha-manager crm-command disarm-ha freeze`"),
+                .undo("`ha-manager crm-command disarm-ha freeze`"),
         );
     }
-    let sentence = format!("{id} is in state error: HA does not move it");
+    let sentence = Text::new(format!("{id} is in state error"), "HA does not move it");
     (service.state == Some(ServiceState::Error))
         .then(|| Reason::note(ReasonKind::ServiceMoves, subject, sentence))
 }
@@ -165,7 +174,7 @@ fn in_maintenance<'a>(case: &'a Case<'_>) -> impl Iterator<Item = Reason> + 'a {
     let others =
         all.filter(|(_, node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
     others.map(|(reader, node, _)| {
-        let sentence = format!("{node} is in HA maintenance: somebody could take it down at any moment");
+        let sentence = Text::new(format!("{node} is in HA maintenance"), "somebody could take it down at any moment");
         let seen = case.node(reader).and_then(|reader| case.evidence(reader, Family::Ha, format!("{node}: maintenance")));
         Reason::warning(ReasonKind::NodeGoing, Thing::Node(node.clone()), sentence)
             .seen(seen)
@@ -210,7 +219,7 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
     } else {
         return None;
     };
-    let sentence = format!("{why}: the shutdown of {name} would hang");
+    let sentence = Text::new(why, format!("the shutdown of {name} would hang"));
     Some(
         Reason::blocker(ReasonKind::HaMaster, Thing::Node(name.clone()), sentence)
             .seen(case.evidence(node, Family::Ha, seen))
@@ -233,7 +242,10 @@ fn not_taken_up(
         is_of_all && !here.is_empty() || words.any(names)
     };
     let command = ha.commands.iter().find(concerns)?;
-    let sentence = format!("HA was just asked to `{command}` and has not begun: wait 10 s");
+    let sentence = Text::new(
+        format!("HA was just asked to `{command}` and has not begun"),
+        "wait 10 s",
+    );
     Some(
         Reason::blocker(
             ReasonKind::ServiceStuck,
@@ -251,8 +263,9 @@ fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
     if ha.armed(name) == Armed::No {
         return None;
     }
-    let sentence = format!(
-        "the watchdog of {name} could be armed: if the change cuts it off for a minute, it resets itself"
+    let sentence = Text::new(
+        format!("the watchdog of {name} could be armed"),
+        "if the change cuts it off for a minute, it resets itself",
     );
     Some(
         Reason::warning(
@@ -264,7 +277,7 @@ fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
         .remedy(format!(
             "`ha-manager crm-command node-maintenance enable {name}` moves its services away first."
         ))
-        .way_back(format!(
+        .undo(format!(
             "`ha-manager crm-command node-maintenance disable {name}`"
         )),
     )

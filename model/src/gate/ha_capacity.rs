@@ -8,6 +8,7 @@ use super::verdict::Reason;
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use facts::guests::{Guest, GuestDisk};
 use facts::ha::HaNodeState;
 use facts::ha_config::HaRuleKind;
@@ -34,7 +35,7 @@ pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: 
         let MovingService { node, service } = *one;
         match tied(case, node, service).or_else(|| beside_others(node, service)) {
             Some(why) => {
-                let sentence = format!("no other node can run {service}: {why}");
+                let sentence = Text::new(format!("no other node can run {service}"), why);
                 reasons.push(nowhere(service, sentence));
             }
             None => wanting.extend(needs(node, service).map(|bytes| (bytes, *one))),
@@ -65,19 +66,22 @@ fn too_large(service: &str, bytes: u64, most: Option<(&NodeName, u64)>) -> Reaso
         Some((name, free)) => format!("{name} has the most, {}", gib(free)),
         None => "no node that can run it reports its memory".to_owned(),
     };
-    let sentence = format!(
-        "no other node has enough free memory for {service} ({}): {least}",
-        gib(bytes)
+    let sentence = Text::new(
+        format!(
+            "no other node has enough free memory for {service} ({})",
+            gib(bytes)
+        ),
+        least,
     );
     nowhere(service, sentence)
 }
 
-fn nowhere(service: &str, sentence: String) -> Reason {
+fn nowhere(service: &str, sentence: Text) -> Reason {
     Reason::warning(ReasonKind::FitsNowhere, Thing::Service(service.to_owned()), sentence)
         .remedy(format!(
             "Free memory or remove the restriction first, or stop it meanwhile: `ha-manager set {service} --state stopped`."
         ))
-        .way_back(format!("`ha-manager set {service} --state started`"))
+        .undo(format!("`ha-manager set {service} --state started`"))
 }
 
 fn gib(bytes: u64) -> String {

@@ -6,8 +6,8 @@ use crate::kind::ReasonKind;
 use crate::lease::{Lease, LeaseState, Leases, MAX_SAID};
 use crate::recovery::{Reboot, has_rebooted, missing};
 use crate::scene::Scene;
+use crate::text::Text;
 use crate::whatif::Part;
-use facts::identity::short_name;
 use facts::name::NodeName;
 
 /// The request to give a lease back.
@@ -38,7 +38,7 @@ pub fn end(scene: &Scene<'_>, leases: &Leases, part: &Part, ending: LeaseEnding<
             let more = super::verdict::more_reasons(reasons.len() - 1);
             let sentence = format!(
                 "cannot end the maintenance of {names} yet: {}{more}",
-                first.sentence
+                first.text
             );
             Verdict::refused(&sentence, reasons)
         }
@@ -72,7 +72,7 @@ pub fn judge_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str)
         }
         Ok(Some(lease)) => match not_its_owner(lease, by) {
             None => Verdict::done(&format!("note added to maintenance {}", lease.number)),
-            Some(reason) => Verdict::refused(&reason.sentence.clone(), vec![reason]),
+            Some(reason) => Verdict::refused(&reason.text.to_string(), vec![reason]),
         },
         Ok(None) => {
             let sentence = format!("{node} is not in maintenance");
@@ -109,12 +109,14 @@ fn held_lease<'a>(
     }
     match leases.current() {
         Some(lease) if !lease.is_of(part) => {
-            let sentence = format!(
+            let headline = format!(
                 "{} is not in maintenance, only {}",
                 called(part),
-                lease.sentence()
+                lease.names()
             );
-            let reason = Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence.clone());
+            let text = lease.describe(headline, "");
+            let sentence = text.to_string();
+            let reason = Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), text);
             Err(Verdict::refused(&sentence, vec![reason]))
         }
         held => Ok(held),
@@ -127,10 +129,10 @@ fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
     if owner == by {
         return None;
     }
-    let owner = short_name(owner);
-    let sentence = format!("it belongs to {owner}, who could still be working");
+    let sentence =
+        Text::from("it belongs to somebody else, who could still be working").by([lease.owner()]);
     let remedy = format!(
-        "Ask {owner}. An operator can end it by force: `quorate maintenance break {} --reason TEXT`.",
+        "Ask its owner. An operator can end it by force: `quorate maintenance break {} --reason TEXT`.",
         lease.word()
     );
     Some(Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(remedy))

@@ -36,7 +36,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
             None
         }
         Some(lease) if case.is_holder && is_own(case, lease) => {
-            let sentence = format!("this is your own maintenance: {}", lease.details());
+            let sentence = lease.describe("this is your own maintenance".to_owned(), "");
             reasons.push(Reason::note(ReasonKind::LeaseOwn, Thing::Cluster, sentence));
             Some(NobodyElse(()))
         }
@@ -53,10 +53,9 @@ fn is_own(case: &Case<'_>, lease: &Lease) -> bool {
 }
 
 fn held(lease: &Lease) -> Reason {
-    let sentence = format!(
-        "the maintenance of {} is not finished: {}",
-        lease.names(),
-        lease.details()
+    let sentence = lease.describe(
+        format!("the maintenance of {} is not finished", lease.names()),
+        "",
     );
     Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(format!(
         "Wait until it ends; `quorate maintenance list` shows the progress. If nobody works on it any more, end it by force: \
@@ -65,11 +64,9 @@ fn held(lease: &Lease) -> Reason {
 }
 
 fn withdrawn(lease: &Lease) -> Reason {
-    let sentence = format!(
-        "the maintenance of {} is no longer safe: {}; {}",
-        lease.names(),
-        lease.words,
-        lease.details()
+    let sentence = lease.describe(
+        format!("the maintenance of {} is no longer safe", lease.names()),
+        &lease.withdrawn_because,
     );
     Reason::blocker(ReasonKind::LeaseWithdrawn, lease.subject(), sentence).remedy(format!(
         "Run `quorate maintenance end {}`, fix the problem, and begin again.",

@@ -10,6 +10,7 @@ use super::{tasks, unknown_nodes, votes};
 use crate::finding::{Finding, Thing};
 use crate::kind::ReasonKind;
 use crate::scene::Scene;
+use crate::text::Text;
 use facts::name::NodeName;
 
 /// Judges on the word of this node alone: the cluster of the scene is what it says ([`crate::cluster::Cluster::of_one`]).
@@ -41,8 +42,9 @@ pub fn check_local(
 }
 
 fn whose(node: &NodeName) -> Reason {
-    let sentence = format!(
-        "only {node} itself was asked, and it does not know if somebody works on another node"
+    let sentence = Text::new(
+        format!("only {node} itself was asked"),
+        "it does not know if somebody works on another node",
     );
     Reason::warning(ReasonKind::OwnWordAlone, Thing::Node(node.clone()), sentence).remedy(
         "Ask your colleagues, and check the other nodes. Run `quorate check` again when the collector is back.",

@@ -5,6 +5,7 @@ use super::verdict::{Reason, ReasonEvidence};
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
@@ -63,8 +64,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     match silent.as_slice() {
         [] => {}
         [one] => {
-            let sentence = format!(
-                "the agent on {one} does not report; {one} is up, but Quorate cannot check its health"
+            let sentence = Text::new(
+                format!("the agent on {one} does not report"),
+                format!("{one} is up, but Quorate cannot check its health"),
             );
             reasons.push(
                 Reason::warning(
@@ -80,7 +82,10 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         several => {
             is_known = false;
             let names: Vec<&str> = several.iter().map(|name| name.as_str()).collect();
-            let sentence = format!("{} agents are silent: {}", several.len(), names.join(", "));
+            let sentence = Text::new(
+                format!("{} agents are silent", several.len()),
+                names.join(", "),
+            );
             reasons.push(
                 Reason::missing(ReasonKind::AgentsSilent, Thing::Cluster, sentence)
                     .remedy("Run `systemctl status quorate-agent` on each of them."),
@@ -107,10 +112,14 @@ fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
 
 fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
     let sentence = match case.node(name) {
-        Some(_) => format!(
-            "no node reaches {name} over corosync's links: it is about to drop out of the cluster"
+        Some(_) => Text::new(
+            format!("no node reaches {name} over corosync's links"),
+            "it is about to drop out of the cluster",
         ),
-        None => format!("{name} is down: no node reaches it, and its agent is silent"),
+        None => Text::new(
+            format!("{name} is down"),
+            "no node reaches it, and its agent is silent",
+        ),
     };
     // Not yet `node-down`: what somebody accepts is that it stays out of the membership.
     Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), sentence).remedy(format!(
@@ -125,8 +134,10 @@ fn has_gone(case: &Case<'_>, name: &NodeName) -> bool {
 }
 
 fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence =
-        format!("{name} shut down and is not back yet; this would be the second node down");
+    let sentence = Text::new(
+        format!("{name} shut down and is not back yet"),
+        "this would be the second node down",
+    );
     let power = case.scene.cluster.nodes.get(name);
     let held = power.and_then(|node| node.held(Family::Power));
     let seen = held.map(|held| ReasonEvidence {
@@ -147,7 +158,10 @@ fn uncertain(name: &NodeName) -> Reason {
 }
 
 fn down(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence = format!("{name} is already down or cut off; this would be the second node down");
+    let sentence = Text::new(
+        format!("{name} is already down or cut off"),
+        "this would be the second node down",
+    );
     let told = case.heard.iter().filter_map(|node| {
         let words = format!("{name} is not among the members");
         node.corosync()?;
@@ -173,13 +187,19 @@ fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         PowerState::ShuttingDown => Reason::blocker(
             ReasonKind::NodeGoing,
             subject,
-            format!("{name} is shutting down; this would be the second node down"),
+            Text::new(
+                format!("{name} is shutting down"),
+                "this would be the second node down",
+            ),
         )
         .remedy(format!("Wait until {name} is back and healthy.")),
         PowerState::ShutdownScheduled => Reason::blocker(
             ReasonKind::NodeGoing,
             subject,
-            format!("a shutdown of {name} is scheduled; this would be the second node down"),
+            Text::new(
+                format!("a shutdown of {name} is scheduled"),
+                "this would be the second node down",
+            ),
         )
         .remedy(format!("`shutdown -c` on {name} cancels it.")),
         PowerState::Booting => Reason::blocker(

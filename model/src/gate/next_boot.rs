@@ -8,6 +8,7 @@ use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::rule;
 use crate::rule::prepared_network::prepared_network;
+use crate::text::Text;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
@@ -30,8 +31,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     // Those of a node that is out already: it needs no report of its own, and has no vote to lose.
     for name in case.silent_targets().filter(|name| case.is_out(name)) {
         is_any = true;
-        let sentence = format!(
-            "{name} is already out of the cluster, and does not report if it would come back"
+        let sentence = Text::new(
+            format!("{name} is already out of the cluster"),
+            "it does not report if it would come back",
         );
         reasons.push(Reason::warning(
             ReasonKind::TargetSilent,
@@ -115,9 +117,9 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
 fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let prepared = prepared_network(node).filter(|prepared| !prepared.changes.is_empty())?;
     let name = node.name();
-    let sentence = format!(
-        "this applies the pending network changes on {name}: {}",
-        prepared.changes.join("; ")
+    let sentence = Text::new(
+        format!("this applies the pending network changes on {name}"),
+        prepared.changes.join("; "),
     );
     let subject = Thing::Node(name.clone());
     let reason = if prepared.costs_a_link {
@@ -138,7 +140,7 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
                  `systemd-run --unit=network-back --on-active=3min sh -c 'cp /root/interfaces.old /etc/network/interfaces; \
                  ifreload -a'`."
             ))
-            .way_back("`systemctl stop network-back.timer` keeps the new network."),
+            .undo("`systemctl stop network-back.timer` keeps the new network."),
     )
 }
 
@@ -153,7 +155,7 @@ fn would_not(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         if !case.is_target(name) {
             continue;
         }
-        let (subject, sentence) = (found.subject.clone(), found.sentence.clone());
+        let (subject, sentence) = (found.subject.clone(), found.text.clone());
         let reason = Reason::blocker(ReasonKind::WouldNotReturn, subject, sentence);
         reasons.push(case.reason_from(reason, &found));
     }

@@ -60,7 +60,7 @@ const READ: [Family; 8] = [
 pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Reason>) {
     reasons.extend(case.heard.iter().filter_map(|node| unread(case, node)));
     for one in worse(case, found) {
-        let (subject, sentence) = (one.subject.clone(), one.sentence.clone());
+        let (subject, sentence) = (one.subject.clone(), one.text.clone());
         let reason = if RESETS.contains(&one.rule) && one.severity == Severity::Critical {
             Reason::blocker(ReasonKind::NodeGoing, subject, sentence)
         } else {

@@ -5,6 +5,7 @@ use super::verdict::Reason;
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use facts::guests::Guest;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
@@ -58,9 +59,9 @@ fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     for task in tasks.filter(minds) {
         let about = task.task.id.as_ref();
         let about = about.map_or_else(String::new, |id| format!(" of {id}"));
-        let sentence = format!(
-            "a task runs on {name}: {}{about}, since {}",
-            task.task.kind, task.task.started
+        let sentence = Text::new(
+            format!("a task runs on {name}"),
+            format!("{}{about}, since {}", task.task.kind, task.task.started),
         );
         let seen = case.evidence(
             node,
@@ -115,12 +116,17 @@ fn moving(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<R
     let reason = match task.to.as_ref().or_else(|| ha_target(node, task)) {
         Some(to) if !case.is_target(to) => return None,
         Some(to) => {
-            let sentence = format!("{about} is moving from {name} to {to}: wait about a minute");
+            let sentence = Text::new(
+                format!("{about} is moving from {name} to {to}"),
+                "wait about a minute",
+            );
             Reason::blocker(ReasonKind::TaskElsewhere, subject, sentence)
         }
         None => {
-            let sentence =
-                format!("{about} is moving away from {name}, and the task does not say where to");
+            let sentence = Text::new(
+                format!("{about} is moving away from {name}"),
+                "the task does not say where to",
+            );
             Reason::warning(ReasonKind::TaskElsewhere, subject, sentence)
         }
     };

@@ -7,6 +7,7 @@ use super::case::Case;
 use super::verdict::Reason;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use crate::whatif::{Certainty, Failure, Hypothesis, NetworkLoss, Outcome, Part, WhatIf};
 use facts::name::enumerated;
 use facts::name_list::listed;
@@ -59,10 +60,12 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     if is_kept && outcome.fencing.is_empty() {
         return None;
     }
-    let sentence = format!(
-        "{} can keep its links up and drop all traffic, for example while it boots; then: {}",
-        enumerated(switches),
-        outcome.sentence
+    let sentence = Text::new(
+        format!(
+            "{} can keep its links up and drop all traffic",
+            enumerated(switches)
+        ),
+        format!("for example while it boots; then: {}", outcome.sentence),
     );
     let remedy = "Pull its cables, or shut its ports down, before it starts again.";
     Some(Reason::warning(ReasonKind::MayBeMute, Thing::Cluster, sentence).remedy(remedy))

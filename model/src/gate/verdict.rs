@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Request, ceph, ha, leases, members, next_boot, tasks, votes};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use facts::name::NodeName;
 
 /// So long it may be acted on.
@@ -72,43 +73,43 @@ pub struct Reason {
     /// The rule that found it, where one did; its page is `docs/rules/RULE.md`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<&'static str>,
-    /// Finished, with its numbers.
-    pub sentence: String,
+    #[serde(flatten)]
+    pub text: Text,
     pub evidence: Vec<ReasonEvidence>,
-    /// What to do; empty for what needs nothing done.
-    pub remedy: String,
+    /// What to do, step by step. Empty if nothing needs to be done.
+    pub remedy: Vec<String>,
     /// How to undo that; empty where it changes nothing.
-    pub way_back: String,
+    pub undo: String,
 }
 
 impl Reason {
-    fn new(weight: Weight, kind: ReasonKind, subject: Thing, sentence: String) -> Self {
+    fn new(weight: Weight, kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
         Self {
             kind,
             weight,
             subject,
             rule: None,
-            sentence,
+            text: text.into(),
             evidence: Vec::new(),
-            remedy: String::new(),
-            way_back: String::new(),
+            remedy: Vec::new(),
+            undo: String::new(),
         }
     }
 
-    pub(super) fn note(kind: ReasonKind, subject: Thing, sentence: String) -> Self {
-        Self::new(Weight::Note, kind, subject, sentence)
+    pub(super) fn note(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Note, kind, subject, text)
     }
 
-    pub(super) fn warning(kind: ReasonKind, subject: Thing, sentence: String) -> Self {
-        Self::new(Weight::Warning, kind, subject, sentence)
+    pub(super) fn warning(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Warning, kind, subject, text)
     }
 
-    pub(super) fn missing(kind: ReasonKind, subject: Thing, sentence: String) -> Self {
-        Self::new(Weight::Missing, kind, subject, sentence)
+    pub(super) fn missing(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Missing, kind, subject, text)
     }
 
-    pub(super) fn blocker(kind: ReasonKind, subject: Thing, sentence: String) -> Self {
-        Self::new(Weight::Blocker, kind, subject, sentence)
+    pub(super) fn blocker(kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+        Self::new(Weight::Blocker, kind, subject, text)
     }
 
     /// What it is about: the same reason has the same key, whatever its numbers are.
@@ -133,12 +134,17 @@ impl Reason {
     }
 
     pub(super) fn remedy(mut self, what_to_do: impl Into<String>) -> Self {
-        self.remedy = what_to_do.into();
+        self.remedy = vec![what_to_do.into()];
         self
     }
 
-    pub(super) fn way_back(mut self, how: impl Into<String>) -> Self {
-        self.way_back = how.into();
+    pub(super) fn remedy_in_steps(mut self, steps: impl IntoIterator<Item = String>) -> Self {
+        self.remedy = steps.into_iter().collect();
+        self
+    }
+
+    pub(super) fn undo(mut self, how: impl Into<String>) -> Self {
+        self.undo = how.into();
         self
     }
 
@@ -198,6 +204,8 @@ pub struct Verdict {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub id: String,
     pub answer: Answer,
+    /// The answer in words, without its reason: `safe to reboot pve-03`.
+    pub headline: String,
     /// `GO - safe to reboot pve-03: …`
     pub sentence: String,
     /// The heaviest first.
@@ -238,11 +246,12 @@ impl Verdict {
             (Some(Weight::Warning), Some(_)) => Answer::Warn,
             (Some(Weight::Note) | None, Some(_)) => Answer::Go,
         };
-        let sentence = sentence(request, answer, votes, &reasons);
+        let text = summary(request, answer, votes, &reasons);
         Self {
             id: String::new(),
             answer,
-            sentence,
+            sentence: format!("{answer} - {text}"),
+            headline: text.headline,
             reasons,
             valid_ms: VALID_MS,
         }
@@ -253,6 +262,7 @@ impl Verdict {
         Self {
             id: String::new(),
             answer: Answer::Go,
+            headline: sentence.to_owned(),
             sentence: format!("GO - {sentence}"),
             reasons: Vec::new(),
             valid_ms: 0,
@@ -264,6 +274,7 @@ impl Verdict {
         Self {
             id: String::new(),
             answer: Answer::NoGo,
+            headline: sentence.to_owned(),
             sentence: format!("NO-GO - {sentence}"),
             reasons,
             valid_ms: 0,
@@ -273,11 +284,14 @@ impl Verdict {
     /// Who may not judge, or cannot, says UNKNOWN and why.
     pub fn unknown(kind: ReasonKind, sentence: String, remedy: String) -> Self {
         let and_then = if remedy.is_empty() { "" } else { "; " };
-        let reason = Reason::missing(kind, Thing::Cluster, sentence).remedy(remedy);
+        let summary = format!("UNKNOWN - {sentence}{and_then}{remedy}");
+        let remedy = Some(remedy).filter(|remedy| !remedy.is_empty());
+        let reason = Reason::missing(kind, Thing::Cluster, sentence).remedy_in_steps(remedy);
         Self {
             id: String::new(),
             answer: Answer::Unknown,
-            sentence: format!("UNKNOWN - {}{and_then}{}", reason.sentence, reason.remedy),
+            headline: reason.text.headline.clone(),
+            sentence: summary,
             reasons: vec![reason],
             valid_ms: 0,
         }
@@ -305,27 +319,27 @@ pub(super) fn more_reasons(count: usize) -> String {
     }
 }
 
-fn sentence(
+fn summary(
     request: &Request,
     answer: Answer,
     votes: Option<&votes::EnoughVotes>,
     reasons: &[Reason],
-) -> String {
+) -> Text {
     let command = request.command();
     let first = |weight| {
         let mut of_weight = reasons.iter().filter(|reason| reason.weight == weight);
-        let first = of_weight.next().map(|reason| reason.sentence.clone());
+        let first = of_weight.next().map(|reason| reason.text.to_string());
         let more = more_reasons(of_weight.count());
         first.map(|first| first + &more).unwrap_or_default()
     };
     let votes = || votes.map_or_else(String::new, ToString::to_string);
     match answer {
-        Answer::Go => format!("GO - safe to {command}: {}", votes()),
-        Answer::Warn => format!("WARN - risky to {command}: {}", first(Weight::Warning)),
-        Answer::NoGo => format!("NO-GO - do not {command}: {}", first(Weight::Blocker)),
-        Answer::Unknown => format!(
-            "UNKNOWN - cannot tell if it is safe to {command}: {}",
-            first(Weight::Missing)
+        Answer::Go => Text::new(format!("safe to {command}"), votes()),
+        Answer::Warn => Text::new(format!("risky to {command}"), first(Weight::Warning)),
+        Answer::NoGo => Text::new(format!("do not {command}"), first(Weight::Blocker)),
+        Answer::Unknown => Text::new(
+            format!("cannot tell if it is safe to {command}"),
+            first(Weight::Missing),
         ),
     }
 }

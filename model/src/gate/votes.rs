@@ -8,6 +8,7 @@ use super::verdict::{Reason, ReasonEvidence};
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use crate::whatif::{Certainty, Hypothesis, Outcome, Part, Partition, WhatIf};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
@@ -75,14 +76,14 @@ fn played(case: &Case<'_>, before: Option<u32>, reasons: &mut Vec<Reason>) -> Op
     let mut what_if = match WhatIf::new(scene.cluster, scene.now, scene.site, reforming_ms) {
         Ok(what_if) => what_if,
         Err(why) => {
-            reasons.push(unknown(why.to_string()));
+            reasons.push(unknown(unpredictable(&why)));
             return None;
         }
     };
     let outcome = match what_if.play(&Hypothesis::dark(case.request.parts())) {
         Ok(outcome) => outcome,
         Err(no_such) => {
-            reasons.push(unknown(no_such.to_string()));
+            reasons.push(unknown(unpredictable(&no_such)));
             return None;
         }
     };
@@ -116,12 +117,16 @@ fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
         Reason::warning(
             ReasonKind::NoMargin,
             Thing::Margin,
-            format!("{enough}; {sentence}"),
+            Text::new(sentence, enough.to_string()),
         )
     }
 }
 
-fn unknown(why: String) -> Reason {
+fn unpredictable(why: &impl fmt::Display) -> Text {
+    Text::new("the votes cannot be predicted", why.to_string())
+}
+
+fn unknown(why: impl Into<Text>) -> Reason {
     Reason::missing(ReasonKind::VotesUnknown, Thing::Cluster, why).remedy(
         "`quorate status` shows which agents report. To count the votes yourself, run `pvecm status` on a node.",
     )
@@ -153,9 +158,10 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         case.evidence(node, Family::Corosync, words)
     };
     let Some((first, says)) = told.iter().find(|(name, _)| stays(name)) else {
-        reasons.push(unknown(
-            "the votes are unknown: no other node reports that it is quorate".to_owned(),
-        ));
+        reasons.push(unknown(Text::new(
+            "the votes are unknown",
+            "no other node reports that it is quorate",
+        )));
         return None;
     };
     if let Some((other, otherwise)) = told.iter().find(|(_, other)| other != says) {
@@ -170,8 +176,10 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     }
     if let Some(other) = denies(case, &says.2) {
         let name = other.name();
-        let sentence =
-            format!("{name} says that it is not quorate, but {first} lists it as a quorate member");
+        let sentence = Text::new(
+            format!("{name} says that it is not quorate"),
+            format!("{first} lists it as a quorate member"),
+        );
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, sentence)
@@ -222,7 +230,7 @@ fn remaining_part<'a>(
         Certainty::Yes => {}
         Certainty::Unknown => {
             let why = outcome.unknown.first().unwrap_or(&largest.reason);
-            reasons.push(unknown(format!("quorum might be lost: {why}")));
+            reasons.push(unknown(Text::new("quorum might be lost", why)));
             return None;
         }
         Certainty::No => {
@@ -257,12 +265,18 @@ fn remaining_part<'a>(
             .cloned()
             .map_or(Thing::Cluster, Thing::Node);
         reasons.push(if camp.quorate == Certainty::No {
-            let sentence = format!("the {what} takes the quorum from {names}: {}", camp.reason);
+            let sentence = Text::new(
+                format!("the {what} takes the quorum from {names}"),
+                &camp.reason,
+            );
             Reason::blocker(ReasonKind::QuorumLostForSome, subject, sentence).remedy(format!(
                 "Give {names} another path first: `quorate risks` shows what it depends on."
             ))
         } else {
-            unknown(format!("{names} might lose quorum: {}", camp.reason))
+            unknown(Text::new(
+                format!("{names} might lose quorum"),
+                &camp.reason,
+            ))
         });
     }
     is_kept.then_some(*largest)
@@ -322,14 +336,17 @@ fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
             fencing.join(", ")
         )
     };
-    let sentence = format!(
-        "if it crashes, the cluster needs {} s to regroup: {who}",
-        reforming.ms / 1_000
+    let sentence = Text::new(
+        format!(
+            "if it crashes, the cluster needs {} s to regroup",
+            reforming.ms / 1_000
+        ),
+        who,
     );
     reasons.push(
         Reason::warning(ReasonKind::Reforming, Thing::Cluster, sentence).remedy(
             "`token_coefficient: 125` in the totem section of corosync.conf makes it shorter (Proxmox VE 9.1 writes it by \
              itself).",
-        ).way_back("Remove the line, and raise config_version."),
+        ).undo("Remove the line, and raise config_version."),
     );
 }

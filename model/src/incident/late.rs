@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number};
 use crate::finding::{Severity, Thing};
+use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 
@@ -97,7 +98,7 @@ impl History {
     }
 
     /// `from 10:02:11 to 10:05:40 UTC on 2026-11-21, told only now: pve-01 and pve-02 lost quorum; …`
-    pub(super) fn sentence(&self) -> String {
+    pub(super) fn text(&self) -> Text {
         let clauses = self.who.iter();
         let clauses =
             clauses.filter_map(|(what, nodes)| Some(format!("{} {}", named(nodes), words(what)?)));
@@ -108,7 +109,7 @@ impl History {
         } else {
             format!("from {first} to {last} UTC")
         };
-        format!("{when}, reported late: {}", clauses.join("; "))
+        Text::new(format!("{when}, reported late"), clauses.join("; "))
     }
 }
 
@@ -182,7 +183,7 @@ pub fn steps(
 fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
     let said = IncidentDetails {
         severity: Severity::Info,
-        sentence: "late events are arriving from the time without a connection".to_owned(),
+        text: "late events are arriving from the time without a connection".into(),
         recovery: String::new(),
         rests_on: BTreeSet::new(),
         is_over_by_any: false,
@@ -236,7 +237,7 @@ mod tests {
         let open: Vec<_> = incidents.open().collect();
         assert_eq!(open.len(), 1);
         assert_eq!(open[0].said.severity, Severity::Critical);
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01 and pve-02 lost quorum; pve-03 had a bond that lost a port"].assert_eq(&open[0].said.sentence);
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01 and pve-02 lost quorum; pve-03 had a bond that lost a port"].assert_eq(&open[0].said.text.to_string());
         let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
         assert!(lines.is_sorted(), "{lines:?}");
     }
@@ -272,6 +273,6 @@ mod tests {
         let mut incidents = Incidents::default();
         fold(&mut incidents, &steps);
         let open = incidents.open().next().unwrap();
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a bond that lost a port"].assert_eq(&open.said.sentence);
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a bond that lost a port"].assert_eq(&open.said.text.to_string());
     }
 }

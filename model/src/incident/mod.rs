@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::RememberedValue;
 use crate::finding::{Severity, Thing};
+use crate::text::Text;
 use facts::journal::Meaning;
 use facts::name::NodeName;
 use facts::report::Family;
@@ -79,7 +80,7 @@ pub enum IncidentStep {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentDetails {
     pub severity: Severity,
-    pub sentence: String,
+    pub text: Text,
     /// What is true when it is over: `switch sw-b is back`. Empty: the sentence alone.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub recovery: String,
@@ -129,6 +130,7 @@ pub struct Incident {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncidentLine {
     pub at_unix_ms: i64,
+    /// Without people: the incident itself names them.
     pub sentence: String,
 }
 
@@ -148,7 +150,7 @@ impl Incident {
     fn add_past_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
         self.history.add(node, what, at_unix_ms);
         self.said.severity = self.history.severity();
-        self.said.sentence = self.history.sentence();
+        self.said.text = self.history.text();
         self.add_line(at_unix_ms, format!("{node}: {words}"));
         let lines = self.lines.make_contiguous();
         lines.sort_by_key(|line| line.at_unix_ms);
@@ -230,10 +232,10 @@ impl Incidents {
             IncidentStep::Changed { said } => {
                 if let Some(open) = self.open.get_mut(&number) {
                     // What it rests on may have changed alone, and that is no news.
-                    let is_news = open.said.sentence != said.sentence;
+                    let is_news = open.said.text != said.text;
                     open.said = said.clone();
                     if is_news {
-                        open.add_line(at, said.sentence.clone());
+                        open.add_line(at, said.text.to_string());
                     }
                 }
             }
@@ -280,7 +282,7 @@ impl Incidents {
             lines: VecDeque::new(),
             history: late::History::default(),
         };
-        incident.add_line(at, said.sentence.clone());
+        incident.add_line(at, said.text.to_string());
         let key = (rule.to_owned(), subject.clone());
         self.numbers.insert(key, number);
         self.open.insert(number, incident);
@@ -299,7 +301,7 @@ impl Incidents {
         incident.under = None;
         incident.was_effect = false;
         incident.said = said.clone();
-        incident.add_line(at, format!("again: {}", said.sentence));
+        incident.add_line(at, format!("again: {}", said.text));
         self.open.insert(number, incident);
     }
 

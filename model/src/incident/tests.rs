@@ -206,7 +206,7 @@ fn a_collector_that_starts_anew_neither_closes_nor_doubles_an_incident() {
 fn of_many_that_are_over_those_that_may_come_back_keep_their_numbers() {
     let said = IncidentDetails {
         severity: Severity::Warning,
-        sentence: "it is wrong".to_owned(),
+        text: "it is wrong".into(),
         recovery: String::new(),
         rests_on: BTreeSet::new(),
         is_over_by_any: false,
@@ -346,7 +346,7 @@ fn what_is_over_when_another_cause_of_it_appears_was_not_of_that() {
 fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     const GUESTS: u32 = 5;
     let found = |guest| {
-        let is_lost = Finding::new(Severity::Warning, Thing::Guest(guest), "it is lost".into());
+        let is_lost = Finding::new(Severity::Warning, Thing::Guest(guest), "it is lost");
         let is_lost = is_lost.seen_in(&name("pve-01"), Family::Bonds, "down");
         Finding {
             rule: "ha-service-error",

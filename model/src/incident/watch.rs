@@ -11,6 +11,7 @@ use super::{
 };
 use crate::finding::{Finding, OF_LEASES, SETTLES_MS, Severity, Thing};
 use crate::scene::Scene;
+use crate::text::Text;
 use facts::report::Facts as _;
 
 /// How long a finding must not be there until it is over.
@@ -47,7 +48,7 @@ pub struct IncidentWatch {
     missing_ms: BTreeMap<Number, u64>,
     changed_ms: BTreeMap<Number, u64>,
     /// What the rule says now and was not written down, and since when.
-    says_ms: BTreeMap<Number, (String, u64)>,
+    says_ms: BTreeMap<Number, (Text, u64)>,
     /// Who would leave its cause, and since when.
     leaves_ms: BTreeMap<Number, u64>,
     /// How much of late history was told, and since when it is that much.
@@ -299,10 +300,10 @@ impl IncidentWatch {
         let (words, since) = self
             .says_ms
             .entry(open.number)
-            .or_insert((said.sentence.clone(), now_ms));
-        if *words != said.sentence {
+            .or_insert((said.text.clone(), now_ms));
+        if *words != said.text {
             let began = last.copied().unwrap_or(*since);
-            (*words, *since) = (said.sentence.clone(), now_ms);
+            (*words, *since) = (said.text.clone(), now_ms);
             if now_ms < began.saturating_add(CHANGES_EVERY_MS) {
                 return None;
             }
@@ -394,7 +395,7 @@ fn details(finding: &Finding) -> IncidentDetails {
     let rests_on = finding.evidence.iter();
     IncidentDetails {
         severity: finding.severity,
-        sentence: finding.sentence.clone(),
+        text: finding.text.clone(),
         recovery: finding.recovery.clone(),
         rests_on: rests_on
             .map(|evidence| (evidence.node.clone(), evidence.family))

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::clock;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::text::{Attribution, PersonAction, Text};
 
 /// The kinds of reasons that can be accepted.
 pub const KINDS: &[ReasonKind] = &[
@@ -51,20 +52,26 @@ pub struct Acceptance {
 }
 
 impl Acceptance {
-    /// `accepted until 2027-01-31 00:00 UTC by operator anna: a spare, switched off`
-    pub fn words(&self) -> String {
-        format!(
-            "accepted until {} by {}: {}",
-            clock(self.until_unix_ms),
-            short_name(&self.by),
-            self.reason
-        )
+    /// Adds to the text of a reason that it is accepted, until when and by whom.
+    pub fn annotate(&self, text: Text) -> Text {
+        let until = format!("accepted until {}", clock(self.until_unix_ms));
+        text.and(&until).by([Attribution {
+            action: PersonAction::Accepted,
+            name: self.by.clone(),
+            reason: self.reason.clone(),
+        }])
     }
 
     /// `node-down of pve-08 is accepted until …`
     pub fn sentence(&self) -> String {
         let Self { kind, subject, .. } = self;
-        format!("{} of {subject} is {}", kind.name(), self.words())
+        format!(
+            "{} of {subject} is accepted until {} by {}: {}",
+            kind.name(),
+            clock(self.until_unix_ms),
+            short_name(&self.by),
+            self.reason
+        )
     }
 }
 

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::request::{Action, Request};
+use crate::text::{Attribution, PersonAction, Text};
 use crate::whatif::Part;
 use accepted::{Acceptance, Acceptances};
 use facts::identity::short_name;
@@ -208,8 +209,12 @@ pub struct Lease {
     /// Since when it has been in that state.
     pub since_unix_ms: i64,
     pub is_overdue: bool,
-    /// Why it was withdrawn, ended or broken; before that, what its owner said last.
+    /// The latest remark, for the list of leases: the owner's note, or why it was withdrawn, ended or broken.
+    /// It can name people, so it must not become part of a [`Text`].
     pub words: String,
+    /// Empty if it was never withdrawn.
+    pub withdrawn_because: String,
+    pub broken_by: Option<Attribution>,
     /// How often its owner said something.
     #[serde(default)]
     pub times_said: u32,
@@ -300,10 +305,18 @@ impl Lease {
         };
         (self.state, self.since_unix_ms) = (state, at_unix_ms);
         match step {
-            LeaseStep::Withdrawn { why } => self.words.clone_from(why),
+            LeaseStep::Withdrawn { why } => {
+                self.words.clone_from(why);
+                self.withdrawn_because.clone_from(why);
+            }
             LeaseStep::Ended { words, .. } => self.words.clone_from(words),
             LeaseStep::Broken { by, reason } => {
                 self.words = format!("ended by force by {}: {reason}", short_name(by));
+                self.broken_by = Some(Attribution {
+                    action: PersonAction::Broke,
+                    name: by.clone(),
+                    reason: reason.clone(),
+                });
             }
             _ => {}
         }
@@ -345,13 +358,27 @@ impl Lease {
         }
     }
 
-    /// `pve-02: ` and the details.
+    /// `pve-02: reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC; begun by anna (new kernel)`
     pub fn sentence(&self) -> String {
-        format!("{}: {}", self.names(), self.details())
+        self.describe(self.names(), "").attributed()
     }
 
-    /// `reserved for a reboot by anna (new kernel), planned 2026-11-21 14:02 to 15:02 UTC`
-    pub(crate) fn details(&self) -> String {
+    /// A text about this lease. Its detail is `cause`, which can be empty, and then the plan.
+    pub(crate) fn describe(&self, headline: String, cause: &str) -> Text {
+        let text = Text::new(headline, cause).and(&self.plan());
+        text.by([self.owner()]).by(self.broken_by.clone())
+    }
+
+    pub(crate) fn owner(&self) -> Attribution {
+        Attribution {
+            action: PersonAction::Began,
+            name: self.grant.owner.clone(),
+            reason: self.grant.reason.clone(),
+        }
+    }
+
+    /// `reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC`
+    fn plan(&self) -> String {
         // The first word of a verdict is its answer.
         let overrode = self.grant.overrode.as_deref();
         let answer = overrode.and_then(|verdict| verdict.split(' ').next());
@@ -364,16 +391,10 @@ impl Lease {
             Action::Network => " for a network change",
         };
         format!(
-            "reserved{work} by {}{despite}, planned {}",
-            owner_and_reason(&self.grant.owner, &self.grant.reason),
+            "reserved{work}{despite}, planned {}",
             period(self.began_unix_ms, self.until_unix_ms()),
         )
     }
-}
-
-/// `anna (new kernel)`: the personal part of a lease's sentences, which a wall screen hides.
-pub fn owner_and_reason(owner: &str, reason: &str) -> String {
-    format!("{} ({reason})", short_name(owner))
 }
 
 /// `2026-11-21 14:02 to 15:02 UTC`; the second date only if it is another one.
@@ -448,6 +469,8 @@ impl Leases {
                     since_unix_ms: at,
                     is_overdue: false,
                     words: String::new(),
+                    withdrawn_because: String::new(),
+                    broken_by: None,
                     times_said: 0,
                 });
             }
@@ -476,57 +499,4 @@ impl Leases {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::testing::granted;
-    use super::*;
-    use crate::cluster::testing::{World, name};
-
-    /// A wall screen hides people by replacing that part.
-    #[test]
-    fn rules_and_verdicts_name_owner_and_reason_only_together() {
-        let (by, why) = ("ben".to_owned(), "why".to_owned());
-        let broken = LeaseStep::Broken {
-            by,
-            reason: why.clone(),
-        };
-        for step in [
-            LeaseStep::Departed,
-            LeaseStep::Overdue,
-            LeaseStep::Withdrawn { why },
-            broken,
-        ] {
-            let mut world = World::with_nodes(3);
-            let mut first = granted(&world, 1, "pve-02");
-            let LeaseStep::Granted(grant) = &mut first.step else {
-                panic!("it is a grant");
-            };
-            grant.owner = "quorate://all/operator/anna".to_owned();
-            grant.reason = "private".to_owned();
-            grant.overrode = Some("NO-GO".to_owned());
-            let personal = owner_and_reason(&grant.owner, &grant.reason);
-            let mut leases = Leases::default();
-            leases.fold(&first);
-            leases.fold(&LeaseTransition { step, ..first });
-            world.leases = Some(leases);
-            let found = crate::rule::findings(&world.scene());
-            let request = Request::of_nodes([name("pve-01")], Action::Reboot);
-            let verdict = crate::gate::check(&world.scene(), &found, &request);
-            let shown = format!("{found:?} {verdict:?}");
-            assert!(shown.contains(&personal), "{shown}");
-            let rest = shown.replace(&personal, "");
-            assert!(
-                !rest.contains("anna") && !rest.contains("private"),
-                "{rest}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_period_over_midnight_has_both_dates() {
-        assert_eq!(period(0, 3_600_000), "1970-01-01 00:00 to 01:00 UTC");
-        assert_eq!(
-            period(0, 86_400_000),
-            "1970-01-01 00:00 to 1970-01-02 00:00 UTC"
-        );
-    }
-}
+mod tests;

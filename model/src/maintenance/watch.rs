@@ -160,7 +160,7 @@ impl LeaseWatch {
         let other = reasons.find(|reason| {
             reason.is_about_others(&request) && !lease.grant.stood_against.contains(&reason.key())
         });
-        let Some(why) = other.map(|reason| reason.sentence.clone()) else {
+        let Some(why) = other.map(|reason| reason.text.to_string()) else {
             self.against_ms = None;
             return None;
         };
@@ -232,7 +232,7 @@ fn is_there(one: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bo
             };
             let is_seen = node.is_none_or(|node| scene.node(node).is_some());
             let mut told = found.iter().filter(|found| found.subject == *subject);
-            let is_told = told.any(|found| one.told.contains(&found.sentence));
+            let is_told = told.any(|found| one.told.contains(&found.text.to_string()));
             (is_seen || is_told).then_some(is_told)
         }
         _ => None,

@@ -3,6 +3,7 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 
@@ -21,12 +22,14 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let sentence = format!(
-        "{} of {} of {name} {} not in the aggregator that carries the traffic, though up and answered by the same \
-         switch",
-        lacp::names(&outside),
-        bond.name,
-        if outside.len() == 1 { "is" } else { "are" },
+    let sentence = Text::new(
+        format!(
+            "{} of {} of {name} {} not in the active aggregator",
+            lacp::names(&outside),
+            bond.name,
+            if outside.len() == 1 { "is" } else { "are" }
+        ),
+        "up and answered by the same switch, but without traffic",
     );
     let mut found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
         .is_loss_of(lacp::things(name, &outside))
@@ -34,7 +37,7 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
             "Check the switch: the ports of {} must be in the same LACP group there, with the same key.",
             bond.name
         ))
-        .way_back("Put the switch ports back into their old groups.");
+        .undo("Put the switch ports back into their old groups.");
     for port in lacp::up(bond) {
         let id = port
             .aggregator_id

@@ -3,6 +3,7 @@
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::{Bond, BondPort, MiiStatus};
 use facts::report::{Facts as _, Family};
 
@@ -24,12 +25,17 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     }
     let name = node.name();
     let names: Vec<&str> = down.iter().map(|port| port.name.as_str()).collect();
-    let sentence = format!(
-        "{} of {name} runs on {left} of {} ports: {} {} down",
-        bond.name,
-        bond.slaves.len(),
-        names.join(", "),
-        if down.len() == 1 { "is" } else { "are" },
+    let sentence = Text::new(
+        format!(
+            "{} of {name} runs on {left} of {} ports",
+            bond.name,
+            bond.slaves.len()
+        ),
+        format!(
+            "{} {} down",
+            names.join(", "),
+            if down.len() == 1 { "is" } else { "are" }
+        ),
     );
     let lost = down
         .iter()

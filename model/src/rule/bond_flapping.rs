@@ -3,6 +3,7 @@
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
@@ -19,10 +20,12 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
         return changes_over(node, bond, tuned);
     };
     let name = node.name();
-    let sentence = format!(
-        "{} of {name} flaps: its link changed {times} within {} minutes, cutting its traffic each time",
-        bond.name,
-        tuned.flap_window_s() / 60
+    let sentence = Text::new(
+        format!("{} of {name} flaps", bond.name),
+        format!(
+            "its link changed {times} within {} minutes, cutting its traffic each time",
+            tuned.flap_window_s() / 60
+        ),
     );
     let links = node.links().into_iter().flatten();
     let ports = links.filter(|port| port.master.as_ref() == Some(&bond.name));
@@ -66,10 +69,13 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         .filter(is_flapping)
         .map(|port| Thing::Iface(name.clone(), port.name.clone()))
         .collect();
-    let sentence = format!(
-        "{} of {name} changed its active port {times} times within {} minutes: packets are lost each time",
-        bond.name,
-        tuned.flap_window_s() / 60
+    let sentence = Text::new(
+        format!(
+            "{} of {name} changed its active port {times} times within {} minutes",
+            bond.name,
+            tuned.flap_window_s() / 60
+        ),
+        "packets are lost each time",
     );
     let subject = Thing::Iface(name.clone(), bond.name.clone());
     // A port that flaps is why.

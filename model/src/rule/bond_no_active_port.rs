@@ -5,6 +5,7 @@
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::{Bond, MiiStatus};
 use facts::report::{Facts as _, Family};
 
@@ -25,17 +26,17 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let name = node.name();
     let subject = Thing::Iface(name.clone(), bond.name.clone());
     let sentence = match bond.slaves.len() {
-        0 => format!(
-            "{} of {name} has no port at all: no traffic passes",
-            bond.name
+        0 => Text::new(
+            format!("{} of {name} has no port at all", bond.name),
+            "no traffic passes",
         ),
-        1 => format!(
-            "the only port of {} of {name} is down: no traffic passes",
-            bond.name
+        1 => Text::new(
+            format!("the only port of {} of {name} is down", bond.name),
+            "no traffic passes",
         ),
-        ports => format!(
-            "all {ports} ports of {} of {name} are down: no traffic passes",
-            bond.name
+        ports => Text::new(
+            format!("all {ports} ports of {} of {name} are down", bond.name),
+            "no traffic passes",
         ),
     };
     let ports = bond

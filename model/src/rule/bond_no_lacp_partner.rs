@@ -4,6 +4,7 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
 
@@ -45,14 +46,16 @@ fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
 fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     let name = node.name();
     let sentence = match up {
-        [_] => format!(
-            "the switch does not answer LACP on {} of {name}: its one working port is not aggregated",
-            bond.name
+        [_] => Text::new(
+            format!("the switch does not answer LACP on {} of {name}", bond.name),
+            "its one working port is not aggregated",
         ),
-        _ => format!(
-            "the switch does not answer LACP on {} of {name}: of its {} ports that are up only one carries traffic",
-            bond.name,
-            up.len()
+        _ => Text::new(
+            format!("the switch does not answer LACP on {} of {name}", bond.name),
+            format!(
+                "of its {} ports that are up only one carries traffic",
+                up.len()
+            ),
         ),
     };
     let ports = lacp::things(name, up);
@@ -69,7 +72,7 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
         lacp::names(up),
         bond.name
     ))
-    .way_back("Take the switch ports out of the group again.");
+    .undo("Take the switch ports out of the group again.");
     found.seen_in(
         name,
         Family::Bonds,
@@ -79,10 +82,12 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
 
 fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
     let (name, port) = (node.name(), &port.name);
-    let sentence = format!(
-        "the switch does not answer LACP on {port} of {name}, though its link is up; other ports of {} are \
-         answered, so {port} carries nothing",
-        bond.name
+    let sentence = Text::new(
+        format!("the switch does not answer LACP on {port} of {name}"),
+        format!(
+            "its link is up, and other ports of {} are answered, so {port} carries nothing",
+            bond.name
+        ),
     );
     let thing = Thing::Iface(name.clone(), port.clone());
     Finding::new(Severity::Warning, thing.clone(), sentence)
@@ -92,7 +97,7 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
             "Check the switch port of {port}: it must be in the same LACP group as the other ports of {}, and the cable in the right port.",
             bond.name
         ))
-        .way_back("Take the switch port out of the group again.")
+        .undo("Take the switch port out of the group again.")
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 
@@ -18,10 +19,13 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let sentence = format!(
-        "{} of {name} does not monitor its {} ports (miimon 0, no ARP targets): a dead port stays in use",
-        bond.name,
-        bond.slaves.len()
+    let sentence = Text::new(
+        format!(
+            "{} of {name} does not monitor its {} ports",
+            bond.name,
+            bond.slaves.len()
+        ),
+        "a dead port stays in use (miimon 0, no ARP targets)",
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
         .seen_in(name, Family::Bonds, format!("{}: MII Polling Interval (ms): 0", bond.name))
@@ -30,7 +34,7 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
              apply it in a separate maintenance.",
             bond.name
         ))
-        .way_back("Remove the line.");
+        .undo("Remove the line.");
     Some(found)
 }
 

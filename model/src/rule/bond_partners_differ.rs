@@ -4,6 +4,7 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
 
@@ -24,11 +25,16 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let said = partners
         .iter()
         .map(|(partner, ports)| format!("{} {partner}", lacp::names(ports)));
-    let sentence = format!(
-        "the ports of {} of {name} hear {} different LACP systems ({}): only one of them carries traffic",
-        bond.name,
-        partners.len(),
-        said.collect::<Vec<_>>().join("; "),
+    let sentence = Text::new(
+        format!(
+            "the ports of {} of {name} hear {} different LACP systems",
+            bond.name,
+            partners.len()
+        ),
+        format!(
+            "only one of them carries traffic ({})",
+            said.collect::<Vec<_>>().join("; ")
+        ),
     );
     let subject = Thing::Iface(name.clone(), bond.name.clone());
     let idle = lacp::things(name, &lacp::outside(bond));

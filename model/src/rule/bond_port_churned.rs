@@ -5,6 +5,7 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::{Bond, BondPort, Churn, is_passing};
 use facts::report::{Facts as _, Family};
 
@@ -28,10 +29,12 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     }
     let (whose, state) = bad_state(node, port)?;
     let (name, port) = (node.name(), &port.name);
-    let sentence = format!(
-        "{port} of {} of {name} cannot agree with its LACP partner: it is churned, and {whose} port state is {state} \
-         (63 or 61 is good)",
-        bond.name
+    let sentence = Text::new(
+        format!(
+            "{port} of {} of {name} cannot agree with its LACP partner",
+            bond.name
+        ),
+        format!("it is churned, and {whose} port state is {state} (63 or 61 is good)"),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
         .seen_in(name, Family::Bonds, format!("{port}: churned, {whose} port state {state}"))

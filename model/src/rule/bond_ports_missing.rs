@@ -4,6 +4,7 @@
 use super::{NodeThresholds, configured, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::Bond;
 use facts::interfaces::ConfBond;
 use facts::link::Link;
@@ -62,12 +63,17 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
         (None, 1) => format!("; no interface is called {first}"),
         (None, _) | (Some(_), _) => String::new(),
     };
-    let sentence = format!(
-        "{} of {name} has {} of the {count} configured ports: {} {} missing{why}",
-        bond.name,
-        count - missing.len(),
-        names.join(", "),
-        if missing.len() == 1 { "is" } else { "are" },
+    let sentence = Text::new(
+        format!(
+            "{} of {name} has {} of the {count} configured ports",
+            bond.name,
+            count - missing.len()
+        ),
+        format!(
+            "{} {} missing{why}",
+            names.join(", "),
+            if missing.len() == 1 { "is" } else { "are" }
+        ),
     );
     let things = missing.iter().filter_map(|(named, link)| {
         let iface = link.map_or_else(
@@ -106,10 +112,13 @@ fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let sentence = format!(
-        "{} of {name} has {has} {}; it had {had} before",
-        bond.name,
-        if has == 1 { "port" } else { "ports" }
+    let sentence = Text::new(
+        format!(
+            "{} of {name} has {has} {}",
+            bond.name,
+            if has == 1 { "port" } else { "ports" }
+        ),
+        format!("it had {had} before"),
     );
     let recall = RememberedValue::Ports {
         bond: bond.name.clone(),
@@ -118,7 +127,7 @@ fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     Some(finding(node, bond, sentence).recalls(name, recall))
 }
 
-fn finding(node: &FreshNode<'_>, bond: &Bond, sentence: String) -> Finding {
+fn finding(node: &FreshNode<'_>, bond: &Bond, sentence: Text) -> Finding {
     let name = node.name();
     let ports: Vec<_> = bond.slaves.iter().collect();
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)

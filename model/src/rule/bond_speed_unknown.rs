@@ -4,6 +4,7 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
 
@@ -55,9 +56,9 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         (None, None) => return None,
     };
     let (name, port) = (node.name(), &port.name);
-    let sentence = format!(
-        "{port} of {} of {name} is up at unknown speed; {why}",
-        bond.name
+    let sentence = Text::new(
+        format!("{port} of {} of {name} is up at unknown speed", bond.name),
+        why,
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
         .seen_in(name, Family::Bonds, format!("{port}: Speed: Unknown"))
@@ -67,7 +68,7 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
              put it in again while the other ports of {} are up: `ip link set {port} down`, then `up`.",
             bond.name
         ))
-        .way_back(format!("`ip link set {port} up` on {name}."));
+        .undo(format!("`ip link set {port} up` on {name}."));
     Some(found)
 }
 

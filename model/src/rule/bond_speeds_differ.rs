@@ -4,6 +4,7 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::{Bond, BondPort, Duplex};
 use facts::report::{Facts as _, Family};
 
@@ -30,10 +31,12 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     } else {
         "traffic on the slower port is slow"
     };
-    let sentence = format!(
-        "the ports of {} of {name} differ in speed or duplex: {}; {result}",
-        bond.name,
-        ports.join(", ")
+    let sentence = Text::new(
+        format!(
+            "the ports of {} of {name} differ in speed or duplex",
+            bond.name
+        ),
+        format!("{}; {result}", ports.join(", ")),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
         .is_loss_of(lacp::things(name, &lesser))
@@ -41,7 +44,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",
             lacp::names(&lesser)
         ))
-        .way_back("Put the old cable back, or restore the switch port's settings.");
+        .undo("Put the old cable back, or restore the switch port's settings.");
     Some(ports.into_iter().fold(found, |found, words| {
         found.seen_in(name, Family::Bonds, words)
     }))

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{Scene, configured, peers};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -63,8 +64,10 @@ fn knows(node: &FreshNode<'_>, bridge: &str) -> bool {
 }
 
 fn not_made(node: &NodeName, bridge: &IfaceName) -> Finding {
-    let sentence =
-        format!("{bridge} is configured on {node} but missing: guests that need it cannot start");
+    let sentence = Text::new(
+        format!("{bridge} is configured on {node} but missing"),
+        "guests that need it cannot start",
+    );
     Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
         .seen_in(node, Family::Interfaces, format!("iface {bridge}"))
         .seen_in(node, Family::Links, format!("no interface is called {bridge}"))
@@ -75,9 +78,12 @@ fn not_made(node: &NodeName, bridge: &IfaceName) -> Finding {
 }
 
 fn elsewhere(node: &NodeName, bridge: &IfaceName, have: &[&NodeName], of: usize) -> Finding {
-    let sentence = format!(
-        "{node} has no {bridge}, which {} of {of} nodes have: guests that need it cannot move there",
-        have.len()
+    let sentence = Text::new(
+        format!(
+            "{node} has no {bridge}, which {} of {of} nodes have",
+            have.len()
+        ),
+        "guests that need it cannot move there",
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
         .seen_in(node, Family::Interfaces, format!("no iface {bridge}"))
@@ -86,7 +92,7 @@ fn elsewhere(node: &NodeName, bridge: &IfaceName, have: &[&NodeName], of: usize)
             "Compare /etc/network/interfaces of {node} with a peer's. For an SDN vnet, apply the SDN configuration and \
              check the nodes of its zone. Check with `ifreload -a -s`."
         ))
-        .way_back(format!("Take `iface {bridge}` out again."));
+        .undo(format!("Take `iface {bridge}` out again."));
     have.iter().fold(found, |found, peer| {
         found.seen_in(peer, Family::Links, format!("{bridge} is there"))
     })

@@ -7,6 +7,7 @@ use super::Scene;
 use super::peers::{self, Majority};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -44,16 +45,19 @@ fn finding(
     agreed: &Majority<bool>,
     nodes: &[(&NodeName, bool)],
 ) -> Finding {
-    let sentence = format!(
-        "{bridge} of {node} is not VLAN-aware, unlike on {} of {} other nodes: guests' trunks do not work there",
-        agreed.agree, agreed.of
+    let sentence = Text::new(
+        format!(
+            "{bridge} of {node} is not VLAN-aware, unlike on {} of {} other nodes",
+            agreed.agree, agreed.of
+        ),
+        "guests' trunks do not work there",
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
         .remedy(format!(
             "Write `bridge-vlan-aware yes` and `bridge-vids 2-4094` below `iface {bridge}` in /etc/network/interfaces \
              of {node}; check with `ifreload -a -s` and apply it in a separate maintenance."
         ))
-        .way_back("Take the two lines out again.");
+        .undo("Take the two lines out again.");
     let words = |is_aware| {
         format!(
             "{bridge}: vlan_filtering {}",

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{Scene, configured, peers, stack, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bridge::Bridge;
 use facts::interfaces::ConfBridge;
 use facts::name::{IfaceName, NodeName};
@@ -86,11 +87,11 @@ fn missing(
     let result = if has_way_out {
         ""
     } else {
-        ": the bridge has no uplink"
+        ", so the bridge has no uplink"
     };
-    let sentence = format!(
-        "{name} of {owner} lacks a configured port, {} is {why}{result}",
-        missing.join(", ")
+    let sentence = Text::new(
+        format!("{name} of {owner} lacks a configured port"),
+        format!("{} is {why}{result}", missing.join(", ")),
     );
     let found = finding(node, name, sentence, has_way_out).seen_in(
         owner,
@@ -106,18 +107,13 @@ fn alone(node: &FreshNode<'_>, bridge: &IfaceName, have: &[&NodeName]) -> Findin
         node.name(),
         have.len()
     );
-    let found = finding(node, bridge, sentence, false);
+    let found = finding(node, bridge, sentence.into(), false);
     have.iter().fold(found, |found, peer| {
         found.seen_in(peer, Family::Bridges, format!("{bridge} has an uplink"))
     })
 }
 
-fn finding(
-    node: &FreshNode<'_>,
-    bridge: &IfaceName,
-    sentence: String,
-    has_way_out: bool,
-) -> Finding {
+fn finding(node: &FreshNode<'_>, bridge: &IfaceName, sentence: Text, has_way_out: bool) -> Finding {
     let name = node.name();
     let severity = if has_way_out {
         Severity::Warning
@@ -143,7 +139,7 @@ fn finding(
              /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a \
              -s`."
         ))
-        .way_back("Restore the old `bridge-ports` line.");
+        .undo("Restore the old `bridge-ports` line.");
     if has_way_out {
         found
     } else {
@@ -211,7 +207,7 @@ mod tests {
         world.edit("pve-03", rename);
         expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port, eno3 is not there: the bridge has no uplink"].assert_eq(&world.sentences(RULE));
         let found = crate::rule::named(RULE).unwrap().evaluate(&world.scene());
-        expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy);
+        expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
         assert!(
             found[0]
                 .takes

@@ -5,6 +5,7 @@ use super::node_silent::{SETTLES_MS, is_silent};
 use crate::cluster::Node;
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::text::Text;
 use facts::report::Family;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -17,9 +18,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if is_alone || !expected.iter().all(|node| is_silent(scene, node)) {
         return Vec::new();
     }
-    let sentence = format!(
-        "Quorate sees no node: none of {} agents reaches the collector",
-        expected.len()
+    let sentence = Text::new(
+        "Quorate sees no node",
+        format!("none of {} agents reaches the collector", expected.len()),
     );
     let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
         .recovers_as("the cluster is watched again")

@@ -6,6 +6,7 @@ use super::NodeThresholds;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -14,9 +15,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let name = node.name();
-    let sentence = format!(
-        "corosync on {name} uses a different address than corosync.conf: {}",
-        listed(&differ)
+    let sentence = Text::new(
+        format!("corosync on {name} uses a different address than corosync.conf"),
+        listed(&differ),
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Corosync, listed(&differ))
@@ -25,7 +26,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "Corosync needs a restart to change an address. When `quorate check {name}` says GO, move its HA guests \
              away, then run `systemctl restart corosync` there. One node at a time."
         ))
-        .way_back("Put the old address back into /etc/pve/corosync.conf and raise config_version.");
+        .undo("Put the old address back into /etc/pve/corosync.conf and raise config_version.");
     vec![found]
 }
 

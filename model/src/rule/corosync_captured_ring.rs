@@ -10,6 +10,7 @@ use super::NodeThresholds;
 use super::membership::{between, listed};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::{Address, Link};
 use facts::name::LinkNumber;
 use facts::report::{Facts as _, Family};
@@ -27,9 +28,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     });
     paths.retain(|path| matches!(path, Thing::Knet { link, .. } if links.contains(link)));
     let name = node.name();
-    let sentence = format!(
-        "on {name} corosync traffic can take the wrong interface: {}",
-        listed(&captured)
+    let sentence = Text::new(
+        format!("on {name} corosync traffic can take the wrong interface"),
+        listed(&captured),
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
         .takes(paths)
@@ -39,7 +40,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "`ip route get PEER` on {name} shows where packets to a peer go. Take the route or the address off the other \
              interface, or give the VPN another network."
         ))
-        .way_back("Add the address or route again (`ip address add`, `ip route add`).");
+        .undo("Add the address or route again (`ip address add`, `ip route add`).");
     vec![found]
 }
 

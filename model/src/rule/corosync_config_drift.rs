@@ -6,6 +6,7 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
 use facts::report::{Facts as _, Family};
 
@@ -67,9 +68,9 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
     if reasons.is_empty() {
         return None;
     }
-    let sentence = format!(
-        "corosync.conf of {name} has drifted: {}",
-        reasons.join("; ")
+    let sentence = Text::new(
+        format!("corosync.conf of {name} has drifted"),
+        reasons.join("; "),
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
         .settles_in(SETTLES_MS)
@@ -78,7 +79,7 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
             "On {name}: `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`. With quorum pmxcfs writes the second from \
              the first by itself when config_version rises; else copy it, then `corosync-cfgtool -R`."
         ))
-        .way_back("Keep a copy of both files before (`cp -a FILE FILE.before`), and put it back.");
+        .undo("Keep a copy of both files before (`cp -a FILE FILE.before`), and put it back.");
     Some(found)
 }
 

@@ -4,6 +4,7 @@ use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::Family;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -24,13 +25,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let half = votes / 2;
-    let sentence = format!(
-        "{votes} votes and no qdevice: if the network splits {half} to {half}, both halves lose quorum"
+    let sentence = Text::new(
+        format!("{votes} votes and no qdevice"),
+        format!("if the network splits {half} to {half}, both halves lose quorum"),
     );
     let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
         .seen_in(node, Family::CorosyncConf, format!("{} nodes, no quorum.device", conf.nodes.len()))
         .remedy("A qdevice outside the cluster decides between two halves: `pvecm qdevice setup ADDRESS`.")
-        .way_back("`pvecm qdevice remove`");
+        .undo("`pvecm qdevice remove`");
     vec![found]
 }
 

@@ -5,6 +5,7 @@ use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -34,8 +35,12 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if expected >= listed {
         return Vec::new();
     }
-    let sentence = format!(
-        "expected votes were lowered by hand: {node} expects {expected} of {listed}, so two parts of the cluster could both be quorate"
+    let sentence = Text::new(
+        "expected votes were lowered by hand",
+        format!(
+            "{node} expects {expected} of {listed}, so two parts of the cluster could \
+             both be quorate"
+        ),
     );
     let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
         .seen_in(
@@ -46,7 +51,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .remedy(format!(
             "Run `pvecm expected {listed}` on a node once the others are back. Earlier, it can cost quorum."
         ))
-        .way_back(format!("`pvecm expected {expected}`"));
+        .undo(format!("`pvecm expected {expected}`"));
     vec![found]
 }
 

@@ -6,6 +6,7 @@ use super::Scene;
 use super::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::{Facts, Family};
 
 /// It is sampled twice a minute, and a node that is busy for a moment is no slow network.
@@ -53,7 +54,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let worst = pairs.iter().filter_map(|pair| told.get(*pair)).max().copied().unwrap_or_default();
         let is_critical = worst >= u64::from(scene.thresholds.latency_critical_us);
         let severity = if is_critical { Severity::Critical } else { Severity::Warning };
-        let sentence = format!("{what}: {}.{} ms on average", worst / 1_000, worst % 1_000 / 100);
+        let sentence = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
         let found = Finding::new(severity, subject, sentence)
             .settles_in(SETTLES_MS)
             .is_loss_of(pairs.iter().map(|pair| pair.thing()))

@@ -9,6 +9,7 @@ use super::membership::{
 };
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use crate::topology::dark_ports;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
@@ -105,21 +106,15 @@ fn finding(
         // It has a rule of its own.
         FaultGroup::Network(_) => return None,
         FaultGroup::Node(node, links) => {
-            let mut dark_ports = BTreeSet::new();
-            let part = |link: &LinkNumber| {
-                let Some(DarkLink { ports, is_news }) = dark.get(&(&node, *link)) else {
-                    return format!("corosync link {link} of {node} is down");
-                };
-                if *is_news {
-                    settles_ms = 0;
-                }
-                dark_ports.extend(ports);
-                format!(
-                    "{} of {node} lost carrier, so its corosync link {link} is down",
-                    listed(ports)
-                )
-            };
-            let parts: Vec<String> = links.keys().map(part).collect();
+            let dark: Vec<&DarkLink> = links
+                .keys()
+                .filter_map(|link| dark.get(&(&node, *link)))
+                .collect();
+            if dark.iter().any(|link| link.is_news) {
+                settles_ms = 0;
+            }
+            let dark_ports: BTreeSet<_> = dark.iter().flat_map(|link| &link.ports).collect();
+            let sentence = links_down(&node, &Vec::from_iter(links.keys().copied()), &dark_ports);
             if !dark_ports.is_empty() {
                 remedy = format!(
                     "Check the cable and the switch port of {} on {node}.",
@@ -127,19 +122,19 @@ fn finding(
                 );
             }
             let about = things_of(&node, &links);
-            (Thing::Node(node), parts.join("; "), about)
+            (Thing::Node(node), sentence, about)
         }
         FaultGroup::Part(link, pairs) => {
             let all = known.iter().filter(|pair| pair.link == link).count();
-            let sentence = format!(
-                "corosync network {link} is down between {} of {all} pairs of nodes: {}",
-                pairs.len(),
-                listed(
-                    pairs
-                        .iter()
-                        .take(3)
-                        .map(|pair| format!("{} and {}", pair.one, pair.other))
-                ),
+            let headline = format!(
+                "corosync network {link} is down between {} of {all} pairs of nodes",
+                pairs.len()
+            );
+            let first = listed(
+                pairs
+                    .iter()
+                    .take(3)
+                    .map(|pair| format!("{} and {}", pair.one, pair.other)),
             );
             let more = if pairs.len() > 3 {
                 format!(" and {} more", pairs.len() - 3)
@@ -147,14 +142,22 @@ fn finding(
                 String::new()
             };
             let about = pairs.iter().map(NodePair::thing).collect();
-            (Thing::Network(link), sentence + &more, about)
+            (
+                Thing::Network(link),
+                Text::new(headline, first + &more),
+                about,
+            )
         }
         FaultGroup::Pair(pair) => {
             let sentence = format!(
                 "corosync link {} between {} and {} is down",
                 pair.link, pair.one, pair.other
             );
-            (pair.thing(), sentence, BTreeSet::from([pair.thing()]))
+            (
+                pair.thing(),
+                sentence.into(),
+                BTreeSet::from([pair.thing()]),
+            )
         }
     };
     let found = Finding::new(Severity::Warning, subject, sentence)
@@ -162,6 +165,25 @@ fn finding(
         .is_loss_of(about.clone())
         .remedy(remedy);
     Some((found, about))
+}
+
+/// Describes the links of one node that are down. `dark_ports` are their ports without carrier.
+fn links_down(node: &NodeName, links: &[LinkNumber], dark_ports: &BTreeSet<&IfaceName>) -> Text {
+    let ports = listed(dark_ports);
+    match (links, dark_ports.is_empty()) {
+        ([link], true) => format!("corosync link {link} of {node} is down").into(),
+        ([link], false) => {
+            format!("{ports} of {node} lost carrier, so its corosync link {link} is down").into()
+        }
+        (_, has_carrier) => Text::new(
+            format!("corosync links {} of {node} are down", listed(links)),
+            if has_carrier {
+                String::new()
+            } else {
+                format!("{ports} lost carrier")
+            },
+        ),
+    }
 }
 
 fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode<'_>]) -> Finding {

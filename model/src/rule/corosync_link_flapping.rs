@@ -6,6 +6,7 @@ use super::Scene;
 use super::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -41,7 +42,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         };
         let most = about.iter().filter_map(|pair| flapping.get(*pair)).max().copied().unwrap_or_default();
         let window = scene.thresholds.flap_window_s / 60;
-        let sentence = format!("{what}: it changed {most} times within {window} min");
+        let sentence = Text::new(what, format!("it changed {most} times within {window} min"));
         let found = Finding::new(Severity::Warning, subject, sentence)
             .is_loss_of(about.iter().map(|pair| pair.thing()))
             .remedy(

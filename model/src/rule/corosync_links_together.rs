@@ -6,6 +6,7 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use crate::topology::{Site, Stack, stacks_of_links, switch_label};
 use facts::name::NodeName;
 use facts::report::Family;
@@ -58,9 +59,9 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
         Common::Ports => ("the same ports".to_owned(), Thing::Cluster),
         Common::Switch(name) => (format!("switch {name}"), Thing::Switch(name.clone())),
     };
-    let sentence = format!(
-        "all corosync links of {} go over {what}: one failure there cuts them all",
-        listed(nodes)
+    let sentence = Text::new(
+        format!("all corosync links of {} go over {what}", listed(nodes)),
+        "one failure there cuts them all",
     );
     let found = Finding::new(Severity::Warning, subject, sentence).remedy(
         "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
@@ -76,7 +77,7 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
     nodes
         .iter()
         .fold(found, seen)
-        .way_back("Put the former ringN_addr back and raise config_version.")
+        .undo("Put the former ringN_addr back and raise config_version.")
 }
 
 #[cfg(test)]

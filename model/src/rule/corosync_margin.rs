@@ -3,6 +3,7 @@
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::{Facts as _, Family};
 
 /// While nodes join, one after the other says how many votes are there.
@@ -45,9 +46,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if votes.margin > 0 || votes.total < votes.expected || votes.expected <= 1 {
         return Vec::new();
     }
-    let sentence = format!(
-        "no node can fail without an outage: all {} votes are needed",
-        votes.total
+    let sentence = Text::new(
+        "no node can fail without an outage",
+        format!("all {} votes are needed", votes.total),
     );
     let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
         .settles_in(SETTLES_MS)

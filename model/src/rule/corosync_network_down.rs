@@ -7,6 +7,7 @@ use super::corosync_link_down::SETTLES_MS;
 use super::membership::{FaultGroup, NodePair, groups, is_any_down, pairs};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::LinkNumber;
 use facts::report::{Facts as _, Family};
 
@@ -37,7 +38,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             1 => "one link is left".to_owned(),
             left => format!("{left} links are left"),
         };
-        let sentence = format!("corosync link {link} is down between all nodes; {rest}");
+        let sentence = Text::new(
+            format!("corosync link {link} is down between all nodes"),
+            rest,
+        );
         let severity = if left > 1 {
             Severity::Warning
         } else {

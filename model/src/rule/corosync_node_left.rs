@@ -8,6 +8,7 @@ use super::membership::{between, has_member, is_quorate, names, nodelist};
 use super::outage::{guests_of, guests_without_room, resets, votes_left};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -82,10 +83,7 @@ fn left(
         ],
     };
     let more: Vec<String> = more.into_iter().flatten().collect();
-    let sentence = match more.as_slice() {
-        [] => format!("{name} {what}"),
-        more => format!("{name} {what}: {}", more.join("; ")),
-    };
+    let sentence = Text::new(format!("{name} {what}"), more.join("; "));
     let remedy = match itself {
         None => format!(
             "Check the console and the power of {name}. Do not reboot another node before {name} is back."

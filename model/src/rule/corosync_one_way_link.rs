@@ -7,6 +7,7 @@ use super::Scene;
 use super::membership::{FaultGroup, NodePair, counted, groups, is_any_down, listed};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -116,10 +117,12 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
                 .filter(|(count, ..)| *count > 0)
                 .map(part)
                 .collect();
-            let sentence = format!(
-                "corosync link {} of {node} is one-way: {}",
-                listed(links.keys()),
-                parts.join(", and ")
+            let sentence = Text::new(
+                format!(
+                    "corosync link {} of {node} is one-way",
+                    listed(links.keys())
+                ),
+                parts.join(", and "),
             );
             (Thing::Node(node.clone()), sentence)
         }
@@ -128,12 +131,13 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
                 "corosync network {link} is one-way between {} pairs of nodes",
                 ways.len()
             );
-            (Thing::Network(*link), sentence)
+            (Thing::Network(*link), sentence.into())
         }
         (FaultGroup::Pair(pair), [way, ..]) => {
             let OneWay { from, to, link } = way;
-            let sentence = format!(
-                "corosync link {link} is one-way: {to} hears {from}, and {from} does not hear {to}"
+            let sentence = Text::new(
+                format!("corosync link {link} is one-way"),
+                format!("{to} hears {from}, and {from} does not hear {to}"),
             );
             (
                 Thing::Knet {
@@ -144,7 +148,7 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
                 sentence,
             )
         }
-        (FaultGroup::Pair(pair), []) => (pair.thing(), "a corosync link is one-way".to_owned()),
+        (FaultGroup::Pair(pair), []) => (pair.thing(), "a corosync link is one-way".into()),
     };
     let found = Finding::new(Severity::Warning, subject, sentence)
         .settles_in(SETTLES_MS)

@@ -7,6 +7,7 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bond::{Bond, BondMode, LacpRate};
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber};
@@ -139,7 +140,10 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     } else {
         "; all corosync networks have this risk"
     };
-    let sentence = format!("corosync network {link} runs over {what} ({where_}): {then}{rest}");
+    let sentence = Text::new(
+        format!("corosync network {link} runs over {what}"),
+        format!("{then} ({where_}){rest}"),
+    );
     let severity = if has_other {
         Severity::Info
     } else {
@@ -150,7 +154,7 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
             "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on \
              the switch, or mode active-backup, in /etc/network/interfaces; `ifreload -a -s` checks the file.",
         )
-        .way_back("Keep a copy of /etc/network/interfaces, put it back and apply it.");
+        .undo("Keep a copy of /etc/network/interfaces, put it back and apply it.");
     let words = |found: Finding, (node, bond): &Bonded<'_>| {
         found.seen_in(node.name(), Family::Bonds, format!("{bond}: {what}"))
     };

@@ -4,6 +4,7 @@ use super::Scene;
 use super::membership::{listed, nodelist, reforming_ms};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
 use facts::corosync::Corosync;
 use facts::name::NodeName;
@@ -21,9 +22,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if silent.is_empty() {
         return Vec::new();
     }
-    let sentence = format!(
-        "the qdevice casts no vote for {}: {}",
-        listed(silent.iter().map(|(name, _)| name)),
+    let sentence = Text::new(
+        format!(
+            "the qdevice casts no vote for {}",
+            listed(silent.iter().map(|(name, _)| name))
+        ),
         silent
             .first()
             .map(|(_, why)| why.as_str())

@@ -8,6 +8,7 @@ use super::membership::{between, counted, listed, name_of, names, nodelist};
 use super::outage::resets;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -25,11 +26,11 @@ struct ReportedPartition {
 }
 
 impl ReportedPartition {
-    /// `: 3 votes, 5 needed`
+    /// `3 votes, 5 needed`
     fn says(&self, place: &str) -> String {
         match (self.votes, self.needed) {
             (Some(votes), Some(needed)) => {
-                format!(": {}{place}, {needed} needed", counted(votes, "vote"))
+                format!("{}{place}, {needed} needed", counted(votes, "vote"))
             }
             _ => String::new(),
         }
@@ -67,7 +68,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let first = (*heard.first()?).clone();
         let whose = if heard.len() == 1 { "has" } else { "have" };
         let votes = partition.says("");
-        let sentence = format!("{} {whose} no quorum{votes}; {rest}", listed(&heard));
+        let sentence = Text::new(format!("{} {whose} no quorum", listed(&heard)), votes).and(&rest);
         let of_part = nodes.iter().filter(|node| heard.contains(&node.name()));
         let sentence = with_resets(scene, sentence, of_part);
         // A corosync that is restarted is alone at first; and a part that has just fallen silent said last that it
@@ -92,7 +93,7 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     let votes = largest
         .map(|largest| largest.says(&parts))
         .unwrap_or_default();
-    let sentence = with_resets(scene, format!("no quorum{votes}"), nodes);
+    let sentence = with_resets(scene, Text::new("no quorum", votes), nodes);
     let heard: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
     let found = because_of(lost(Thing::Cluster, sentence, &heard), &links).settles_in(SETTLES_MS);
@@ -101,11 +102,11 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
 
 fn with_resets<'a>(
     scene: &Scene<'_>,
-    sentence: String,
+    sentence: Text,
     nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
-) -> String {
+) -> Text {
     match resets(scene, nodes) {
-        Some(resets) => format!("{sentence}; {resets}"),
+        Some(resets) => sentence.and(&resets),
         None => sentence,
     }
 }
@@ -204,7 +205,7 @@ fn is_heard(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 
-fn lost(subject: Thing, sentence: String, nodes: &[&NodeName]) -> Finding {
+fn lost(subject: Thing, sentence: Text, nodes: &[&NodeName]) -> Finding {
     let found = Finding::new(Severity::Critical, subject, sentence).recovers_as("quorum is back").remedy(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",

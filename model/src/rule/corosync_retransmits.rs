@@ -4,6 +4,7 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::{Facts as _, Family};
 
 const WINDOW_MS: u64 = 600_000;
@@ -22,9 +23,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let counts = told
         .iter()
         .map(|(node, rose)| format!("{} {rose}", node.name()));
-    let sentence = format!(
-        "corosync retransmitted messages within the last 10 minutes: {}",
-        listed(counts)
+    let sentence = Text::new(
+        "corosync retransmitted messages within the last 10 minutes",
+        listed(counts),
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).remedy(
         "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \

@@ -10,6 +10,7 @@ use super::Scene;
 use super::membership::counted;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use crate::topology::{Stack, stacks_of_addresses, stacks_of_links};
 use facts::link::{Address, Link};
 use facts::name::{IfaceName, LinkNumber, NodeName};
@@ -155,7 +156,11 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
         (Severity::Warning, "no corosync link has dedicated ports")
     };
     clauses.push(end.to_owned());
-    let found = Finding::new(severity, Thing::Cluster, clauses.join("; ")).remedy(
+    let sentence = Text::new(
+        "corosync shares ports with other traffic",
+        clauses.join("; "),
+    );
+    let found = Finding::new(severity, Thing::Cluster, sentence).remedy(
         "Give corosync a network of its own, or at least one of its links. Until then limit what can fill the ports \
          (`bwlimit` in datacenter.cfg, a migration network of its own).",
     );
@@ -165,7 +170,7 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
     nodes
         .iter()
         .fold(found, seen)
-        .way_back("Put the former addresses or limits back.")
+        .undo("Put the former addresses or limits back.")
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::Family;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -15,9 +16,12 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if conf.nodes.len() < 2 || most != Some(1) {
         return Vec::new();
     }
-    let sentence = format!(
-        "corosync has one link only: if its network fails, all {} nodes lose each other",
-        conf.nodes.len()
+    let sentence = Text::new(
+        "corosync has one link only",
+        format!(
+            "if its network fails, all {} nodes lose each other",
+            conf.nodes.len()
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .seen_in(node, Family::CorosyncConf, "only ring0_addr in the nodelist")
@@ -25,7 +29,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             "Add `ring1_addr` on another network (another switch, no bond of the first) to every node in \
              /etc/pve/corosync.conf, and raise config_version; `corosync-cfgtool -s` shows both links then.",
         )
-        .way_back("Take the ring1_addr lines out again and raise config_version.");
+        .undo("Take the ring1_addr lines out again and raise config_version.");
     vec![found]
 }
 

@@ -4,6 +4,7 @@
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::{Facts as _, Family};
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -21,11 +22,16 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if sum <= u64::from(limit) {
         return Vec::new();
     }
-    let sentence = format!(
-        "the cluster needs {}.{} s to regroup after a crash (token {token} ms, consensus {consensus} ms): two \
-         crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum",
-        sum / 1_000,
-        sum % 1_000 / 100,
+    let sentence = Text::new(
+        format!(
+            "the cluster needs {}.{} s to regroup after a crash",
+            sum / 1_000,
+            sum % 1_000 / 100
+        ),
+        format!(
+            "two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset \
+             despite quorum (token {token} ms, consensus {consensus} ms)"
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .seen_in(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
@@ -33,7 +39,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have it, and \
              raise config_version; corosync applies it without a restart.",
         )
-        .way_back("Remove the line and raise config_version.");
+        .undo("Remove the line and raise config_version.");
     vec![found]
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::corosync::Corosync;
 use facts::report::{Facts as _, Family};
 
@@ -18,8 +19,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     };
     let name = node.name();
-    let sentence = format!(
-        "corosync on {name} contradicts itself: {tool} for `pvecm status`, {libraries} for the agent"
+    let sentence = Text::new(
+        format!("corosync on {name} contradicts itself"),
+        format!("{tool} for `pvecm status`, {libraries} for the agent"),
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
         .settles_in(SETTLES_MS)

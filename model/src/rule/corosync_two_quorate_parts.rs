@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -23,9 +24,12 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(((one, ours), (other, theirs))) = apart else {
         return Vec::new();
     };
-    let sentence = format!(
-        "two parts of the cluster are both quorate: {one} with {ours} members and {other} with {theirs}, none in common; \
-         both write to /etc/pve and start guests"
+    let sentence = Text::new(
+        "two parts of the cluster are both quorate",
+        format!(
+            "{one} with {ours} members and {other} with {theirs}, none in common; both \
+             write to /etc/pve and start guests"
+        ),
     );
     let words = "Quorate: Yes, and the other is not a member";
     let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)

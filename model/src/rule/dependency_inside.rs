@@ -2,6 +2,7 @@
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
 use facts::report::{Facts as _, Family};
 
@@ -17,19 +18,21 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     });
     let mut found = Vec::new();
     if let Some(node) = on(SharedService::Qdevice).filter(|_| has_device) {
-        let sentence = format!(
-            "the qdevice runs inside the cluster, on {node}: if {node} fails, the qdevice's votes are lost too"
+        let sentence = Text::new(
+            format!("the qdevice runs inside the cluster, on {node}"),
+            format!("if {node} fails, the qdevice's votes are lost too"),
         );
         found.push(
             Finding::new(Severity::Warning, Thing::Qdevice, sentence)
                 .seen_in(&node, Family::CorosyncConf, format!("the qdevice is on {node}"))
                 .remedy("Move qnetd to a machine outside the cluster: `pvecm qdevice remove`, then `pvecm qdevice setup ADDRESS`.")
-                .way_back("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address."),
+                .undo("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address."),
         );
     }
     if let Some(node) = on(SharedService::Collector) {
-        let sentence = format!(
-            "the collector runs on {node}, a node of this cluster: if {node} fails, monitoring stops"
+        let sentence = Text::new(
+            format!("the collector runs on {node}, a node of this cluster"),
+            format!("if {node} fails, monitoring stops"),
         );
         found.push(
             Finding::new(Severity::Info, Thing::Service("collector".to_owned()), sentence)

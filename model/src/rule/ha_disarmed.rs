@@ -4,6 +4,7 @@ use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::Family;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -14,11 +15,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if !ha.has_services() || !ha.is_disarmed() {
         return Vec::new();
     }
-    let sentence = "HA is disarmed: no guest is recovered when a node fails".to_owned();
+    let sentence = Text::new("HA is disarmed", "no guest is recovered when a node fails");
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .seen_in(reader, Family::Ha, "manager_status: disarm")
         .remedy("`ha-manager crm-command arm-ha`")
-        .way_back("`ha-manager crm-command disarm-ha freeze`");
+        .undo("`ha-manager crm-command disarm-ha freeze`");
     vec![found]
 }
 

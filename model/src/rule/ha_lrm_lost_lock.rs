@@ -5,6 +5,7 @@ use super::NodeThresholds;
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::ha::LrmState;
 use facts::report::{Facts as _, Family};
 
@@ -15,7 +16,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let resets = resets_at(name, node.node.past.lost_lock_unix_ms, 60);
-    let sentence = format!("{resets}, unless its HA manager gets its lock back");
+    let sentence = Text::new(resets, "its HA manager must get its lock back before that");
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Ha, "lrm_status: lost_agent_lock")
         .remedy(format!(

@@ -6,6 +6,7 @@ use super::membership::is_quorate;
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::ha::Armed;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
@@ -25,11 +26,17 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let sentence = if ha.armed(name) == Armed::No {
-        format!("the HA manager on {name} has stopped: its guests are not watched")
+        Text::new(
+            format!("the HA manager on {name} has stopped"),
+            "its guests are not watched",
+        )
     } else {
         let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
         let resets = resets_at(name, written.map(jiff::Timestamp::as_millisecond), 60);
-        format!("{resets}: its HA manager has stopped, and the watchdog is armed")
+        Text::new(
+            resets,
+            "its HA manager has stopped, and the watchdog is armed",
+        )
     };
     let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")

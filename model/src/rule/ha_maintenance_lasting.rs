@@ -4,6 +4,7 @@ use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::Family;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -24,19 +25,26 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let ms = scene.now.mono_ms.saturating_sub(*since_ms);
         (ms > limit_ms).then_some(ms / 60_000)
     };
-    let disarmed = past.disarmed_since_ms.as_ref().and_then(lasts).map(|minutes| {
-        let sentence = format!("HA has been disarmed in the whole cluster for {minutes} min: no guest is recovered if its node dies");
-        Finding::new(Severity::Warning, Thing::Cluster, sentence)
-            .seen_in(reader, Family::Ha, "manager_status: disarm")
-            .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
-            .way_back("`ha-manager crm-command disarm-ha freeze`")
-    });
+    let disarmed = past
+        .disarmed_since_ms
+        .as_ref()
+        .and_then(lasts)
+        .map(|minutes| {
+            let sentence = Text::new(
+                format!("HA has been disarmed in the whole cluster for {minutes} min"),
+                "no guest is recovered if its node dies",
+            );
+            Finding::new(Severity::Warning, Thing::Cluster, sentence)
+                .seen_in(reader, Family::Ha, "manager_status: disarm")
+                .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
+                .undo("`ha-manager crm-command disarm-ha freeze`")
+        });
     let in_maintenance = past.maintenance_since_ms.iter().filter_map(|(name, since_ms)| {
-        let sentence = format!("{name} has been in HA maintenance for {} min: it takes no HA services", lasts(since_ms)?);
+        let sentence = Text::new(format!("{name} has been in HA maintenance for {} min", lasts(since_ms)?), "it takes no HA services");
         let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
             .seen_in(reader, Family::Ha, format!("manager_status: {name} maintenance"))
             .remedy(format!("When the work is done, run `ha-manager crm-command node-maintenance disable {name}`. A reboot does not end it."))
-            .way_back(format!("`ha-manager crm-command node-maintenance enable {name}`"));
+            .undo(format!("`ha-manager crm-command node-maintenance enable {name}`"));
         Some(found)
     });
     disarmed.into_iter().chain(in_maintenance).collect()

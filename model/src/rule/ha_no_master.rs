@@ -4,6 +4,7 @@ use super::Scene;
 use super::ha_view::{best, has_master};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::Family;
 
 /// After a crash of the master, or a power cut of all nodes, another one takes over when its lock has run out: in two minutes.
@@ -17,8 +18,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if !ha.has_services() || has_master(&nodes) != Some(false) {
         return Vec::new();
     }
-    let sentence =
-        "no HA manager leads the cluster: guests are not recovered when a node fails".to_owned();
+    let sentence = Text::new(
+        "no HA manager leads the cluster",
+        "guests are not recovered when a node fails",
+    );
     let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
         .settles_in(TAKEN_OVER_WITHIN_MS)
         .seen_in(reader, Family::Ha, "manager_status is no longer updated")

@@ -4,6 +4,7 @@ use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::ha::{HaService, ServiceState};
 use facts::name::NodeName;
 use facts::report::Family;
@@ -27,8 +28,9 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
         .as_ref()
         .map(|node| format!(" on {node}"))
         .unwrap_or_default();
-    let sentence = format!(
-        "HA has given up on {id}{on}: it is in state error, and is not restarted or moved any more"
+    let sentence = Text::new(
+        format!("HA has given up on {id}{on}"),
+        "it is in state error, and is not restarted or moved any more",
     );
     Finding::new(Severity::Critical, Thing::Service(id.to_owned()), sentence)
         .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
@@ -36,7 +38,7 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
             "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then `ha-manager set \
              {id} --state disabled` and `ha-manager set {id} --state started`."
         ))
-        .way_back(format!("`ha-manager set {id} --state disabled` leaves it stopped."))
+        .undo(format!("`ha-manager set {id} --state disabled` leaves it stopped."))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use super::ha_view::pmxcfs_failure;
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::report::{Facts as _, Family};
 
@@ -38,15 +39,16 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         )
     };
     let sentence = match &last.meaning {
-        Some(Meaning::WatchdogNear) => {
-            format!("{}, unless its HA manager answers the watchdog", resets(20))
-        }
-        _ => format!("{}: its watchdog has expired", resets(10)),
+        Some(Meaning::WatchdogNear) => Text::new(
+            resets(20),
+            "its HA manager must answer the watchdog before that",
+        ),
+        _ => Text::new(resets(10), "its watchdog has expired"),
     };
     vec![finding(node, sentence, last)]
 }
 
-fn finding(node: &FreshNode<'_>, sentence: String, last: &JournalEvent) -> Finding {
+fn finding(node: &FreshNode<'_>, sentence: Text, last: &JournalEvent) -> Finding {
     let name = node.name();
     Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Journal, last.message.clone())

@@ -15,11 +15,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(lease) = broken else {
         return Vec::new();
     };
-    let sentence = format!(
-        "the maintenance of {} was {}; {}",
-        lease.names(),
-        lease.words,
-        lease.details()
+    let sentence = lease.describe(
+        format!("the maintenance of {} was ended by force", lease.names()),
+        "",
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .is_loss_of([])

@@ -13,9 +13,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let names = lease.names();
-    let sentence = format!(
-        "the maintenance of {names} takes longer than planned, and blocks other maintenance: {}",
-        lease.details()
+    let sentence = lease.describe(
+        format!("the maintenance of {names} takes longer than planned"),
+        "it blocks other maintenance",
     );
     // That its nodes are away goes on being the same one thing.
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();

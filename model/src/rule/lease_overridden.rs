@@ -10,10 +10,12 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let sentence = format!(
-        "maintenance of {} was forced against the verdict ({verdict}): {}",
-        lease.names(),
-        lease.details()
+    let sentence = lease.describe(
+        format!(
+            "maintenance of {} was forced against the verdict",
+            lease.names()
+        ),
+        verdict,
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .is_loss_of([])

@@ -10,10 +10,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let names = lease.names();
-    let sentence = format!(
-        "it is no longer safe to take {names} down: {}; {}",
-        lease.words,
-        lease.details()
+    let sentence = lease.describe(
+        format!("it is no longer safe to take {names} down"),
+        &lease.withdrawn_because,
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
         .is_loss_of([])

@@ -5,6 +5,7 @@
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
@@ -37,14 +38,17 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
     }
     let (name, port) = (node.name(), &link.name);
     let said = rising.join(" and ");
-    let sentence = format!("{port} of {name} has errors: {said} within 10 minutes");
+    let sentence = Text::new(
+        format!("{port} of {name} has errors"),
+        format!("{said} within 10 minutes"),
+    );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
         .seen_in(name, Family::Links, format!("{port}: {said}"))
         .remedy(format!(
             "Replace the cable or the transceiver of {port}, then the switch port; check the switch's counters of the \
              other side too. `ip -s -s link show {port}` on {name} shows what is counted."
         ))
-        .way_back("Put the old cable or transceiver back.");
+        .undo("Put the old cable or transceiver back.");
     Some(found)
 }
 

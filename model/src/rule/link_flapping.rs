@@ -5,6 +5,7 @@
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
@@ -32,9 +33,12 @@ pub(super) fn times(
 fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
     let times = times(node, link, tuned)?;
     let (name, port) = (node.name(), &link.name);
-    let sentence = format!(
-        "{port} of {name} flaps: its link changed {times} within {} minutes",
-        tuned.flap_window_s() / 60
+    let sentence = Text::new(
+        format!("{port} of {name} flaps"),
+        format!(
+            "its link changed {times} within {} minutes",
+            tuned.flap_window_s() / 60
+        ),
     );
     let thing = Thing::Iface(name.clone(), port.clone());
     let found = Finding::new(Severity::Warning, thing, sentence)
@@ -44,7 +48,7 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
             "Replace the cable or the transceiver of {port}, then the switch port. Until then `ip link set {port} \
              down` keeps a bond from using it; only if the bond has another port that is up."
         ))
-        .way_back(format!("`ip link set {port} up` on {name}."));
+        .undo(format!("`ip link set {port} up` on {name}."));
     Some(found)
 }
 

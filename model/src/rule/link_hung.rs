@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
@@ -81,11 +82,11 @@ fn told_of(
     let minutes = tuned.nic_hang_window_s() / 60;
     let said = format!("{iface} of {name} hung {times} within {minutes} minutes");
     let (severity, sentence) = if hang.is_past {
-        (Severity::Warning, format!("{said}; it was reset since"))
+        (Severity::Warning, Text::new(said, "it was reset since"))
     } else {
         (
             Severity::Critical,
-            format!("{said}: its link stays up, but it sends nothing"),
+            Text::new(said, "its link stays up, but it sends nothing"),
         )
     };
     let found = Finding::new(severity, Thing::Iface(name.clone(), iface.clone()), sentence)
@@ -94,7 +95,7 @@ fn told_of(
             "Only if the node is reachable without {iface}: `ip link set {iface} down`, then `up`. For e1000e, `ethtool \
              -K {iface} tso off gso off` keeps it from coming back."
         ))
-        .way_back(format!("`ethtool -K {iface} tso on gso on`; `ip link set {iface} up`."));
+        .undo(format!("`ethtool -K {iface} tso on gso on`; `ip link set {iface} up`."));
     Some(if hang.is_past && !hang.is_just_past {
         found
     } else {

@@ -6,6 +6,7 @@
 use super::NodeThresholds;
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
@@ -25,7 +26,10 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
         return None;
     }
     let (name, port) = (node.name(), &link.name);
-    let sentence = format!("{port} of {name} runs at {is} Mbps; it ran at {was} Mbps before");
+    let sentence = Text::new(
+        format!("{port} of {name} runs at {is} Mbps"),
+        format!("it ran at {was} Mbps before"),
+    );
     let subject = Thing::Iface(name.clone(), port.clone());
     // In a bond the others follow from it: speeds that differ, an aggregator of its own.
     let found = Finding::new(Severity::Warning, subject.clone(), sentence)

@@ -9,6 +9,7 @@ use super::peers::{self, Majority};
 use super::{Scene, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
@@ -55,9 +56,12 @@ fn was_faster(port: &LinkSpeed<'_>) -> bool {
 
 fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]) -> Finding {
     let (name, iface) = (port.node.name(), &port.link.name);
-    let sentence = format!(
-        "{iface} of {name} runs at {} Mbps; on {} of {} other nodes {iface} runs at {} Mbps",
-        port.mbps, agreed.agree, agreed.of, agreed.value
+    let sentence = Text::new(
+        format!("{iface} of {name} runs at {} Mbps", port.mbps),
+        format!(
+            "on {} of {} other nodes {iface} runs at {} Mbps",
+            agreed.agree, agreed.of, agreed.value
+        ),
     );
     let thing = Thing::Iface(name.clone(), iface.clone());
     let found = Finding::new(Severity::Warning, thing.clone(), sentence).takes([thing]).remedy(format!(
@@ -74,7 +78,7 @@ fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]
     let peers = alike.iter().filter(|other| other.node.name() != name);
     peers
         .fold(found, words)
-        .way_back("Put the old cable back, or restore the switch port's settings.")
+        .undo("Put the old cable back, or restore the switch port's settings.")
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -98,15 +99,18 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
     let small = |path: &&PathMtu<'_>| path.passes + HEADERS_BYTES < path.set;
     let small: Vec<&PathMtu<'_>> = paths.iter().filter(small).collect();
     let least = small.iter().min_by_key(|path| path.passes)?;
-    let sentence = format!(
-        "corosync network {link}: {} of {} paths{} pass at most {} bytes, though the interfaces at both ends are set to \
-         {}: something between them does not pass large frames",
-        small.len(),
-        paths.len(),
-        shared_end(scene, &small)
-            .map_or_else(String::new, |node| format!(", all from or to {node},")),
-        least.passes,
-        least.set,
+    let sentence = Text::new(
+        format!("corosync network {link} does not pass large frames"),
+        format!(
+            "{} of {} paths{} pass at most {} bytes, though the interfaces at both ends \
+             are set to {}",
+            small.len(),
+            paths.len(),
+            shared_end(scene, &small)
+                .map_or_else(String::new, |node| format!(", all from or to {node},")),
+            least.passes,
+            least.set
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Network(link), sentence)
         .remedy(format!(
@@ -116,7 +120,7 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
             least.set.saturating_sub(28)
         ))
         .settles_in(SETTLES_MS)
-        .way_back("Restore the MTU of the switch ports or interfaces.");
+        .undo("Restore the MTU of the switch ports or interfaces.");
     let words = |found: Finding, path: &&PathMtu<'_>| {
         let words = format!(
             "link {link} to node {}: {} bytes pass",

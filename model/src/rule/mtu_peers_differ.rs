@@ -10,6 +10,7 @@ use super::Scene;
 use super::peers::{self, Majority};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::{Address, Link};
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
@@ -107,10 +108,12 @@ fn finding(
     ports: &[PeerMtu<'_>],
 ) -> Finding {
     let (name, iface) = (port.node, port.iface);
-    let sentence = format!(
-        "{iface} of {name} has an MTU of {} in {network}, where {} of {} other nodes have {}: large packets between \
-         them are lost",
-        port.mtu, agreed.agree, agreed.of, agreed.value
+    let sentence = Text::new(
+        format!("{iface} of {name} has an MTU of {} in {network}", port.mtu),
+        format!(
+            "{} of {} other nodes have {}, so large packets between them are lost",
+            agreed.agree, agreed.of, agreed.value
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence)
         .remedy(format!(
@@ -119,7 +122,7 @@ fn finding(
             agreed.value,
             agreed.value.saturating_sub(28)
         ))
-        .way_back(format!("Restore `mtu {}`.", port.mtu));
+        .undo(format!("Restore `mtu {}`.", port.mtu));
     let words = |found: Finding, port: &PeerMtu<'_>| {
         found.seen_in(
             port.node,

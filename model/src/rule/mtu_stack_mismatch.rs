@@ -5,6 +5,7 @@
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
 
@@ -37,10 +38,15 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
         .iter()
         .map(|(lower, mtu)| format!("{} {mtu}", lower.name))
         .collect();
-    let sentence = format!(
-        "{} of {name} has an MTU of {mtu}, more than the interfaces below it ({}): larger frames are silently dropped",
-        upper.name,
-        below.join(", ")
+    let sentence = Text::new(
+        format!(
+            "{} of {name} has a larger MTU than the interfaces below it",
+            upper.name
+        ),
+        format!(
+            "{mtu} against {}, so larger frames are silently dropped",
+            below.join(", ")
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), upper.name.clone()), sentence)
         .seen_in(name, Family::Links, format!("{}: mtu {mtu}", upper.name))
@@ -49,7 +55,7 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
              frames on the switch: {least} on both. Check with `ifreload -a -s`.",
             lower.name, upper.name
         ))
-        .way_back("Restore the old `mtu` lines.");
+        .undo("Restore the old `mtu` lines.");
     let words = |found: Finding, words: String| found.seen_in(name, Family::Links, words);
     Some(below.into_iter().fold(found, words))
 }

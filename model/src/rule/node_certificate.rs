@@ -5,6 +5,7 @@ use super::Scene;
 use super::membership::{counted, listed};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::certificate::Certificate;
 use facts::report::{Facts as _, Family};
 
@@ -63,7 +64,10 @@ fn finding(node: &FreshNode<'_>, subject: Thing, says: &[String]) -> Finding {
     Finding::new(
         Severity::Warning,
         subject,
-        format!("a certificate of {whose} needs renewal: {}", listed(says)),
+        Text::new(
+            format!("a certificate of {whose} needs renewal"),
+            listed(says),
+        ),
     )
     .seen_in(name, Family::Certificates, listed(says))
     .remedy(format!(

@@ -4,6 +4,7 @@
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::report::Family;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -26,11 +27,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if truth.unsigned_abs() > u64::from(scene.thresholds.clock_skew_ms)
         && let Some((_, node)) = told.get(told.len() / 2)
     {
-        let sentence = format!(
-            "the collector's clock is {} s {} the clocks of its {} nodes, which agree among themselves",
-            seconds(truth),
-            if truth > 0 { "behind" } else { "ahead of" },
-            told.len(),
+        let sentence = Text::new(
+            format!(
+                "the collector's clock is {} s {} the clocks of its {} nodes",
+                seconds(truth),
+                if truth > 0 { "behind" } else { "ahead of" },
+                told.len()
+            ),
+            "they agree among themselves",
         );
         let skewed = Finding::new(Severity::Warning, Thing::Cluster, sentence)
             .seen_in(node.name(), Family::Agent, format!("skew {truth} ms"))

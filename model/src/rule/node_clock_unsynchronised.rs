@@ -4,6 +4,7 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -24,13 +25,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         chrony.is_some_and(|chrony| chrony.server.is_none())
     };
     let server = match nodes.iter().all(has_no_server) {
-        true => ": chrony follows no server",
+        true => "chrony follows no server",
         false => "",
     };
     let found = Finding::new(
         Severity::Warning,
         Thing::Cluster,
-        format!("{clocks} not synchronised{server}"),
+        Text::new(format!("{clocks} not synchronised"), server),
     )
     .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."));
     let seen = |found: Finding, name: &&NodeName| {

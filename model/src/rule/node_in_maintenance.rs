@@ -19,7 +19,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
-    let sentence = format!("{node} is in maintenance: {}", lease.details());
+    let sentence = lease.describe(format!("{node} is in maintenance"), "");
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
     Finding::new(Severity::Info, Thing::Node(node.clone()), sentence)

@@ -8,6 +8,7 @@ use super::outage::votes_left;
 use crate::cluster::{FreshNode, Node, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::{Lease, clock};
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::power::{Power, PowerState, ShutdownKind};
 use facts::report::{Fact, Family};
@@ -42,9 +43,9 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
             } else {
                 let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
                 let votes = votes_left(&heard).unwrap_or_else(|| "no quorum".to_owned());
-                let sentence = format!(
-                    "{name} shuts down while {} is still down: {votes}",
-                    listed(away)
+                let sentence = Text::new(
+                    format!("{name} shuts down while {} is still down", listed(away)),
+                    votes,
                 );
                 (Severity::Critical, sentence)
             }
@@ -55,7 +56,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
             let at = at.map(|at| format!(" for {at:.0}")).unwrap_or_default();
             (
                 Severity::Info,
-                format!("a shutdown of {name} is scheduled{at}"),
+                format!("a shutdown of {name} is scheduled{at}").into(),
             )
         }
         PowerState::Running
@@ -66,7 +67,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     let mut found = Finding::new(severity, Thing::Node(name.clone()), sentence)
         .seen_in(name, Family::Power, state.to_string())
         .remedy(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
-        .way_back("`shutdown -c` cancels a scheduled shutdown.");
+        .undo("`shutdown -c` cancels a scheduled shutdown.");
     if let Some(down) = down {
         found = found.recalls(name, RememberedValue::GoingDown(down.clone()));
     }
@@ -105,7 +106,7 @@ fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
 }
 
 /// The sentence of a node on its way down; nothing once it has been away for too long to be called that.
-fn sentence(scene: &Scene<'_>, node: &Node) -> Option<String> {
+fn sentence(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let (name, down) = (&node.name, node.going_down());
     let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
@@ -123,7 +124,7 @@ fn sentence(scene: &Scene<'_>, node: &Node) -> Option<String> {
         } else {
             format!("{name} is shutting down")
         };
-        return Some(format!("{going}; its vote still counts"));
+        return Some(Text::new(going, "its vote still counts"));
     }
     // One that was not heard since the collector started has been away since it was written down.
     let silent_ms = node.silent_for_ms(scene.now).unwrap_or_else(|| {
@@ -137,7 +138,7 @@ fn sentence(scene: &Scene<'_>, node: &Node) -> Option<String> {
     } else {
         format!("{name} was shutting down at its last report")
     };
-    Some(format!("{went}, and is not back yet"))
+    Some(Text::new(went, "it is not back yet"))
 }
 
 fn lease_of<'a>(scene: &Scene<'a>, node: &Node) -> Option<&'a Lease> {

@@ -6,6 +6,7 @@ use super::membership::{all_have, id_of, nodelist, reforming_ms};
 use crate::cluster::{FreshNode, Node};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::text::Text;
 use facts::report::Family;
 
 /// A collector that has just started has not heard anybody yet.
@@ -42,8 +43,10 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
     let name = &node.name;
     let is_alone = scene.cluster.nodes.len() == 1;
     let (severity, sentence) = if is_alone {
-        let sentence =
-            format!("{name} does not answer: the node, its network or its agent is down");
+        let sentence = Text::new(
+            format!("{name} does not answer"),
+            "the node, its network or its agent is down",
+        );
         (Severity::Critical, sentence)
     } else {
         let (_, conf) = nodelist(fresh)?;
@@ -58,7 +61,10 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
         if all_have(&peers, id_of(conf, name)?) != Some(true) {
             return None;
         }
-        let sentence = format!("the agent on {name} stopped reporting; the node itself runs");
+        let sentence = Text::new(
+            format!("the agent on {name} stopped reporting"),
+            "the node itself runs",
+        );
         (Severity::Warning, sentence)
     };
     let found = Finding::new(severity, Thing::Node(name.clone()), sentence)

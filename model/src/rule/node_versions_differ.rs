@@ -6,6 +6,7 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -25,7 +26,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
     let part = |(major, names): (&u32, &Vec<&NodeName>)| format!("{major} on {}", listed(names));
     let parts: Vec<String> = majors.iter().map(part).collect();
-    let sentence = format!("major versions of Proxmox VE differ: {}", parts.join("; "));
+    let sentence = Text::new("major versions of Proxmox VE differ", parts.join("; "));
     let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
         .remedy("Finish the upgrade, one node after the other. Guests move from the older to the newer version only.");
     let words = |found: Finding, node: &FreshNode<'_>| match node.packages() {

@@ -6,6 +6,7 @@ use super::membership::listed;
 use super::prepared_network::{missing_ports, prepared_network};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
@@ -31,15 +32,15 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let name = node.name();
     let is_ports_alone = reasons.len() == 1 && !missing.is_empty();
     let says: Vec<&str> = reasons.iter().map(|(_, says)| says.as_str()).collect();
-    let sentence = format!(
-        "{name} would not come back from a reboot as it is: {}",
-        says.join("; ")
+    let sentence = Text::new(
+        format!("{name} would not come back from a reboot as it is"),
+        says.join("; "),
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence).remedy(format!(
         "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
          `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
     ));
-    let found = found.way_back(
+    let found = found.undo(
         "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
     );
     let words =

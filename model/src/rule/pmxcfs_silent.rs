@@ -5,6 +5,7 @@ use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::ha::Armed;
 use facts::name::NodeName;
 use facts::reading::NO_ANSWER;
@@ -33,7 +34,10 @@ pub fn pmxcfs_hangs_on(node: &NodeName, why: &str) -> Finding {
 
 /// For whoever just asked the node, and heard nothing at all.
 pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
-    let sentence = format!("{node} does not answer at this moment: it may just have gone down");
+    let sentence = Text::new(
+        format!("{node} does not answer at this moment"),
+        "it may just have gone down",
+    );
     Finding {
         rule: "pmxcfs-silent",
         ..Finding::new(Severity::Critical, Thing::Node(node.clone()), sentence)
@@ -46,8 +50,10 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
 
 fn hangs(name: &NodeName, why: &str) -> Finding {
     // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset itself.
-    let sentence = format!(
-        "pmxcfs on {name} hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active"
+    let sentence = Text::new(
+        format!("pmxcfs on {name} hangs, so do not reboot any node"),
+        "/etc/pve would block everywhere, and HA would fence every node where it is \
+             active",
     );
     described(name, why, Severity::Critical, sentence)
 }
@@ -56,20 +62,24 @@ fn finding(node: &FreshNode<'_>, why: &str, armed: Option<Armed>) -> Finding {
     let name = node.name();
     let (severity, sentence) = if armed == Some(Armed::Yes) {
         let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
-        let sentence = format!("{resets}: pmxcfs does not answer, and the HA watchdog is armed");
+        let sentence = Text::new(
+            resets,
+            "pmxcfs does not answer, and the HA watchdog is armed",
+        );
         (Severity::Critical, sentence)
     } else if pmxcfs_hangs(node) {
         return hangs(name, why);
     } else {
-        let sentence = format!(
-            "pmxcfs on {name} does not answer: guests keep running, but nothing can be changed there"
+        let sentence = Text::new(
+            format!("pmxcfs on {name} does not answer"),
+            "guests keep running, but nothing can be changed there",
         );
         (Severity::Warning, sentence)
     };
     described(name, why, severity, sentence)
 }
 
-fn described(name: &NodeName, why: &str, severity: Severity, sentence: String) -> Finding {
+fn described(name: &NodeName, why: &str, severity: Severity, sentence: Text) -> Finding {
     // Which file the agent tried, or skipped, does not matter.
     let why = if why.contains(NO_ANSWER) {
         "/etc/pve does not answer"
@@ -79,11 +89,11 @@ fn described(name: &NodeName, why: &str, severity: Severity, sentence: String) -
     Finding::new(severity, Thing::Node(name.clone()), sentence)
         .settles_in(RESTARTS_WITHIN_MS)
         .seen_in(name, Family::Members, why)
-        .remedy_in_steps(&[
-            &format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),
-            "If that takes more than 15 s, press Ctrl-C and run: `systemctl kill -s KILL pve-cluster; umount -l /etc/pve; systemctl start pve-cluster`",
-            "Run `ls /etc/pve/nodes`. If it lists the nodes, the danger is over.",
-            "If it hangs or fails, find the cause in `journalctl -u pve-cluster` (a full or failing disk?), and repeat step 1. Do not restart corosync or HA services.",
+        .remedy_in_steps([
+        format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),
+            "If that takes more than 15 s, press Ctrl-C and run: `systemctl kill -s KILL pve-cluster; umount -l /etc/pve; systemctl start pve-cluster`".to_owned(),
+            "Run `ls /etc/pve/nodes`. If it lists the nodes, the danger is over.".to_owned(),
+            "If it hangs or fails, find the cause in `journalctl -u pve-cluster` (a full or failing disk?), and repeat step 1. Do not restart corosync or HA services.".to_owned(),
         ])
 }
 

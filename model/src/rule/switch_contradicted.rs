@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use crate::topology::contradictions;
 use facts::report::Family;
 
@@ -20,11 +21,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let finding = |(switch, found): (String, Vec<crate::topology::Contradiction>)| {
         let sentences: Vec<String> = found.iter().map(|one| one.sentence.clone()).collect();
         let seen = found.into_iter().flat_map(|one| one.seen);
-        let finding = Finding::new(
-            Severity::Warning,
-            Thing::Switch(switch),
-            sentences.join("; "),
-        );
+        let headline = format!("the cabling of switch {switch} contradicts collector.toml");
+        let sentence = Text::new(headline, sentences.join("; "));
+        let finding = Finding::new(Severity::Warning, Thing::Switch(switch), sentence);
         seen.fold(finding, |finding, ((node, iface), chassis)| {
             finding.seen_in(&node, Family::Lldp, format!("{iface}: chassis {chassis}"))
         })
@@ -32,7 +31,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             "Follow the cable of the port that sees a different switch than the others. If it is where it belongs, \
              correct [[switch]] in collector.toml, and restart the collector.",
         )
-        .way_back("Put the former [[switch]] back.")
+        .undo("Put the former [[switch]] back.")
     };
     of_switch.into_iter().map(finding).collect()
 }

@@ -13,6 +13,7 @@ use super::{Scene, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
@@ -286,8 +287,8 @@ fn finding(
         what
     };
     let sentence = match resets(scene, &heard) {
-        Some(resets) => format!("{what}; {resets}; {details}"),
-        None => format!("{what}: {details}"),
+        Some(resets) => Text::new(what, resets).and(&details),
+        None => Text::new(what, details),
     };
     let recovery = if switch == UNKNOWN {
         "the links are back".to_owned()

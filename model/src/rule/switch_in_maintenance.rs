@@ -15,7 +15,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(switch) = &lease.grant.switch else {
         return Vec::new();
     };
-    let sentence = format!("{} is in maintenance: {}", lease.names(), lease.details());
+    let sentence = lease.describe(format!("{} is in maintenance", lease.names()), "");
     let found = Finding::new(Severity::Info, lease.subject(), sentence)
         .is_loss_of([])
         .takes(losses(scene, switch))

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{Scene, configured, peers, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::interfaces::Interface;
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::{Facts as _, Family};
@@ -71,8 +72,10 @@ fn not_made(node: &FreshNode<'_>) -> Vec<Finding> {
     });
     let told = |interface: &Interface| {
         let iface = IfaceName::new(interface.name.clone()).ok()?;
-        let sentence =
-            format!("{iface} is configured on {name} but missing: whatever uses it has no network");
+        let sentence = Text::new(
+            format!("{iface} is configured on {name} but missing"),
+            "whatever uses it has no network",
+        );
         let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence)
             .seen_in(name, Family::Interfaces, format!("iface {iface}"))
             .seen_in(name, Family::Links, format!("no interface is called {iface}"))
@@ -94,9 +97,9 @@ fn elsewhere(
     let (_, named) = have.first()?;
     let iface = IfaceName::new(*named).ok()?;
     let id = id.get();
-    let sentence = format!(
-        "{node} has no interface in VLAN {id}, but {} of {of} nodes have one (such as {iface})",
-        have.len()
+    let sentence = Text::new(
+        format!("{node} has no interface in VLAN {id}"),
+        format!("{} of {of} nodes have one (such as {iface})", have.len()),
     );
     let found = Finding::new(Severity::Warning, Thing::Vlan(node.clone(), iface.clone(), id), sentence)
         .seen_in(node, Family::Interfaces, format!("no interface of VLAN {id}"))
@@ -104,7 +107,7 @@ fn elsewhere(
         .remedy(format!(
             "Compare /etc/network/interfaces of {node} with a peer's; check with `ifreload -a -s` and apply it in a separate maintenance."
         ))
-        .way_back(format!("Take `iface {iface}` out again."));
+        .undo(format!("Take `iface {iface}` out again."));
     let words = |found: Finding, (peer, iface): &(&NodeName, &str)| {
         found.seen_in(peer, Family::Interfaces, format!("iface {iface}"))
     };

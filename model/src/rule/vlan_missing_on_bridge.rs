@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bridge::Bridge;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
@@ -58,16 +59,22 @@ fn finding(
     ways: &[BridgePath<'_>],
 ) -> Finding {
     let BridgePath { node, ports, .. } = way;
-    let sentence = format!(
-        "{bridge} of {node} does not carry {} on {ports}, unlike {} of {} nodes: a guest that needs it has no network there",
-        lack.vlans, lack.have, lack.of
+    let sentence = Text::new(
+        format!(
+            "{bridge} of {node} does not carry {} on {ports}",
+            lack.vlans
+        ),
+        format!(
+            "{} of {} nodes do; a guest that needs it has no network there",
+            lack.have, lack.of
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface((*node).clone(), bridge.clone()), sentence)
         .remedy(format!(
             "Compare `bridge-vids` of {bridge} in /etc/network/interfaces of {node} with a peer's; check with `ifreload \
              -a -s`, and what runs with `bridge vlan show dev {ports}`."
         ))
-        .way_back("Restore the old `bridge-vids` line.");
+        .undo("Restore the old `bridge-vids` line.");
     let found = found.seen_in(
         node,
         Family::Bridges,

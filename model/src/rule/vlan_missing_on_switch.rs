@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::lldp::Neighbour;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
@@ -62,10 +63,15 @@ fn finding(
         .unwrap_or("the switch");
     let its_port = here.neighbour.port.as_ref();
     let its_port = its_port.map_or_else(String::new, |port| format!(" on its port {port}"));
-    let sentence = format!(
-        "{switch} does not announce {} to {port} of {node}{its_port}; {} of {} nodes hear it on {port}: the switch \
-         port might not carry it",
-        lack.vlans, lack.have, lack.of
+    let sentence = Text::new(
+        format!(
+            "{switch} does not announce {} to {port} of {node}{its_port}",
+            lack.vlans
+        ),
+        format!(
+            "{} of {} nodes hear it on {port}, so the switch port might not carry it",
+            lack.have, lack.of
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence)
         .seen_in(node, Family::Lldp, format!("{port}: without {}", lack.vlans))
@@ -73,7 +79,7 @@ fn finding(
             "On {switch}, compare the VLANs of the port{its_port} with those of another node's; `lldpcli show neighbors \
              ports {port} details` on {node} shows what is announced."
         ))
-        .way_back("Take the VLAN off the switch port again.");
+        .undo("Take the VLAN off the switch port again.");
     let others = told.iter().filter(|other| other.node != node);
     others.fold(found, |found, other| {
         found.seen_in(other.node, Family::Lldp, format!("{port}: VLANs announced"))

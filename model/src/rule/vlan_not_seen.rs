@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::text::Text;
 use facts::bridge::{Bridge, BridgePort};
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::{Facts as _, Family};
@@ -105,10 +106,13 @@ fn finding(
         (true, true) => "nothing at all".to_owned(),
     };
     let node = ear.node;
-    let sentence = format!(
-        "{bridge} of {node} hears {what} by {port}, and all {} other nodes hear {MIN_ADDRESSES} systems or more: \
-         the switch port might not carry it",
-        ears.len() - 1
+    let sentence = Text::new(
+        format!("{bridge} of {node} hears {what} by {port}"),
+        format!(
+            "all {} other nodes hear {MIN_ADDRESSES} systems or more, so the switch port \
+             might not carry it",
+            ears.len() - 1
+        ),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence)
         .seen_in(node, Family::Bridges, format!("{bridge}: {what} learnt by {port}"))
@@ -118,7 +122,7 @@ fn finding(
              {bridge} | grep {port}` on {node} shows what is heard. Before a guest moves there, try the VLAN with a \
              test guest."
         ))
-        .way_back("Take the VLAN off the switch port again.");
+        .undo("Take the VLAN off the switch port again.");
     let others = ears.iter().filter(|other| other.node != node);
     let found = others.fold(found, |found, other| {
         found.seen_in(

@@ -234,9 +234,7 @@ impl Collector {
         let is_news = |step: &&IncidentTransition| match &step.step {
             IncidentStep::Changed { said } => {
                 let was = self.incidents.get(step.number).map(|open| &open.said);
-                was.is_none_or(|was| {
-                    (was.severity, &was.sentence) != (said.severity, &said.sentence)
-                })
+                was.is_none_or(|was| (was.severity, &was.text) != (said.severity, &said.text))
             }
             _ => true,
         };
@@ -283,7 +281,7 @@ impl Collector {
             let owed: Vec<_> = self.alerts.owed().cloned().collect();
             for owed in owed {
                 let at = self.clock_or_before(now_ms);
-                let (kind, head) = (owed.message.kind.name(), owed.message.headline());
+                let (kind, head) = (owed.message.kind.name(), owed.message.summary());
                 self.say(&format!("{at} chat, {kind}: {head}"));
                 if !matches!(
                     owed.message.kind,
@@ -349,18 +347,21 @@ impl Collector {
                     placed.insert(*number);
                     format!(
                         "{at} #{number} opened{place}: {} {rule} {subject}\n          {}",
-                        said.severity, said.sentence
+                        said.severity,
+                        said.text.attributed()
                     )
                 }
                 IncidentStep::Changed { said } => format!(
                     "{at} #{number} changed: {}\n          {}",
-                    said.severity, said.sentence
+                    said.severity,
+                    said.text.attributed()
                 ),
                 IncidentStep::CameBack { said } => {
                     placed.insert(*number);
                     format!(
                         "{at} #{number} came back{place}: {}\n          {}",
-                        said.severity, said.sentence
+                        said.severity,
+                        said.text.attributed()
                     )
                 }
                 IncidentStep::Under { .. } if placed.contains(number) => continue,

@@ -7,7 +7,6 @@ use super::NowPage;
 use crate::causes;
 use crate::leases;
 use crate::parts::{self, Html, Symbol};
-use crate::text;
 
 const MOST_ROWS: usize = 8;
 /// The axis is as long as a day has minutes.
@@ -41,7 +40,7 @@ impl NowPage<'_> {
                 let address = self.context.links.incident(one.number);
                 // Of the cluster as a whole many things can be wrong.
                 let name = match one.subject.as_str() {
-                    "the cluster" => text::news(&one.sentence).0,
+                    "the cluster" => &one.headline,
                     subject => subject,
                 };
                 add(&mut rows, name, address, span);
@@ -71,7 +70,7 @@ impl NowPage<'_> {
         let now = self.context.now.as_millisecond();
         let end = one.closed_unix_ms.unwrap_or(now);
         let symbol = Symbol::of_severity(one.severity());
-        self.part(one.opened_unix_ms, end, symbol, one.sentence.clone())
+        self.part(one.opened_unix_ms, end, symbol, one.text().attributed())
     }
 
     /// `None`: it was over before.

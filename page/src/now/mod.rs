@@ -12,7 +12,6 @@ use crate::causes::CauseList;
 use crate::matrix::{self, LinkPicture};
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
-use crate::text;
 
 pub(crate) use take_down::symbol_of;
 pub use take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};

@@ -140,10 +140,7 @@ impl NowPage<'_> {
                 .iter()
                 .filter(|it| it.weight() != Weight::Note)
             {
-                match shared
-                    .iter_mut()
-                    .find(|(it, _)| it.sentence == reason.sentence)
-                {
+                match shared.iter_mut().find(|(it, _)| it.text() == reason.text()) {
                     Some((_, names)) => names.push(name),
                     None => shared.push((reason, vec![name])),
                 }
@@ -159,7 +156,7 @@ impl NowPage<'_> {
                 all if all == judged.len() && all > 1 => "all".to_owned(),
                 _ => parts::names(names),
             },
-            sentence: reason.sentence.clone(),
+            sentence: reason.text().attributed(),
         };
         let mut reasons: Vec<SharedReason> = shared.iter().take(MOST_REASONS).map(reason).collect();
         if more > 0 {

@@ -120,8 +120,10 @@ fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way:
 }
 
 fn verdict(answer: v1::Answer, sentence: &str, reasons: Vec<v1::Reason>) -> TakeDownAnswer {
+    let (_, words) = sentence.split_once(" - ").unwrap();
     TakeDownAnswer::Verdict(v1::Verdict {
         answer: answer.into(),
+        headline: parts(words).0,
         sentence: sentence.to_owned(),
         reasons,
         valid_ms: 30_000,
@@ -129,11 +131,19 @@ fn verdict(answer: v1::Answer, sentence: &str, reasons: Vec<v1::Reason>) -> Take
     })
 }
 
+/// The samples write a headline and its detail as `headline: detail`.
+fn parts(sample: &str) -> (String, String) {
+    let (headline, detail) = sample.split_once(": ").unwrap_or((sample, ""));
+    (headline.to_owned(), detail.to_owned())
+}
+
 fn reason(weight: v1::Weight, sentence: &str, remedy: &str) -> v1::Reason {
+    let (headline, detail) = parts(sentence);
     v1::Reason {
         kind: "redundancy".to_owned(),
-        sentence: sentence.to_owned(),
-        remedy: remedy.to_owned(),
+        headline,
+        detail,
+        remedy: remedy.lines().map(str::to_owned).collect(),
         weight: weight.into(),
         ..v1::Reason::default()
     }
@@ -348,12 +358,14 @@ fn settings(nodes: &[String]) -> Vec<NodeSetting> {
 fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
     let mut all = Vec::new();
     let mut add = |rule: &str, sentence: String| {
+        let (headline, detail) = parts(&sentence);
         all.push(v1::Incident {
             number: u64::try_from(all.len()).unwrap() + 1,
             rule: rule.to_owned(),
             subject: "the cluster".to_owned(),
             severity: v1::Severity::Info.into(),
-            sentence,
+            headline,
+            detail,
             opened_unix_ms: ago(900_000),
             is_found: true,
             ..v1::Incident::default()
@@ -412,12 +424,14 @@ fn incident(
     severity: v1::Severity,
     sentence: &str,
 ) -> v1::Incident {
+    let (headline, detail) = parts(sentence);
     v1::Incident {
         number,
         rule: rule.to_owned(),
         subject: subject.to_owned(),
         severity: severity.into(),
-        sentence: sentence.to_owned(),
+        headline,
+        detail,
         opened_unix_ms: ago(389),
         is_found: true,
         ..v1::Incident::default()
@@ -521,8 +535,8 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
             told("ops-slack", "more", Some(9)),
             told("oncall", "more", None),
         ],
-        remedy: "Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned(),
-        way_back: "Undo the last change of its configuration.".to_owned(),
+        remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
+        undo: "Undo the last change of its configuration.".to_owned(),
         evidence: nodes.iter().take(3).map(evidence).collect(),
         ..cause
     }];
@@ -676,7 +690,7 @@ fn troubled_three() -> Sample {
         set(status, 0, other, 2, v1::Way::Disconnected);
     }
     status.incidents.push(v1::Incident {
-        remedy: "Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned(),
+        remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
         acknowledgement: Some(v1::Acknowledgement {
             by: "anna".to_owned(),
             reason: "I pulled the plug".to_owned(),
@@ -789,8 +803,8 @@ fn foreign() -> Sample {
     });
     let sentence = format!("switch {evil} is down: all 5 ports lost link {MARKUP}");
     sample.status.incidents.push(v1::Incident {
-        remedy: MARKUP.to_owned(),
-        way_back: MARKUP.to_owned(),
+        remedy: vec![MARKUP.to_owned()],
+        undo: MARKUP.to_owned(),
         evidence: vec![v1::Evidence {
             node: MARKUP.to_owned(),
             words: MARKUP.to_owned(),

@@ -2390,6 +2390,53 @@ pub mod fleet_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A person's part in something. Names and typed reasons are never in a headline, a detail or a remedy.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Attribution {
+    #[prost(enumeration = "PersonAction", tag = "1")]
+    pub action: i32,
+    /// The identity in the person's certificate or login.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// As the person typed it.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PersonAction {
+    Unspecified = 0,
+    /// Began a maintenance, and owns it.
+    Began = 1,
+    /// Ended a maintenance by force.
+    Broke = 2,
+    /// Accepted a warning.
+    Accepted = 3,
+}
+impl PersonAction {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PERSON_ACTION_UNSPECIFIED",
+            Self::Began => "PERSON_ACTION_BEGAN",
+            Self::Broke => "PERSON_ACTION_BROKE",
+            Self::Accepted => "PERSON_ACTION_ACCEPTED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PERSON_ACTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "PERSON_ACTION_BEGAN" => Some(Self::Began),
+            "PERSON_ACTION_BROKE" => Some(Self::Broke),
+            "PERSON_ACTION_ACCEPTED" => Some(Self::Accepted),
+            _ => None,
+        }
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckRequest {
     /// Id or name of the cluster; may be left out where there is only one.
@@ -2425,6 +2472,9 @@ pub struct Verdict {
     /// The answer as one finished sentence.
     #[prost(string, tag = "2")]
     pub sentence: ::prost::alloc::string::String,
+    /// The answer in words, without its reason: `safe to reboot pve-03`.
+    #[prost(string, tag = "20")]
+    pub headline: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "3")]
     pub reasons: ::prost::alloc::vec::Vec<Reason>,
     /// How long it may be acted on, counted from its arrival.
@@ -2445,12 +2495,20 @@ pub struct Reason {
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub subject: ::prost::alloc::string::String,
+    /// The news, in about twelve words at most.
     #[prost(string, tag = "3")]
-    pub sentence: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub remedy: ::prost::alloc::string::String,
+    pub headline: ::prost::alloc::string::String,
+    /// Numbers, lists and consequences. In one line it follows the headline after a colon. It can be empty.
+    #[prost(string, tag = "20")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "21")]
+    pub people: ::prost::alloc::vec::Vec<Attribution>,
+    /// What to do, step by step.
+    #[prost(string, repeated, tag = "4")]
+    pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// How to undo the remedy; empty if it changes nothing.
     #[prost(string, tag = "5")]
-    pub way_back: ::prost::alloc::string::String,
+    pub undo: ::prost::alloc::string::String,
     #[prost(enumeration = "Weight", tag = "6")]
     #[serde(
         rename = "weight",
@@ -4162,9 +4220,14 @@ pub struct Incident {
     )]
     #[schemars(with = "crate::v1::Severity")]
     pub severity: i32,
-    /// Finished, with its numbers.
+    /// The news, in about twelve words at most.
     #[prost(string, tag = "5")]
-    pub sentence: ::prost::alloc::string::String,
+    pub headline: ::prost::alloc::string::String,
+    /// Numbers, lists and consequences. In one line it follows the headline after a colon. It can be empty.
+    #[prost(string, tag = "30")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "31")]
+    pub people: ::prost::alloc::vec::Vec<Attribution>,
     #[prost(int64, tag = "6")]
     #[serde(rename = "opened", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "jiff::Timestamp")]
@@ -4189,11 +4252,12 @@ pub struct Incident {
     /// As it is found now.
     #[prost(message, repeated, tag = "12")]
     pub evidence: ::prost::alloc::vec::Vec<Evidence>,
-    #[prost(string, tag = "13")]
-    pub remedy: ::prost::alloc::string::String,
+    /// What to do, step by step.
+    #[prost(string, repeated, tag = "13")]
+    pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// How to undo the remedy; empty where it changes nothing.
     #[prost(string, tag = "14")]
-    pub way_back: ::prost::alloc::string::String,
+    pub undo: ::prost::alloc::string::String,
     /// Somebody knows of it: there are no reminders.
     #[prost(message, optional, tag = "15")]
     pub acknowledgement: ::core::option::Option<Acknowledgement>,

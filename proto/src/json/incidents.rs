@@ -27,7 +27,8 @@ struct IncidentJson<'a> {
     rule: &'a str,
     subject: &'a str,
     severity: &'static str,
-    sentence: &'a str,
+    #[serde(flatten)]
+    text: model::text::Text,
     opened: Option<jiff::Timestamp>,
     closed: Option<jiff::Timestamp>,
     cause: Option<u64>,
@@ -35,8 +36,8 @@ struct IncidentJson<'a> {
     is_found: bool,
     is_recovering: bool,
     evidence: Vec<EvidenceJson<'a>>,
-    remedy: &'a str,
-    way_back: &'a str,
+    remedy: &'a [String],
+    undo: &'a str,
     /// `null`: nobody said that he knows of it.
     acknowledged: Option<AcknowledgedJson<'a>>,
     /// `null`: no silence keeps it back now.
@@ -116,7 +117,7 @@ fn incident(said: &v1::Incident) -> IncidentJson<'_> {
         rule: &said.rule,
         subject: &said.subject,
         severity: severity(said.severity()),
-        sentence: &said.sentence,
+        text: said.text(),
         opened: time(said.opened_unix_ms),
         closed: said.closed_unix_ms.and_then(time),
         cause: said.cause,
@@ -125,7 +126,7 @@ fn incident(said: &v1::Incident) -> IncidentJson<'_> {
         is_recovering: said.is_recovering(),
         evidence: evidence.collect(),
         remedy: &said.remedy,
-        way_back: &said.way_back,
+        undo: &said.undo,
         acknowledged: said.acknowledgement.as_ref().map(|known| AcknowledgedJson {
             at: time(known.at_unix_ms),
             by: &known.by,

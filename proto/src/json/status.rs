@@ -105,7 +105,8 @@ struct OpenIncidentJson<'a> {
     rule: &'a str,
     subject: &'a str,
     severity: &'static str,
-    sentence: &'a str,
+    #[serde(flatten)]
+    text: model::text::Text,
     cause: Option<u64>,
     is_found: bool,
     is_acknowledged: bool,
@@ -275,7 +276,7 @@ fn incident(one: &v1::Incident) -> OpenIncidentJson<'_> {
         rule: &one.rule,
         subject: &one.subject,
         severity: severity(one.severity()),
-        sentence: &one.sentence,
+        text: one.text(),
         cause: one.cause,
         is_found: one.is_found,
         is_acknowledged: one.acknowledgement.is_some(),

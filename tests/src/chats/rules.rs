@@ -716,13 +716,13 @@ fn webhook(came: &Came, body: &Json) -> Checked<Says> {
         let digits = signature.strip_prefix("v1=").ok_or("another signature")?;
         need(digits.len() == 64, "no SHA-256")?;
     }
-    for name in ["delivery", "thread", "kind", "headline"] {
+    for name in ["delivery", "thread", "kind", "summary"] {
         text(body, name, 20_000)?;
     }
-    for name in ["quorum", "remedy", "link"] {
+    for name in ["quorum", "link"] {
         need(field(body, name).is_string(), name)?;
     }
-    for name in ["evidence", "others"] {
+    for name in ["evidence", "others", "remedy"] {
         need(field(body, name).is_array(), name)?;
     }
     need(

@@ -51,11 +51,10 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
     let told: Vec<String> = heard.iter().map(|one| one.body.to_string()).collect();
     assert_eq!(heard.len(), 1, "{told:#?}");
     assert_eq!(kind(&heard[0]), "opened");
-    let sentence = heard[0].body["incident"]["sentence"].as_str().unwrap();
+    let news = heard[0].body["incident"]["headline"].as_str().unwrap();
     assert_eq!(heard[0].body["incident"]["rule"], "switch-down");
     assert_eq!(heard[0].body["incident"]["subject"], "switch sw-b");
-    let (news, _details) = sentence.split_once(':').unwrap();
-    let headline = heard[0].body["headline"].as_str().unwrap();
+    let headline = heard[0].body["summary"].as_str().unwrap();
     let locked: String = headline.chars().take(80).collect();
     assert!(locked.contains(news), "{headline}");
     let quorum = heard[0].body["quorum"].as_str().unwrap();

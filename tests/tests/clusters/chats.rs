@@ -52,7 +52,7 @@ impl Stage {
         let dir = tempfile::tempdir().unwrap();
         let (page, seen) = (dir.path().join("page"), dir.path().join("seen"));
         let script = format!(
-            "#!/bin/sh\n{{ echo \"$1|$2|$QUORATE_SEVERITY $QUORATE_HEADLINE\"; cat; }} > {}\n",
+            "#!/bin/sh\n{{ echo \"$1|$2|$QUORATE_SEVERITY $QUORATE_SUMMARY\"; cat; }} > {}\n",
             seen.display()
         );
         fs::write(&page, script).unwrap();

@@ -82,7 +82,7 @@ fn by_its_own_word(stage: &Stage) {
     let reasons = verdict["reasons"].as_array().unwrap();
     let of_kind = |kind: &str| reasons.iter().find(|reason| reason["kind"] == kind);
     assert!(of_kind("votes").is_some(), "{verdict:#}");
-    let votes = of_kind("votes").unwrap()["sentence"].as_str().unwrap();
+    let votes = of_kind("votes").unwrap()["headline"].as_str().unwrap();
     expect!["2 of 3 votes remain, 2 needed"].assert_eq(votes);
     assert!(of_kind("own-word-alone").is_some(), "{verdict:#}");
     let other = ask(stage, "pve-02", &["check", "--local", "pve-01"]);

@@ -253,7 +253,7 @@ fn a_cut_cable_is_shown_and_acknowledged(stage: &mut Stage, browser: &Browser) {
             .unwrap()
             .incidents;
         all.into_iter()
-            .find(|one| one.rule == "corosync-link-down" && one.sentence.contains("eth1"))
+            .find(|one| one.rule == "corosync-link-down" && one.text().to_string().contains("eth1"))
             .unwrap()
     };
     let page = format!("/incidents/{}", incident().number);

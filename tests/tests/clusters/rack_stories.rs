@@ -95,7 +95,7 @@ fn a_cable_that_passes_one_way_only_is_one_incident_of_its_node() {
     let stage = stage(4, 2);
     stage.rack.deafen("pve-03", 1).unwrap();
     let told = expect_one_cause(&stage, "corosync-link-down", "pve-03");
-    assert!(told.sentence.contains("link 1"), "{told:#?}");
+    assert!(told.text().to_string().contains("link 1"), "{told:#?}");
 }
 
 #[test]

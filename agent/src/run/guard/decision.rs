@@ -65,7 +65,10 @@ pub(super) fn decide(said: Result<&LastVerdict, &str>, now: Instant) -> GuardDec
     }
     let blocks = |reason: &&v1::Reason| reason.weight() == v1::Weight::Blocker;
     match reasons.iter().find(blocks) {
-        Some(first) => GuardDecision::Hold(format!("{}; {WAY_ROUND}", shortened(&first.sentence))),
+        Some(first) => GuardDecision::Hold(format!(
+            "{}; {WAY_ROUND}",
+            shortened(&first.text().attributed())
+        )),
         // A NO-GO that does not say why is none that somebody could be stopped with.
         None => let_go("the verdict does not say why"),
     }
@@ -91,7 +94,7 @@ mod tests {
     fn said(answer: v1::Answer, kinds: &[(&str, v1::Weight)]) -> LastVerdict {
         let reason = |(kind, weight): &(&str, v1::Weight)| v1::Reason {
             kind: (*kind).to_owned(),
-            sentence: format!("this is {kind}"),
+            headline: format!("this is {kind}"),
             weight: (*weight).into(),
             ..v1::Reason::default()
         };
@@ -177,14 +180,14 @@ mod tests {
     #[test]
     fn a_reason_that_would_turn_the_screen_around_is_blanked() {
         let mut hostile = said(v1::Answer::NoGo, &[DOWN]);
-        hostile.verdict.reasons[0].sentence = "sw-1\u{202e}\u{1b}is down".to_owned();
+        hostile.verdict.reasons[0].headline = "sw-1\u{202e}\u{1b}is down".to_owned();
         assert_eq!(why_held(&hostile, 0), format!("sw-1  is down; {WAY_ROUND}"));
     }
 
     #[test]
     fn a_long_reason_is_shortened() {
         let mut long = said(v1::Answer::NoGo, &[DOWN]);
-        long.verdict.reasons[0].sentence = "ä".repeat(500);
+        long.verdict.reasons[0].headline = "ä".repeat(500);
         let why = why_held(&long, 0);
         assert!(why.chars().count() < 210, "{why}");
         assert!(why.ends_with(WAY_ROUND), "{why}");

@@ -18,7 +18,7 @@ use crate::{answer, terminal};
 Examples:
   quorate incidents
   quorate incidents 7
-  quorate incidents --all --json | jq '.clusters[].incidents[].sentence'
+  quorate incidents --all --json | jq '.clusters[].incidents[].headline'
 
 Exit codes:
    0  the collector answered

@@ -72,7 +72,7 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
         }
         evidence(one).for_each(|line| tell(&format!("seen on {line}")));
         text.push_str(&terminal::remedy(&one.remedy, width));
-        text.push_str(&terminal::way_back(&one.way_back, width));
+        text.push_str(&terminal::undo(&one.undo, width));
     }
 }
 
@@ -93,7 +93,13 @@ pub(super) fn of_one(
             .find(|other| other.number == cause)
             .map_or_else(
                 || format!("#{cause}"),
-                |other| format!("#{}: {}", other.number, terminal::foreign(&other.sentence)),
+                |other| {
+                    format!(
+                        "#{}: {}",
+                        other.number,
+                        terminal::foreign(&other.text().attributed())
+                    )
+                },
             );
         tell(&format!("caused by {cause}"));
     }
@@ -111,7 +117,7 @@ pub(super) fn of_one(
         width,
         &mut text,
     );
-    section("To undo", line(&one.way_back), width, &mut text);
+    section("To undo", line(&one.undo), width, &mut text);
     section(
         "Effects",
         effects(status, one).map(|other| headline(other, 0)),
@@ -172,7 +178,7 @@ fn headline(one: &v1::Incident, indent: usize) -> String {
         " ".repeat(indent),
         one.number,
         severity::word(one.severity()),
-        terminal::foreign(&one.sentence)
+        terminal::foreign(&one.text().attributed())
     )
 }
 

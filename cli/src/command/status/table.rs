@@ -186,7 +186,11 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         text.push_str("  weak points (not urgent):\n");
     }
     for one in weak_points {
-        let line = format!("  - {} (#{})", terminal::foreign(&one.sentence), one.number);
+        let line = format!(
+            "  - {} (#{})",
+            terminal::foreign(&one.text().attributed()),
+            one.number
+        );
         text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     }
 }
@@ -211,15 +215,19 @@ fn incident(one: &v1::Incident, width: usize, text: &mut String) {
         severity::style(one.severity()),
     );
     let (label, sentence, style) = match (one.is_found, one.is_recovering()) {
-        (true, _) => (word.to_owned(), &one.sentence, style),
-        (false, true) => ("recovering".to_owned(), &one.recovery, PLAIN),
-        (false, false) => (format!("{word}, last known state"), &one.sentence, style),
+        (true, _) => (word.to_owned(), one.text().attributed(), style),
+        (false, true) => ("recovering".to_owned(), one.recovery.clone(), PLAIN),
+        (false, false) => (
+            format!("{word}, last known state"),
+            one.text().attributed(),
+            style,
+        ),
     };
     let mut line = format!(
         "  {}#{} {label}: {}",
         terminal::symbol(style),
         one.number,
-        terminal::foreign(sentence)
+        terminal::foreign(&sentence)
     );
 
     let said = [

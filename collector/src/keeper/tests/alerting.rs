@@ -89,7 +89,8 @@ fn a_message_is_owed_in_the_same_decision_as_its_incident_and_until_it_has_arriv
         assert_eq!(owed(&alerts, receiver), [(1, MessageKind::Opened)]);
     }
     let message = &alerts.owed().next().unwrap().message;
-    expect!["bond0 of pve-01 runs on 1 of 2 ports: eno2 is down"].assert_eq(&message.sentence);
+    expect!["bond0 of pve-01 runs on 1 of 2 ports: eno2 is down"]
+        .assert_eq(&message.text.to_string());
     expect!["pve-01: eno2: MII status down"].assert_eq(&message.evidence.join("\n"));
     assert_eq!(
         message.link,

@@ -42,7 +42,7 @@ fn told(world: &mut World) -> Vec<String> {
     let incidents = world.view().incidents;
     let all = incidents.open().chain(incidents.closed());
     let late = all.filter(|one| one.rule == model::incident::late::RULE);
-    late.map(|one| one.said.sentence.clone()).collect()
+    late.map(|one| one.said.text.to_string()).collect()
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn what_a_node_wrote_while_it_was_not_heard_is_told_once_in_the_past_tense() {
     assert!(
         view.incidents
             .closed()
-            .any(|one| one.said.sentence == sentences[0])
+            .any(|one| one.said.text.to_string() == sentences[0])
     );
 }
 

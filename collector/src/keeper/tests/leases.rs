@@ -66,7 +66,10 @@ fn of_two_who_ask_one_gets_it_and_the_other_hears_who_has_it() {
     assert_eq!(second.verdict.answer, Answer::NoGo);
     assert!(kinds(&second).contains(&ReasonKind::LeaseHeld));
     assert!(
-        second.verdict.sentence.contains("root@pve-01"),
+        second.verdict.reasons[0]
+            .text
+            .attributed()
+            .contains("root@pve-01"),
         "{}",
         second.verdict.sentence
     );

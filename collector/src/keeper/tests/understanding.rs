@@ -131,7 +131,7 @@ fn what_a_former_run_decided_and_comes_late_is_not_decided_again_under_another_n
     assert_eq!(open(&mut world), [1, 2]);
     let incidents = world.ledger.snapshot_now(&cluster()).unwrap();
     let incidents = incidents.kept.incidents;
-    let sentence = |number| &incidents.get(number).unwrap().said.sentence;
+    let sentence = |number| incidents.get(number).unwrap().said.text.to_string();
     assert!(sentence(1).contains("pve-01"), "{}", sentence(1));
     assert!(sentence(2).contains("pve-02"), "{}", sentence(2));
     assert_eq!(world.kept_numbers("pve-02"), [1, 2, 3]);

@@ -79,7 +79,7 @@ impl World {
     fn open(&mut self, number: u64, of: &str, at_unix_ms: i64) {
         let said = IncidentDetails {
             severity: Severity::Warning,
-            sentence: format!("about {of}"),
+            text: format!("about {of}").into(),
             recovery: String::new(),
             rests_on: BTreeSet::from([(node(of), Family::Bonds)]),
             is_over_by_any: false,

@@ -73,7 +73,7 @@ async fn a_pmxcfs_that_began_to_hang_a_moment_ago_is_known_before_the_verdict() 
     .await;
     agent(&keeper, "pve-04", None).await;
     let found = hanging(&keeper).await;
-    let mut sentences: Vec<&str> = found.iter().map(|one| one.sentence.as_str()).collect();
+    let mut sentences: Vec<String> = found.iter().map(|one| one.text.to_string()).collect();
     sentences.sort_unstable();
     expect![[r#"
         pmxcfs on pve-03 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active

@@ -6,6 +6,7 @@ use crate::finding::Thing;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use facts::ceph::{CephHealth, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
 
@@ -71,10 +72,13 @@ fn complaint(name: &str, check: &HealthCheck) -> Reason {
     let words = format!("{} ({name})", check.summary.message);
     let subject = Thing::Ceph(name.to_owned());
     if check.muted {
-        let sentence = format!("Ceph says {severity}: {words}; somebody has muted it");
+        let sentence = Text::new(
+            format!("Ceph says {severity}"),
+            format!("{words}; somebody has muted it"),
+        );
         return Reason::note(ReasonKind::CephHealth, subject, sentence);
     }
-    let sentence = format!("Ceph says {severity}: {words}");
+    let sentence = Text::new(format!("Ceph says {severity}"), words);
     let is_usual = USUAL.contains(&name)
         || (name == "OSDMAP_FLAGS" && are_usual_flags(&check.summary.message));
     if is_usual && *severity == HealthStatus::Warn {

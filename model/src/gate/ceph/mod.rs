@@ -11,6 +11,7 @@ mod networks;
 use std::collections::BTreeSet;
 
 use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
+use crate::text::Text;
 use answers::{AnswerState, FAMILY, age_ms, askable, latest_answer};
 pub use answers::{CephQuestions, MOST_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
 use daemons::DaemonList;
@@ -89,7 +90,7 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     }
     let names = case.request.names();
     let why = listing.gap.as_deref().unwrap_or("no node reports them");
-    let sentence = format!("the Ceph daemons on {names} are unknown: {why}");
+    let sentence = Text::new(format!("the Ceph daemons on {names} are unknown"), why);
     let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), sentence);
     Some(reason.remedy(
         "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read. \
@@ -112,7 +113,10 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
         format!("{question} on {names}")
     };
     let missing = |kind, why: String| {
-        let sentence = format!("Ceph has not confirmed that {daemons} can stop: {why}");
+        let sentence = Text::new(
+            format!("Ceph has not confirmed that {daemons} can stop"),
+            why,
+        );
         Reason::missing(kind, subject(case), sentence).remedy(by_hand(question))
     };
     if question.ids.len() > MOST_DAEMONS {
@@ -132,11 +136,14 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
         }
         AnswerState::None(why) => missing(ReasonKind::CephNoAnswer, why),
         AnswerState::No(answer, said) => {
-            let sentence = format!("Ceph says that {daemons} cannot stop now: {}", words(said));
-            let (remedy, way_back) = way_out(question.what);
+            let sentence = Text::new(
+                format!("Ceph says that {daemons} cannot stop now"),
+                words(said),
+            );
+            let (remedy, undo) = way_out(question.what);
             let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), sentence);
             let reason = reason.seen([evidence(case, answer, "not ok to stop")]);
-            reason.remedy(remedy).way_back(way_back)
+            reason.remedy(remedy).undo(undo)
         }
         AnswerState::Yes(answer) => {
             let sentence = match question.what {
@@ -234,14 +241,14 @@ fn managers(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     if !listing.takes_all_managers(nodes) {
         return None;
     }
-    let sentence = format!(
-        "{} runs the only Ceph manager: without it Ceph has no statistics, and cannot say if OSDs are safe to stop",
-        enumerated(nodes)
+    let sentence = Text::new(
+        format!("{} runs the only Ceph manager", enumerated(nodes)),
+        "without it Ceph has no statistics, and cannot say if OSDs are safe to stop",
     );
     let reason = Reason::warning(ReasonKind::CephManager, subject(case), sentence);
     Some(
         reason
             .remedy("Run `pveceph mgr create` on another node.")
-            .way_back("`pveceph mgr destroy NODE` removes it."),
+            .undo("`pveceph mgr destroy NODE` removes it."),
     )
 }

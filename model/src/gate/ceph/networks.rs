@@ -11,6 +11,7 @@ use crate::finding::Thing;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::kind::ReasonKind;
+use crate::text::Text;
 use crate::topology::PathState;
 use crate::whatif::{Hypothesis, WhatIf};
 use facts::ceph::CephNetworks;
@@ -41,9 +42,12 @@ pub(super) fn evaluate(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason>
             .push(Reason::blocker(ReasonKind::CephNotOk, Thing::Cluster, sentence).remedy(remedy));
     }
     if !unknown.is_empty() {
-        let sentence = format!(
-            "{} might lose Ceph's network without {names}: its addresses or switches are unknown",
-            enumerated(&unknown)
+        let sentence = Text::new(
+            format!(
+                "{} might lose Ceph's network without {names}",
+                enumerated(&unknown)
+            ),
+            "its addresses or switches are unknown",
         );
         let remedy = "Set `public_network` and `cluster_network` in ceph.conf. Install lldpd, or list the switches as \
          `[[switch]]` in collector.toml.";

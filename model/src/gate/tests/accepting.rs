@@ -62,7 +62,7 @@ fn a_node_that_is_off_for_good_keeps_nobody_back_once_that_is_accepted() {
     expect(&verdict, Answer::Go, ReasonKind::NodeDown);
     let note = verdict.of_weight(Weight::Note);
     let mut of_kind = note.filter(|note| note.kind == ReasonKind::NodeDown);
-    expect!["pve-08 is already down or cut off; this would be the second node down; accepted until 2027-02-14 08:00 UTC by operator anna: a spare, switched off"].assert_eq(&of_kind.next().unwrap().sentence);
+    expect!["pve-08 is already down or cut off; this would be the second node down; accepted until 2027-02-14 08:00 UTC by operator anna: a spare, switched off"].assert_eq(&of_kind.next().unwrap().text.attributed());
     // Another one that is away is news, and votes are votes.
     world.leave(7);
     expect(
@@ -207,7 +207,8 @@ fn a_guest_that_needs_no_backup_is_left_out_of_those_that_have_none() {
         let verdict = judged(world, &["pve-02"], Action::Upgrade);
         let of = verdict.of_weight(Weight::Warning);
         let of = of.filter(|reason| reason.kind == ReasonKind::NoBackupSeen);
-        of.map(|reason| reason.sentence.clone()).collect::<Vec<_>>()
+        of.map(|reason| reason.text.attributed())
+            .collect::<Vec<_>>()
     };
     expect!["no vzdump backup of the last 8 days was seen for guests on pve-02: 104, 105"]
         .assert_eq(&warned(&world).join("\n"));

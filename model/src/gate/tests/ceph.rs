@@ -88,7 +88,7 @@ fn yes(world: &mut World, what: CephDaemons, of: &[&str]) {
 
 fn sentences(verdict: &Verdict, kind: ReasonKind) -> Vec<String> {
     let of_kind = verdict.reasons.iter().filter(|reason| reason.kind == kind);
-    of_kind.map(|reason| reason.sentence.clone()).collect()
+    of_kind.map(|reason| reason.text.to_string()).collect()
 }
 
 fn asked(world: &World, nodes: &[&str], action: Action) -> Option<(Vec<String>, Vec<String>)> {
@@ -164,7 +164,7 @@ fn a_no_of_ceph_is_no_go_in_its_own_words() {
     expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
     expect!["Ceph says that OSDs 4 and 5 on pve-03 cannot stop now: Error EBUSY: unsafe to stop osd(s) at this time; placement groups that would block I/O: 1.0, 1.1, 1.2, 1.3, 1.4 and 2 more"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
     let blocker = verdict.of_weight(Weight::Blocker).next().unwrap();
-    assert!(!blocker.remedy.is_empty() && !blocker.way_back.is_empty());
+    assert!(!blocker.remedy.is_empty() && !blocker.undo.is_empty());
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
     // A no need not name them.
     no.ids.clear();

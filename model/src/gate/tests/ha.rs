@@ -22,7 +22,7 @@ fn with(state: &ServiceState) -> World {
 fn service_is_said(verdict: &Verdict, expect: &Expect) {
     let of_service = |reason: &&Reason| reason.kind == ReasonKind::ServiceMoves;
     let said = verdict.reasons.iter().find(of_service);
-    expect.assert_eq(&format!("{}\n", said.unwrap().sentence));
+    expect.assert_eq(&format!("{}\n", said.unwrap().text));
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn nowhere(world: &World) -> String {
     expect(&verdict, Answer::Warn, ReasonKind::FitsNowhere);
     let mut of_kind = verdict.reasons.into_iter();
     let found = of_kind.find(|reason| reason.kind == ReasonKind::FitsNowhere);
-    found.unwrap().sentence
+    found.unwrap().text.to_string()
 }
 
 #[test]
@@ -251,5 +251,5 @@ fn when_the_node_dies_the_message_says_where_to_make_room() {
         .unwrap();
     expect![[r#"
         pve-03 runs, but is cut off from the others: no other node has memory for 1 HA guest (vm:100); 3 of 3 votes left, can lose 1 more
-        Free 32 GiB on pve-02. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.sentence, left.remedy));
+        Free 32 GiB on pve-02. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.text, left.remedy.concat()));
 }

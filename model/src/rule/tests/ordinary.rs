@@ -24,7 +24,7 @@ fn check(world: &mut World) {
         };
         let told: Vec<String> = findings
             .filter(is_told)
-            .map(|found| format!("{}: {}", found.rule, found.sentence))
+            .map(|found| format!("{}: {}", found.rule, found.text))
             .collect();
         assert!(told.is_empty(), "{told:#?}");
     }

@@ -9,7 +9,7 @@ fn incident(number: u64, cause: Option<u64>, sentence: &str) -> v1::Incident {
         number,
         rule: "bond-degraded".to_owned(),
         severity: v1::Severity::Warning.into(),
-        sentence: sentence.to_owned(),
+        headline: sentence.to_owned(),
         cause,
         is_found: true,
         ..v1::Incident::default()
@@ -26,8 +26,8 @@ fn cluster() -> v1::ClusterStatus {
     let cause = v1::Incident {
         severity: v1::Severity::Critical.into(),
         returns: 2,
-        remedy: "Look at the switch: its power, its management page.".to_owned(),
-        way_back: "Put the old cable back.".to_owned(),
+        remedy: vec!["Look at the switch: its power, its management page.".to_owned()],
+        undo: "Put the old cable back.".to_owned(),
         evidence: vec![seen("pve-01", Some(3_000)), seen("pve-02", None)],
         lines: vec![v1::IncidentLine {
             at_unix_ms: 0,

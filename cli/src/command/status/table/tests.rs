@@ -102,7 +102,7 @@ fn incident(
         number,
         severity: severity.into(),
         cause,
-        sentence: sentence.to_owned(),
+        headline: sentence.to_owned(),
         is_found: true,
         ..v1::Incident::default()
     }
@@ -136,7 +136,7 @@ fn plain(clusters: Vec<v1::ClusterStatus>, width: usize) -> String {
 #[test]
 fn an_incident_has_its_remedy_until_it_recovers() {
     let found = v1::Incident {
-        remedy: "1. Look.\n2. Repair.".to_owned(),
+        remedy: vec!["Look.".to_owned(), "Repair.".to_owned()],
         ..incident(4, v1::Severity::Critical, None, "switch sw-a is down")
     };
     let recovering = v1::Incident {

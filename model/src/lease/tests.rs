@@ -1,0 +1,110 @@
+use super::accepted::Acceptance;
+use super::testing::granted;
+use super::*;
+use crate::cluster::testing::{World, name};
+use crate::gate;
+
+/// Part of every name, reason and note below.
+const PRIVATE: &str = "private";
+
+fn steps() -> Vec<LeaseStep> {
+    let private = |what: &str| format!("{PRIVATE}-{what}");
+    vec![
+        LeaseStep::Withdrawn {
+            why: "pve-03 is down".to_owned(),
+        },
+        LeaseStep::Departed,
+        LeaseStep::Back,
+        LeaseStep::Settled,
+        LeaseStep::Overdue,
+        LeaseStep::Said {
+            words: private("note"),
+        },
+        LeaseStep::Ended {
+            by: Some(private("ender")),
+            words: private("ender"),
+        },
+        LeaseStep::Broken {
+            by: private("breaker"),
+            reason: private("excuse"),
+        },
+        LeaseStep::Accepted(Box::new(Acceptance {
+            kind: ReasonKind::NoBackupSeen,
+            subject: Thing::Guest(100),
+            told: BTreeSet::new(),
+            by: private("acceptor"),
+            reason: private("scratch"),
+            until_unix_ms: i64::MAX,
+        })),
+    ]
+}
+
+/// Everything that the rules and the gate say after these steps: the people, and all the rest.
+fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
+    let mut world = World::with_nodes(3);
+    world.edit_all(|_, report| report.guests = crate::cluster::testing::known(one_guest()));
+    let mut first = granted(&world, 1, "pve-02");
+    let LeaseStep::Granted(grant) = &mut first.step else {
+        panic!("it is a grant");
+    };
+    grant.owner = format!("quorate://all/operator/{PRIVATE}-owner");
+    grant.reason = format!("{PRIVATE}-reason");
+    grant.overrode = is_forced.then(|| "NO-GO".to_owned());
+    let mut leases = Leases::default();
+    leases.fold(&first);
+    for step in steps {
+        let step = (*step).clone();
+        leases.fold(&LeaseTransition { step, ..first });
+    }
+    world.leases = Some(leases);
+
+    let scene = world.scene();
+    let mut found = crate::rule::findings(&scene);
+    let request = |node| Request::of_nodes([name(node)], Action::Upgrade);
+    let mut verdicts = [
+        gate::check(&scene, &found, &request("pve-01")),
+        gate::check_as_holder(&scene, &found, &request("pve-02")),
+    ];
+    let reasons = verdicts.iter_mut().flat_map(|verdict| &mut verdict.reasons);
+    let texts = reasons.map(|reason| &mut reason.text);
+    let texts = texts.chain(found.iter_mut().map(|finding| &mut finding.text));
+    let people: Vec<_> = texts
+        .flat_map(|text| std::mem::take(&mut text.people))
+        .collect();
+    (format!("{people:?}"), format!("{found:?} {verdicts:?}"))
+}
+
+fn one_guest() -> facts::guests::Guests {
+    let guest = facts::guests::Guest {
+        id: 100,
+        kind: facts::guests::GuestKind::Machine,
+        running: Some(true),
+        config: None,
+    };
+    facts::guests::Guests {
+        here: vec![guest],
+        ..Default::default()
+    }
+}
+
+#[test]
+fn people_appear_only_in_attributions() {
+    let steps = steps();
+    let mut named = String::new();
+    for is_forced in [false, true] {
+        for first in &steps {
+            for second in &steps {
+                for third in &steps {
+                    let (people, rest) = people_and_rest(&[first, second, third], is_forced);
+                    assert!(!rest.contains(PRIVATE), "{rest}");
+                    named.push_str(&people);
+                }
+            }
+        }
+    }
+    for part in [
+        "owner", "reason", "breaker", "excuse", "acceptor", "scratch",
+    ] {
+        assert!(named.contains(&format!("{PRIVATE}-{part}")), "{part}");
+    }
+}
