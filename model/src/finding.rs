@@ -7,25 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::RememberedValue;
+use crate::rule_spec::{InMaintenance, RuleId};
 use crate::text::Text;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Family;
-
-/// The rules that tell of leases: they rest on what was decided, and on no reading of a node.
-pub(crate) const OF_LEASES: &[&str] = &[
-    "node-in-maintenance",
-    "switch-in-maintenance",
-    "lease-overdue",
-    "lease-withdrawn",
-    "lease-overridden",
-    "lease-broken",
-];
-/// What is by nobody's plan, whoever is away: no lease takes it under itself.
-const NEVER_PLANNED: &[&str] = &[
-    "corosync-quorum-lost",
-    "ha-watchdog-expiring",
-    "ha-lrm-lost-lock",
-];
 
 /// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -102,6 +87,22 @@ impl fmt::Display for Thing {
 }
 
 impl Thing {
+    /// The nodes that it belongs to.
+    pub fn nodes(&self) -> Vec<&NodeName> {
+        match self {
+            Self::Node(node) | Self::Iface(node, _) | Self::Vlan(node, _, _) => vec![node],
+            Self::Knet { from, to, .. } => vec![from, to],
+            Self::Cluster
+            | Self::Network(_)
+            | Self::Switch(_)
+            | Self::Qdevice
+            | Self::Margin
+            | Self::Service(_)
+            | Self::Guest(_)
+            | Self::Ceph(_) => Vec::new(),
+        }
+    }
+
     /// Whether losing `self` loses `other` with it.
     pub fn holds(&self, other: &Self) -> bool {
         if self == other || *self == Self::Cluster {
@@ -126,19 +127,18 @@ pub struct Evidence {
     pub words: String,
 }
 
-/// Of a rule that there is. An alias, because serde would borrow a plain `&'static str` from what it reads.
-pub type RuleName = &'static str;
-
 /// A rule's statement about one subject, now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Its page is `docs/rules/RULE.md`.
-    /// Whoever reads one again looks it up.
-    #[serde(skip_deserializing)]
-    pub rule: RuleName,
+    pub rule: RuleId,
     pub severity: Severity,
     /// With the rule, its identity: it stays the same as long as the thing is the same, whatever the numbers are.
     pub subject: Thing,
+    /// The affected nodes.
+    pub nodes: BTreeSet<NodeName>,
+    /// Numbers that tell two faults of one subject apart, such as an MTU or VLAN ids. An acceptance ends when they change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<u32>,
     pub text: Text,
     pub evidence: Vec<Evidence>,
     /// The things that are lost or impaired; a cause that takes all of them hides this finding.
@@ -155,6 +155,9 @@ pub struct Finding {
     /// It is worth telling only once it has been found for so long without a break: what is on its way to another state
     /// is neither.
     pub settles_ms: u64,
+    /// It is known to be younger than `settles_ms`. Set by [`crate::incident::IncidentWatch`], which has the history.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_settling: bool,
     /// To be over it is enough that anything of what it rests on is read again. Otherwise all of it must be.
     pub is_over_by_any: bool,
     /// What of the nodes' past it was compared with.
@@ -169,7 +172,10 @@ impl Finding {
     /// A rule gives its name when it hands the finding out.
     pub fn new(severity: Severity, subject: Thing, text: impl Into<Text>) -> Self {
         Self {
-            rule: "",
+            rule: RuleId::UNKNOWN,
+            nodes: BTreeSet::new(),
+            values: Vec::new(),
+            is_settling: false,
             severity,
             symptoms: BTreeSet::from([subject.clone()]),
             subject,
@@ -251,19 +257,56 @@ impl Finding {
         self
     }
 
-    /// Whether this one is why `other` is there: it takes all that `other` is the loss of, and more than it.
-    pub fn explains(&self, other: &Self) -> bool {
-        let is_taken = |thing| self.takes.iter().any(|taken| taken.holds(thing));
-        self.key() != other.key()
-            && !self.spares(other)
-            && !other.symptoms.is_empty()
-            && other.symptoms.iter().all(is_taken)
-            && !other.takes_all_of(self)
+    /// Sets the affected nodes, where [`Self::implied_nodes`] would be wrong.
+    #[must_use]
+    pub fn affects<'a>(mut self, nodes: impl IntoIterator<Item = &'a NodeName>) -> Self {
+        self.nodes.extend(nodes.into_iter().cloned());
+        self
     }
 
-    /// Whether it is a plan that does not cover this, whatever it takes.
-    pub fn spares(&self, other: &Self) -> bool {
-        OF_LEASES.contains(&self.rule) && NEVER_PLANNED.contains(&other.rule)
+    /// Sets [`Self::values`].
+    #[must_use]
+    pub fn identified_by(mut self, values: impl IntoIterator<Item = u32>) -> Self {
+        self.values = values.into_iter().collect();
+        self
+    }
+
+    /// The nodes of the subject. If it has none, the nodes that report the fault or lose something by it.
+    pub fn implied_nodes(&self) -> BTreeSet<NodeName> {
+        let mut nodes = self.subject.nodes();
+        if nodes.is_empty() {
+            nodes.extend(self.evidence.iter().map(|evidence| &evidence.node));
+            let lost = self.symptoms.iter().chain(&self.takes);
+            let own = lost.filter(|thing| !matches!(thing, Thing::Knet { .. }));
+            nodes.extend(own.flat_map(Thing::nodes));
+        }
+        nodes.into_iter().cloned().collect()
+    }
+
+    /// Whether this finding is a cause of `other`: it takes everything that `other` reports as lost, and more.
+    pub fn explains(&self, other: &Self) -> bool {
+        !other.symptoms.is_empty()
+            && other.symptoms.iter().all(|thing| self.is_taken(thing))
+            && self.key() != other.key()
+            && !other.takes_all_of(self)
+            && (!self.is_plan() || self.predicts(other))
+    }
+
+    /// Whether it announces planned work.
+    pub fn is_plan(&self) -> bool {
+        self.rule.maintenance == InMaintenance::Plan
+    }
+
+    fn predicts(&self, other: &Self) -> bool {
+        match other.rule.maintenance {
+            InMaintenance::Plan | InMaintenance::Expected => true,
+            InMaintenance::ExpectedOnTarget => self.is_taken(&other.subject),
+            InMaintenance::NeverExpected => false,
+        }
+    }
+
+    fn is_taken(&self, thing: &Thing) -> bool {
+        self.takes.iter().any(|taken| taken.holds(thing))
     }
 
     /// What is the loss of nothing (somebody shuts a node down) is taken by nothing.
@@ -272,7 +315,7 @@ impl Finding {
         !other.symptoms.is_empty() && self.takes.iter().any(holds_all)
     }
 
-    pub fn key(&self) -> (&'static str, &Thing) {
+    pub fn key(&self) -> (RuleId, &Thing) {
         (self.rule, &self.subject)
     }
 }

@@ -236,6 +236,7 @@ mod tests {
             severity: Severity::Warning,
             text: "bond0 runs on 1 of 2 ports".into(),
             recovery: String::new(),
+            nodes: std::collections::BTreeSet::new(),
             rests_on: std::collections::BTreeSet::new(),
             is_over_by_any: false,
             recalls: std::collections::BTreeSet::new(),
@@ -246,7 +247,7 @@ mod tests {
             step,
         };
         let opened = step(IncidentStep::Opened {
-            rule: "bond-degraded".to_owned(),
+            rule: crate::rule::bond_degraded::RULE,
             subject: Thing::Cluster,
             said: said.clone(),
         });

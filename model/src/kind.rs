@@ -76,7 +76,12 @@ kinds! {
     CollectorHere = "collector-here",
     CollectorPlaceUnknown = "collector-place-unknown",
     QdeviceHere = "qdevice-here",
+    /// An open fault has cost a path or a vote.
     Redundancy = "redundancy",
+    /// Any other open fault.
+    Fault = "fault",
+    /// A weakness of the setup.
+    WeakPoint = "weak-point",
     ReadingMissing = "reading-missing",
     /// It was asked of the node's own agent.
     OwnWordAlone = "own-word-alone",

@@ -12,6 +12,7 @@ pub mod scene;
 
 pub mod finding;
 pub mod rule;
+mod rule_spec;
 pub mod text;
 
 pub mod incident;

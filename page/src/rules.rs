@@ -2,7 +2,7 @@
 
 use askama::Template;
 use askama::filters::Safe;
-use model::rule::{self, Rule};
+use model::rule::{self, Rule, RuleId};
 use pulldown_cmark::{Event, Parser, html};
 
 use crate::parts::Html;
@@ -13,7 +13,7 @@ use crate::region::{Layout, Page, PageContext, Region};
 pub struct RulesPage<'a> {
     pub context: PageContext<'a>,
     /// [`rule::named`]; `None`: the list of all.
-    pub rule: Option<&'a Rule>,
+    pub rule: Option<RuleId>,
 }
 
 impl Page for RulesPage<'_> {
@@ -31,7 +31,7 @@ impl Page for RulesPage<'_> {
 }
 
 impl RulesPage<'_> {
-    fn all(&self) -> &'static [Rule] {
+    fn all(&self) -> &'static [RuleId] {
         rule::ALL
     }
 

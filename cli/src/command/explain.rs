@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use model::rule::{self, Rule};
+use model::rule::{self, RuleId};
 
 use crate::terminal::HEAD;
 use crate::{answer, terminal};
@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn names() -> String {
     let widest = rule::ALL.iter().map(|rule| rule.name.len()).max();
-    let line = |rule: &Rule| {
+    let line = |rule: &RuleId| {
         let width = widest.unwrap_or_default();
         let line = format!("{:width$}  {}", rule.name, rule.title());
         terminal::wrap(&line, width + 2, terminal::width())
@@ -118,7 +118,7 @@ fn begins_anew(line: &str) -> bool {
 
 /// The rules of which one could have been meant.
 fn near(name: &str) -> Vec<&'static str> {
-    let likeness = |rule: &Rule| strsim::jaro_winkler(rule.name, name);
+    let likeness = |rule: &RuleId| strsim::jaro_winkler(rule.name, name);
     let mut near: Vec<(f64, &str)> = rule::ALL
         .iter()
         .map(|rule| (likeness(rule), rule.name))

@@ -24,14 +24,6 @@ use crate::{answer, terminal};
 
 /// More incidents are counted.
 const MAX_INCIDENTS: usize = 6;
-/// How a cluster is built that loses quorum by one failure.
-const MAKE_IT_WORSE: &[&str] = &[
-    "corosync-single-link",
-    "corosync-links-together",
-    "corosync-shared-path",
-    "corosync-even-votes",
-    "corosync-margin",
-];
 
 /// Explain an outage: what failed first, which nodes restarted and why
 ///
@@ -245,19 +237,16 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
             .remarks
             .push(format!("{more} more: `quorate incidents --all`"));
     }
-    let lost_quorum = incidents
-        .iter()
-        .any(|one| one.rule == "corosync-quorum-lost" && one.opened_unix_ms >= since_ms);
+    let lost_quorum = incidents.iter().any(|one| {
+        rule::named(&one.rule) == Some(rule::corosync_quorum_lost::RULE)
+            && one.opened_unix_ms >= since_ms
+    });
     let weak = incidents
         .iter()
-        .filter(|one| one.closed_unix_ms.is_none() && MAKE_IT_WORSE.contains(&one.rule.as_str()));
+        .filter(|one| one.closed_unix_ms.is_none() && urgency(one) == Some(Urgency::WeakPoint));
     if lost_quorum {
-        let weak = weak.map(|one| {
-            format!(
-                "what made it worse: {}",
-                terminal::foreign(&one.text().to_string())
-            )
-        });
+        let weak =
+            weak.map(|one| format!("weak point: {}", terminal::foreign(&one.text().to_string())));
         story.remarks.extend(weak);
     }
 }

@@ -43,7 +43,7 @@ pub(crate) struct Args {
 }
 
 fn samples() -> PossibleValuesParser {
-    PossibleValuesParser::new(SAMPLES.iter().map(|(name, _)| *name))
+    PossibleValuesParser::new(SAMPLES.iter().map(|(rule, _)| rule.name))
 }
 
 fn kinds() -> PossibleValuesParser {
@@ -82,7 +82,9 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 fn sample(args: &Args, now: Timestamp) -> Option<Message> {
-    let (_, make) = SAMPLES.iter().find(|(name, _)| *name == args.incident)?;
+    let (_, make) = SAMPLES
+        .iter()
+        .find(|(rule, _)| rule.name == args.incident)?;
     let kind = KINDS.into_iter().find(|kind| kind.name() == args.kind)?;
     let at_unix_ms = now.as_millisecond();
     let lasted = if kind == MessageKind::Opened {

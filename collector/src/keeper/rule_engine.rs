@@ -108,7 +108,10 @@ impl RuleEngine {
             .with_leases(leases)
             .seen_by_observer(self.is_observer);
         if runs_rules {
-            let found = rule::findings(&scene);
+            let found = match incidents {
+                Some(incidents) => self.watch.findings(incidents, &scene),
+                None => rule::findings(&scene),
+            };
             if found != *self.found {
                 self.found = Arc::new(found);
                 self.schedule.stay_awake(now.mono_ms);

@@ -67,6 +67,7 @@ fn opened(number: u64) -> IncidentTransition {
         severity: Severity::Warning,
         text: format!("{number}").into(),
         recovery: String::new(),
+        nodes: std::collections::BTreeSet::new(),
         rests_on: BTreeSet::from([(NodeName::new("pve-01").unwrap(), Family::Bonds)]),
         is_over_by_any: false,
         recalls: BTreeSet::new(),
@@ -75,7 +76,7 @@ fn opened(number: u64) -> IncidentTransition {
         number,
         at_unix_ms: 5_000,
         step: IncidentStep::Opened {
-            rule: "bond-degraded".to_owned(),
+            rule: model::rule::bond_degraded::RULE,
             subject: Thing::Guest(u32::try_from(number).unwrap()),
             said,
         },

@@ -2,13 +2,14 @@
 
 use model::alert::{Message, MessageKind};
 use model::finding::Severity;
+use model::rule::{self, RuleId};
 use model::text::Text;
 
 /// 2026-11-22 14:03:22 UTC
 #[cfg(test)]
 pub(super) const BEGAN_UNIX_MS: i64 = 1_795_356_202_000;
 
-pub(crate) type Sample = (&'static str, fn() -> Message);
+pub(crate) type Sample = (RuleId, fn() -> Message);
 
 /// Why a sample can be said. Left out is what tells of no single incident, and what is for services that show what is open.
 pub(crate) const KINDS: [MessageKind; 8] = [
@@ -24,10 +25,10 @@ pub(crate) const KINDS: [MessageKind; 8] = [
 
 /// The samples, by their names.
 pub(crate) const SAMPLES: &[Sample] = &[
-    ("switch-down", switch_down),
-    ("corosync-node-left", node_down),
-    ("corosync-quorum-lost", quorum_lost),
-    ("bond-degraded", bond_degraded),
+    (rule::switch_down::RULE, switch_down),
+    (rule::corosync_node_left::RULE, node_down),
+    (rule::corosync_quorum_lost::RULE, quorum_lost),
+    (rule::bond_degraded::RULE, bond_degraded),
 ];
 
 pub(crate) fn switch_down() -> Message {
@@ -42,7 +43,7 @@ pub(crate) fn switch_down() -> Message {
         alarms: 0,
         others: vec!["corosync link 1 of pve-03 is down".to_owned()],
         ..sample(
-            "switch-down",
+            rule::switch_down::RULE,
             "switch sw-b",
             Severity::Critical,
             Text::new(
@@ -59,7 +60,7 @@ pub(crate) fn node_down() -> Message {
         quorum: "7 of 8 votes, 5 needed, can lose 2 nodes".to_owned(),
         evidence: vec!["pve-01: pve-03 is not in the membership, 31 s ago".to_owned()],
         ..sample(
-            "corosync-node-left",
+            rule::corosync_node_left::RULE,
             "pve-03",
             Severity::Critical,
             Text::new(
@@ -76,7 +77,7 @@ pub(crate) fn quorum_lost() -> Message {
         quorum: "4 of 8 votes, 5 needed".to_owned(),
         evidence: vec!["pve-01: Activity blocked, 2 s ago".to_owned()],
         ..sample(
-            "corosync-quorum-lost",
+            rule::corosync_quorum_lost::RULE,
             "the cluster",
             Severity::Critical,
             Text::new(
@@ -93,7 +94,7 @@ pub(crate) fn bond_degraded() -> Message {
         quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
         evidence: vec!["pve-04: bond0: eno2 MII Status: down, 2 s ago".to_owned()],
         ..sample(
-            "bond-degraded",
+            rule::bond_degraded::RULE,
             "bond0 of pve-04",
             Severity::Warning,
             Text::new("bond0 of pve-04 has 1 of 2 ports", "eno2 is down"),
@@ -102,14 +103,14 @@ pub(crate) fn bond_degraded() -> Message {
     }
 }
 
-fn sample(rule: &str, subject: &str, severity: Severity, text: Text, remedy: &str) -> Message {
+fn sample(rule: RuleId, subject: &str, severity: Severity, text: Text, remedy: &str) -> Message {
     Message {
         kind: MessageKind::Opened,
         cluster: "test".to_owned(),
         cluster_id: "00000000-0000-4000-8000-000000000000".to_owned(),
         incident: 7,
         severity,
-        rule: rule.to_owned(),
+        rule: rule.to_string(),
         subject: subject.to_owned(),
         text: Text {
             headline: format!("this is a test: {}", text.headline),

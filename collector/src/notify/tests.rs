@@ -434,7 +434,7 @@ fn the_samples_say_that_they_are_a_test() {
     for (name, make) in SAMPLES {
         let message = make();
         assert_eq!(message.cluster, "test", "{name}");
-        assert_eq!(&message.rule, name);
+        assert_eq!(message.rule, name.name);
     }
     assert_eq!(
         model::alert::moment(BEGAN_UNIX_MS),

@@ -18,8 +18,6 @@ struct AcceptedListJson<'a> {
 struct AcceptedJson {
     kind: &'static str,
     subject: String,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    told: Vec<String>,
     by: String,
     reason: String,
     until_unix_ms: i64,
@@ -62,7 +60,6 @@ fn to_json(one: &Acceptance) -> AcceptedJson {
     AcceptedJson {
         kind: one.kind.name(),
         subject: one.subject.to_string(),
-        told: one.told.iter().cloned().collect(),
         by: one.by.clone(),
         reason: one.reason.clone(),
         until_unix_ms: one.until_unix_ms,

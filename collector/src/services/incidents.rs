@@ -32,11 +32,13 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
     let said = found.map_or((incident.said.severity, &incident.said.text), |found| {
         (found.severity, &found.text)
     });
+    let nodes = found.map_or(&incident.said.nodes, |found| &found.nodes);
     let is_recovering =
         incident.is_open() && found.is_none() && view.recovering.contains(&incident.number);
     v1::Incident {
         number: incident.number,
-        rule: incident.rule.clone(),
+        rule: incident.rule.name.to_owned(),
+        nodes: nodes.iter().map(ToString::to_string).collect(),
         subject: incident.subject.to_string(),
         severity: severity(said.0).into(),
         headline: said.1.headline.clone(),

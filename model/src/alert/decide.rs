@@ -11,9 +11,8 @@ use super::policy::{Policy, Route};
 use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, MAX_OWED, Owed, Silence, Thread};
 use crate::finding::Finding;
-use crate::incident::late;
 use crate::incident::{Incident, Incidents, Number, RETURN_MS};
-use crate::rule::{self, Urgency};
+use crate::rule::{self, RuleInput, Urgency};
 use crate::text::Text;
 
 /// An incident that has come back before is over for a chat only when it has stayed away for so long: a fault that comes and
@@ -181,7 +180,7 @@ fn wanted<'a>(
     let found = input.findings.iter().map(Finding::key);
     let found: BTreeSet<_> = found.collect();
     let is_there = |open: &Incident| {
-        open.rule == late::RULE || found.contains(&(open.rule.as_str(), &open.subject))
+        open.rule.input == RuleInput::LateEvents || found.contains(&(open.rule, &open.subject))
     };
     let is_due = |open: &Incident| {
         goes_on.contains(&open.number) || (lasts(open, input.unix_ms) && is_there(open))
@@ -267,7 +266,7 @@ impl ReceiverPlanner<'_> {
         }
         members.insert(number);
         let lead = self.lead(&members).unwrap_or(one.incident);
-        let ends_quietly = !one.route.tells_end || one.incident.rule == late::RULE;
+        let ends_quietly = !one.route.tells_end || one.incident.rule.input == RuleInput::LateEvents;
         let message = self.message(MessageKind::Opened, &members, lead);
         Some(Update {
             head: number,
@@ -372,7 +371,9 @@ impl ReceiverPlanner<'_> {
         match incident.map(|incident| incident.said.recovery.as_str()) {
             Some(recovery) if !recovery.is_empty() => format!("{recovery} after {lasted}").into(),
             // Late history is in the past tense already.
-            _ if last.rule == late::RULE => last.text.clone(),
+            _ if incident.is_some_and(|it| it.rule.input == RuleInput::LateEvents) => {
+                last.text.clone()
+            }
             // The incident is forgotten, or an older version wrote it without these words.
             _ => last.text.under(format!("ended after {lasted}")),
         }
@@ -481,7 +482,7 @@ fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
         cluster_id: input.cluster_id.to_owned(),
         incident: incident.number,
         severity: incident.said.severity,
-        rule: incident.rule.clone(),
+        rule: incident.rule.name.to_owned(),
         subject: one_line(&incident.subject.to_string()),
         text: printable(text),
         began_unix_ms: incident.opened_unix_ms,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::finding::Severity;
 use crate::incident::{Incident, Incidents, Number};
-use crate::rule::{self, Urgency};
+use crate::rule::Urgency;
 
 /// What is critical, and what is not, is told if it has been there for so long: half of all faults are over by then.
 const CRITICAL_LASTS_MS: i64 = 15_000;
@@ -33,7 +33,7 @@ pub(super) fn effects(incidents: &Incidents) -> BTreeMap<Number, Effects> {
 }
 
 pub(super) fn urgency(incident: &Incident) -> Urgency {
-    rule::named(&incident.rule).map_or(Urgency::IfItLasts, |rule| rule.urgency)
+    incident.rule.urgency
 }
 
 /// Whether it has been there for long enough to be told.

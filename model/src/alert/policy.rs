@@ -91,12 +91,9 @@ impl Route {
                     .iter()
                     .any(|name| patterns.iter().any(|pattern| pattern.fits(name)))
         };
-        let nodes: Vec<&str> = concerned(incident)
-            .into_iter()
-            .map(NodeName::as_str)
-            .collect();
+        let nodes: Vec<&str> = incident.said.nodes.iter().map(NodeName::as_str).collect();
         incident.said.severity >= self.severity
-            && any(&self.rules, &[&incident.rule])
+            && any(&self.rules, &[incident.rule.name])
             && any(&self.nodes, &nodes)
             && any(&self.clusters, &cluster)
             && self
@@ -111,22 +108,12 @@ impl Route {
             Grouping::Incident => String::new(),
             Grouping::Rule => format!("rule {}", incident.rule),
             Grouping::Cluster => "cluster".to_owned(),
-            Grouping::Node => match concerned(incident).first() {
+            Grouping::Node => match incident.said.nodes.first() {
                 Some(node) => format!("node {node}"),
                 None => String::new(),
             },
         }
     }
-}
-
-/// The nodes that the subject names, or else those that tell of it.
-fn concerned(incident: &Incident) -> BTreeSet<&NodeName> {
-    let named: BTreeSet<&NodeName> = incident.subject.nodes().into_iter().collect();
-    if !named.is_empty() {
-        return named;
-    }
-    let told = incident.said.rests_on.iter();
-    told.map(|(node, _)| node).collect()
 }
 
 impl Policy {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{AlertStep, Alerts, SilenceId};
-use crate::finding::{Severity, Thing};
+use crate::finding::Severity;
 use crate::incident::{Incident, Incidents, Number};
 use crate::pattern::Pattern;
 use facts::identity::short_name;
@@ -146,7 +146,7 @@ impl Silence {
     }
 
     pub fn fits(&self, incident: &Incident) -> bool {
-        let is_rule = |rule: &Pattern| rule.fits(&incident.rule);
+        let is_rule = |rule: &Pattern| rule.fits(incident.rule.name);
         let is_subject = |subject: &Pattern| {
             let of_node = |node: &NodeName| subject.fits(node.as_str());
             subject.fits(&incident.subject.to_string())
@@ -195,23 +195,5 @@ impl Silence {
             short_name(&self.by),
             self.reason
         )
-    }
-}
-
-impl Thing {
-    /// The nodes that it names.
-    pub fn nodes(&self) -> Vec<&NodeName> {
-        match self {
-            Self::Node(node) | Self::Iface(node, _) | Self::Vlan(node, _, _) => vec![node],
-            Self::Knet { from, to, .. } => vec![from, to],
-            Self::Cluster
-            | Self::Network(_)
-            | Self::Switch(_)
-            | Self::Qdevice
-            | Self::Margin
-            | Self::Service(_)
-            | Self::Guest(_)
-            | Self::Ceph(_) => Vec::new(),
-        }
     }
 }

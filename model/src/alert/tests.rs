@@ -100,15 +100,18 @@ impl World {
         let of = |open: &incident::Incident| {
             let said = &open.said;
             let found = Finding::new(said.severity, open.subject.clone(), said.text.clone());
-            let rule = crate::rule::named(&open.rule).unwrap().name;
-            Finding { rule, ..found }
+            Finding {
+                rule: open.rule,
+                ..found
+            }
         };
         self.incidents.open().map(of).collect()
     }
 
     fn opens(&mut self, number: Number, rule: &str, subject: Thing, severity: Severity) {
-        let said = said(severity, &format!("{rule} of {subject}"));
-        let rule = rule.to_owned();
+        let mut said = said(severity, &format!("{rule} of {subject}"));
+        said.nodes = subject.nodes().into_iter().cloned().collect();
+        let rule = crate::rule::named(rule).unwrap();
         self.step(
             number,
             incident::IncidentStep::Opened {
@@ -212,6 +215,7 @@ fn said(severity: Severity, sentence: &str) -> IncidentDetails {
         severity,
         text: sentence.into(),
         recovery: String::new(),
+        nodes: std::collections::BTreeSet::new(),
         rests_on: BTreeSet::from([(node("pve-09"), facts::report::Family::Bonds)]),
         is_over_by_any: false,
         recalls: BTreeSet::new(),
@@ -447,7 +451,7 @@ fn incidents_of_one_group_share_a_message_until_the_last_is_over() {
 #[test]
 fn late_history_is_told_and_not_ended() {
     let mut world = World::one();
-    let rule = crate::incident::late::RULE;
+    let rule = "late-history";
     world.opens(1, rule, Thing::Cluster, Severity::Critical);
     world.after(0).check(&[(MessageKind::Opened, 1)]);
     world.closes(1);
@@ -645,7 +649,7 @@ fn a_week_ends_with_one_message_also_when_all_was_well() {
         .after(DAY)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
     let opened = incident::IncidentStep::Opened {
-        rule: "bond-degraded".to_owned(),
+        rule: crate::rule::bond_degraded::RULE,
         subject: bond("pve-02"),
         said: said(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
     };

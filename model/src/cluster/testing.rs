@@ -21,6 +21,7 @@ use crate::finding::Finding;
 use crate::fleet::Hearing;
 use crate::gate::CephAnswer;
 use crate::lease::Leases;
+use crate::rule::RuleId;
 use crate::scene::{Scene, Thresholds};
 use crate::topology::Site;
 use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, Lacp, LacpRate, MiiStatus};
@@ -186,7 +187,7 @@ impl World {
     }
 
     /// What a rule finds in it, and how bad it is: `critical pve-03/bond0`.
-    pub fn found(&self, rule: &str) -> Vec<String> {
+    pub fn found(&self, rule: RuleId) -> Vec<String> {
         let findings = self.findings(rule).into_iter();
         findings
             .map(|found| format!("{} {}", found.severity, found.subject))
@@ -194,7 +195,7 @@ impl World {
     }
 
     /// The same with what people read of it, a line each: for the snapshot of the rule's words, and for nothing else.
-    pub fn sentences(&self, rule: &str) -> String {
+    pub fn sentences(&self, rule: RuleId) -> String {
         let findings = self.findings(rule).into_iter();
         let lines = findings.map(|found| {
             format!(
@@ -207,8 +208,8 @@ impl World {
         lines.collect::<Vec<_>>().join("\n")
     }
 
-    fn findings(&self, rule: &str) -> Vec<Finding> {
-        crate::rule::named(rule).unwrap().evaluate(&self.scene())
+    fn findings(&self, rule: RuleId) -> Vec<Finding> {
+        crate::rule::findings_of(rule, &self.scene())
     }
 
     /// The node says what its report is now. What is the same stays the same piece.

@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
-use super::redundancy;
 use super::verdict::{Reason, Verdict, Weight};
 use crate::finding::{Finding, Thing};
+use crate::incident::Causes;
 use crate::kind::ReasonKind;
-use crate::lease::accepted::{Acceptance, KINDS, MAX_ACCEPTED, MAX_ACCEPTED_S, RULES};
+use crate::lease::accepted::{
+    Acceptance, AcceptedFinding, CONDITIONS, MAX_ACCEPTED, MAX_ACCEPTED_S,
+};
 use crate::lease::{Leases, clock};
 use crate::request::{Action, Request};
+use crate::rule::{self, GateEffect, RuleId};
 use crate::scene::Scene;
 use facts::report::Facts as _;
 
@@ -19,11 +22,16 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
         if reason.weight != Weight::Warning && reason.weight != Weight::Blocker {
             continue;
         }
-        if let Some(acceptance) = case.accepted(&reason.key(), &reason.text.to_string()) {
-            reason.weight = Weight::Note;
-            reason.text = acceptance.annotate(reason.text.clone());
+        if let Some(acceptance) = case.accepted(&reason.key()) {
+            apply(acceptance, reason);
         }
     }
+}
+
+/// Turns a reason into a note that names its acceptance.
+pub(super) fn apply(acceptance: &Acceptance, reason: &mut Reason) {
+    reason.weight = Weight::Note;
+    reason.text = acceptance.annotate(reason.text.clone());
 }
 
 /// A request to accept something, in the words of the person.
@@ -50,7 +58,7 @@ pub fn accept(
     let kind = kind(&asked.kind)?;
     let standing = standing(scene, found, kind);
     let named = |(subject, _): &(&Thing, _)| is_called(subject, &asked.subject);
-    let Some((subject, told)) = standing.iter().find(named) else {
+    let Some((subject, findings)) = standing.iter().find(named) else {
         return Err(refused(&not_there(kind, &asked.subject, standing.keys())));
     };
     let longest_ms = now_unix_ms.saturating_add(MAX_ACCEPTED_S * 1_000);
@@ -69,7 +77,7 @@ pub fn accept(
     Ok(Acceptance {
         kind,
         subject: subject.clone(),
-        told: told.clone(),
+        findings: findings.clone(),
         by: asked.by.clone(),
         reason: asked.reason.clone(),
         until_unix_ms: asked.until_unix_ms,
@@ -94,14 +102,27 @@ pub fn take_back<'a>(
 }
 
 fn kind(named: &str) -> Result<ReasonKind, Verdict> {
-    let mut kinds = KINDS.iter().copied();
-    kinds.find(|kind| kind.name() == named).ok_or_else(|| {
-        let names: Vec<&str> = KINDS.iter().map(|kind| kind.name()).collect();
-        refused(&format!(
-            "{named:?} cannot be accepted; choose from {}",
-            names.join(", ")
-        ))
-    })
+    let of_rules = rule::ALL.iter().copied().filter_map(acceptable_as);
+    let kinds: BTreeSet<ReasonKind> = of_rules.chain(CONDITIONS).collect();
+    kinds
+        .iter()
+        .copied()
+        .find(|kind| kind.name() == named)
+        .ok_or_else(|| {
+            let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
+            refused(&format!(
+                "{named:?} cannot be accepted; choose from {}",
+                names.join(", ")
+            ))
+        })
+}
+
+/// The kind under which the findings of a rule are accepted, if they can be.
+fn acceptable_as(rule: RuleId) -> Option<ReasonKind> {
+    match rule.gate {
+        GateEffect::Counts { kind, .. } if rule.acceptable => Some(kind),
+        _ => None,
+    }
 }
 
 /// A guest may be called by its number alone.
@@ -131,34 +152,41 @@ fn refused(sentence: &str) -> Verdict {
     Verdict::refused(sentence, vec![reason])
 }
 
-/// The subjects of which this is so now, and what is told of each.
+/// The subjects that have this kind of problem now, each with the findings that accepting it would cover.
 fn standing(
     scene: &Scene<'_>,
     found: &[Finding],
     kind: ReasonKind,
-) -> BTreeMap<Thing, BTreeSet<String>> {
+) -> BTreeMap<Thing, Vec<AcceptedFinding>> {
     let nobody = Request::of_nodes([], Action::Upgrade);
     let case = Case::new(scene, &nobody, false);
-    let mut standing: BTreeMap<Thing, BTreeSet<String>> = BTreeMap::new();
+    let mut standing: BTreeMap<Thing, Vec<AcceptedFinding>> = BTreeMap::new();
     match kind {
         ReasonKind::NodeDown => {
             let names = case.names.iter().cloned();
             let down = names.filter(|(id, _)| case.is_member(*id) == Some(false));
-            standing.extend(down.map(|(_, name)| (Thing::Node(name), BTreeSet::new())));
-        }
-        ReasonKind::Redundancy => {
-            let worse = redundancy::worse(&case, found);
-            for one in worse.filter(|one| RULES.contains(&one.rule)) {
-                let told = standing.entry(one.subject.clone()).or_default();
-                told.insert(one.text.to_string());
-            }
+            standing.extend(down.map(|(_, name)| (Thing::Node(name), Vec::new())));
         }
         ReasonKind::NoBackupSeen => {
             let guests = case.heard.iter().filter_map(|node| node.guests());
             let numbers = guests.flat_map(|guests| guests.here.iter().map(|guest| guest.id));
-            standing.extend(numbers.map(|number| (Thing::Guest(number), BTreeSet::new())));
+            standing.extend(numbers.map(|number| (Thing::Guest(number), Vec::new())));
         }
-        _ => {}
+        _ => {
+            let acceptable = || found.iter().filter(|one| one.rule.acceptable);
+            let causes = Causes::among(acceptable());
+            for one in acceptable().filter(|one| acceptable_as(one.rule) == Some(kind)) {
+                // Accepting a dead switch includes the bonds that it has degraded.
+                let is_covered = |other: &&Finding| {
+                    *other == one || one.explains(other) || causes.cause_of(other) == Some(one)
+                };
+                let covered = acceptable().filter(is_covered).map(AcceptedFinding::from);
+                standing
+                    .entry(one.subject.clone())
+                    .or_default()
+                    .extend(covered);
+            }
+        }
     }
     standing
 }

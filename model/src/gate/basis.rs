@@ -16,7 +16,6 @@ use crate::cluster::{Cluster, HeldFact, Node, NodeFacts, NodePast, Now};
 use crate::finding::Finding;
 use crate::fleet::Hearing;
 use crate::lease::Leases;
-use crate::rule::named;
 use crate::scene::{Scene, Thresholds};
 use crate::topology::Site;
 use facts::name::NodeName;
@@ -156,7 +155,7 @@ impl Basis {
             site: Arc::new(field(&mut json, "site")?),
             leases: field::<Option<Leases>>(&mut json, "leases")?.map(Arc::new),
             ceph_answers: field(&mut json, "ceph_answers")?,
-            found: Arc::new(found_from_json(field(&mut json, "found")?)?),
+            found: Arc::new(field(&mut json, "found")?),
             request: field(&mut json, "request")?,
             is_holder: field(&mut json, "is_holder")?,
             // Older versions did not judge as observers.
@@ -169,16 +168,6 @@ fn field<T: DeserializeOwned>(json: &mut Value, name: &str) -> Result<T, Error> 
     let value = json.get_mut(name).map(Value::take);
     let value = value.ok_or_else(|| Error::custom(format!("it has no {name:?}")))?;
     serde_json::from_value(value).map_err(|error| Error::custom(format!("{name}: {error}")))
-}
-
-/// What was found by a rule that this version does not have is left out: it weighs nothing here.
-fn found_from_json(found: Vec<Value>) -> Result<Vec<Finding>, Error> {
-    let finding = |json: Value| {
-        let rule = named(json.get("rule")?.as_str()?)?.name;
-        let found = serde_json::from_value(json);
-        Some(found.map(|found| Finding { rule, ..found }))
-    };
-    found.into_iter().filter_map(finding).collect()
 }
 
 fn node_to_json(

@@ -80,16 +80,10 @@ impl<'a> Case<'a> {
         id.is_some_and(|(id, _)| self.is_member(*id) == Some(false))
     }
 
-    /// Who accepted this, if somebody did and its time is not over.
-    pub(super) fn accepted(
-        &self,
-        key: &(ReasonKind, Thing),
-        sentence: &str,
-    ) -> Option<&'a Acceptance> {
-        let leases = self.scene.leases?;
-        leases
-            .accepted()
-            .covering(key, sentence, self.scene.now.unix_ms)
+    /// The acceptance in force for a condition that no rule reports.
+    pub(super) fn accepted(&self, key: &(ReasonKind, Thing)) -> Option<&'a Acceptance> {
+        let accepted = self.scene.leases?.accepted();
+        accepted.covering(key, self.scene.now.unix_ms)
     }
 
     pub(super) fn evidence(

@@ -4,7 +4,7 @@
 use super::case::Case;
 use super::verdict::{Reason, Verdict, WarnProof};
 use super::{
-    Action, Request, backups, ceph, dependencies, guests, ha, members, next_boot, redundancy,
+    Action, Request, backups, ceph, dependencies, findings, guests, ha, members, next_boot,
 };
 use super::{tasks, unknown_nodes, votes};
 use crate::finding::{Finding, Thing};
@@ -30,7 +30,7 @@ pub fn check_local(
     let ha = ha::evaluate(&case, &mut reasons);
     let ceph = ceph::evaluate(&case, &mut reasons);
     dependencies::look_alone(&case, &mut reasons);
-    redundancy::evaluate(&case, found, &mut reasons);
+    findings::evaluate(&case, found, &mut reasons);
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);
     let evidence = || {

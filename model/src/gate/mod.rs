@@ -11,6 +11,7 @@ mod basis;
 mod case;
 mod ceph;
 mod dependencies;
+mod findings;
 mod guests;
 mod ha;
 mod ha_capacity;
@@ -19,7 +20,6 @@ mod leases;
 mod local;
 mod members;
 mod next_boot;
-mod redundancy;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -65,10 +65,10 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     let ha = ha::evaluate(case, &mut reasons);
     let ceph = ceph::evaluate(case, &mut reasons);
     dependencies::evaluate(case, &mut reasons);
-    redundancy::evaluate(case, found, &mut reasons);
     guests::evaluate(case, &mut reasons);
     backups::evaluate(case, &mut reasons);
     accepting::evaluate(case, &mut reasons);
+    findings::evaluate(case, found, &mut reasons);
     let evidence = || {
         Some(GoProof::new(
             votes?, members?, returns?, tasks?, ha?, ceph?, leases?,

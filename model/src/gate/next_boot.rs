@@ -6,17 +6,15 @@ use super::verdict::Reason;
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
-use crate::rule;
 use crate::rule::prepared_network::prepared_network;
 use crate::text::Text;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
-/// What decides over its return is known of every node asked about, and nothing stands against it.
+/// Every target is running, and has reported all that the rule `node-would-not-return` reads.
 #[derive(Debug)]
 pub(super) struct ComesBack(());
 
-const RULE: &str = "node-would-not-return";
 /// Without these nobody knows what the next boot brings.
 const NEEDED: [Family; 4] = [
     Family::Power,
@@ -61,7 +59,6 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
             }
         }
     }
-    would_not(case, reasons);
     let is_clear = reasons.len() == before;
     reasons.extend(case.targets().filter_map(|node| network(case, node)));
     is_any |= case.targets().next().is_some();
@@ -142,21 +139,4 @@ fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
             ))
             .undo("`systemctl stop network-back.timer` keeps the new network."),
     )
-}
-
-fn would_not(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    let Some(rule) = rule::named(RULE) else {
-        return;
-    };
-    for found in rule.evaluate(case.scene) {
-        let Thing::Node(name) = &found.subject else {
-            continue;
-        };
-        if !case.is_target(name) {
-            continue;
-        }
-        let (subject, sentence) = (found.subject.clone(), found.text.clone());
-        let reason = Reason::blocker(ReasonKind::WouldNotReturn, subject, sentence);
-        reasons.push(case.reason_from(reason, &found));
-    }
 }

@@ -536,13 +536,6 @@ fn a_switch_or_a_corosync_network_that_nobody_needs_may_be_taken_down() {
 }
 
 #[test]
-fn every_rule_that_tells_of_lost_redundancy_is_one() {
-    for rule in redundancy::WORSE {
-        assert!(rule::named(rule).is_some(), "{rule}");
-    }
-}
-
-#[test]
 fn every_kind_has_a_name_of_its_own() {
     let names: BTreeSet<&str> = ReasonKind::ALL.iter().map(|kind| kind.name()).collect();
     assert_eq!(names.len(), ReasonKind::ALL.len());

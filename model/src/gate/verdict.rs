@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Request, ceph, ha, leases, members, next_boot, tasks, votes};
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
+use crate::rule::RuleId;
 use crate::text::Text;
 use facts::name::NodeName;
 
@@ -72,7 +73,8 @@ pub struct Reason {
     pub subject: Thing,
     /// The rule that found it, where one did; its page is `docs/rules/RULE.md`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rule: Option<&'static str>,
+    #[schemars(with = "Option<String>")]
+    pub rule: Option<RuleId>,
     #[serde(flatten)]
     pub text: Text,
     pub evidence: Vec<ReasonEvidence>,
@@ -83,7 +85,12 @@ pub struct Reason {
 }
 
 impl Reason {
-    fn new(weight: Weight, kind: ReasonKind, subject: Thing, text: impl Into<Text>) -> Self {
+    pub(super) fn new(
+        weight: Weight,
+        kind: ReasonKind,
+        subject: Thing,
+        text: impl Into<Text>,
+    ) -> Self {
         Self {
             kind,
             weight,
@@ -148,7 +155,7 @@ impl Reason {
         self
     }
 
-    pub(super) fn found_by(mut self, rule: &'static str) -> Self {
+    pub(super) fn found_by(mut self, rule: RuleId) -> Self {
         self.rule = Some(rule);
         self
     }

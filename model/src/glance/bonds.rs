@@ -9,9 +9,6 @@ use facts::bond::Bond;
 use facts::ovs::OvsBond;
 use facts::report::{Fact, Facts as _, Family};
 
-/// These say of a bond what its ports say already.
-const OF_PORTS: [&str; 2] = ["bond-degraded", "bond-no-active-port"];
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeBonds {
     /// Empty: the node has none.
@@ -80,7 +77,8 @@ impl NodeBonds {
         let ovs = fresh.ovs().and_then(|ovs| ovs.bonds.as_ref());
         states.extend(ovs.into_iter().flatten().map(of_ovs));
         for state in &mut states {
-            state.wrong.extend(rules(node, &state.name, found));
+            let rules = rules(&fresh, state, found);
+            state.wrong.extend(rules);
         }
         Self::Known(states)
     }
@@ -135,21 +133,26 @@ fn state<'a>(
     state
 }
 
-/// What else is found about the bond.
-fn rules<'a>(
-    node: &'a Node,
-    bond: &'a str,
-    found: &'a [Finding],
-) -> impl Iterator<Item = String> + 'a {
-    let is_of_it = move |found: &&Finding| {
-        let is_subject = matches!(&found.subject, Thing::Iface(of, iface)
-            if *of == node.name && iface.as_str() == bond);
-        is_subject && found.severity > Severity::Info && !OF_PORTS.contains(&found.rule)
+/// The rules that find more about a bond than the state of its ports shows.
+fn rules(node: &FreshNode<'_>, state: &BondState, found: &[Finding]) -> Vec<String> {
+    let is_bond = |thing: &Thing| matches!(thing, Thing::Iface(of, iface) if of == node.name() && iface.as_str() == state.name);
+    let ports = || {
+        node.bonds()
+            .into_iter()
+            .flatten()
+            .flat_map(|bond| &bond.slaves)
+    };
+    let is_shown = |thing: &Thing| match thing {
+        _ if is_bond(thing) => state.ports == 0,
+        Thing::Iface(_, iface) => ports().any(|port| port.name == *iface && !port.is_up()),
+        _ => false,
     };
     found
         .iter()
-        .filter(is_of_it)
-        .map(|found| found.rule.to_owned())
+        .filter(|found| is_bond(&found.subject) && found.severity > Severity::Info)
+        .filter(|found| !found.symptoms.iter().all(is_shown))
+        .map(|found| found.rule.to_string())
+        .collect()
 }
 
 #[cfg(test)]

@@ -5,34 +5,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::past::FindingPast;
 use super::{Incidents, Number};
 use crate::finding::{Finding, Thing};
+use crate::rule::RuleId;
 
 /// From a finding to its root, over what is hidden itself.
 const MOST_STEPS: usize = 4;
 
 /// The incident of every finding that has one.
-pub(super) type Numbers<'a> = BTreeMap<(&'static str, &'a Thing), Number>;
+pub(super) type Numbers<'a> = BTreeMap<(RuleId, &'a Thing), Number>;
 
 /// The findings that others come of.
-pub(super) struct Causes<'a> {
+pub(crate) struct Causes<'a> {
     /// That no other explains.
     roots: Vec<&'a Finding>,
     hidden: Vec<&'a Finding>,
 }
 
 impl<'a> Causes<'a> {
-    pub(super) fn among(findings: &'a [Finding]) -> Self {
-        let is_hidden = |cause: &Finding| findings.iter().any(|other| other.explains(cause));
-        let (hidden, roots) = findings
-            .iter()
-            .filter(|finding| !finding.takes.is_empty())
-            .partition(|finding| is_hidden(finding));
+    pub(crate) fn among(findings: impl IntoIterator<Item = &'a Finding>) -> Self {
+        let causes = findings
+            .into_iter()
+            .filter(|finding| !finding.takes.is_empty());
+        let causes: Vec<&Finding> = causes.collect();
+        let is_hidden = |cause: &&Finding| causes.iter().any(|other| other.explains(cause));
+        let (hidden, roots) = causes.iter().copied().partition(is_hidden);
         Self { roots, hidden }
     }
 
     /// One that no other explains, of several the one that takes most. What is explained only by something that is hidden
     /// itself goes where that goes.
-    pub(super) fn cause_of(&self, finding: &Finding) -> Option<&'a Finding> {
-        self.root(finding).filter(|root| !root.spares(finding))
+    pub(crate) fn cause_of(&self, finding: &Finding) -> Option<&'a Finding> {
+        // Planned work covers only what it predicts itself.
+        self.root(finding)
+            .filter(|root| !root.is_plan() || root.explains(finding))
     }
 
     fn root(&self, finding: &Finding) -> Option<&'a Finding> {

@@ -7,13 +7,12 @@ use jiff::Timestamp;
 
 use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number};
 use crate::finding::{Severity, Thing};
+use crate::rule::late_history::RULE;
 use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 
-/// The rule's name; its page says the rest.
-pub const RULE: &str = "late-history";
-/// Meaning is older than this when it arrives is history.
+/// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
 /// So many lines of it are told one by one. Of more, only what no node has told of its kind.
 const MAX_TOLD: u64 = 40;
@@ -53,7 +52,7 @@ pub struct LateLine {
     pub words: String,
 }
 
-/// Meaning a line means, and when it was written on its node's clock; `None` if it is not worth telling later.
+/// The meaning of a line, and when it was written on its node's clock; `None` if it is not worth telling later.
 pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
     let meaning = line
         .meaning
@@ -62,7 +61,7 @@ pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
     Some((meaning, line.time?.as_millisecond()))
 }
 
-/// Meaning late history adds up to.
+/// The sum of the late events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     who: BTreeMap<Meaning, BTreeSet<NodeName>>,
@@ -141,7 +140,7 @@ fn named(nodes: &BTreeSet<NodeName>) -> String {
     }
 }
 
-/// Meaning is to be written down of it, in this order.
+/// The transitions to store, in order.
 pub fn steps(
     incidents: &Incidents,
     told: &[LateLine],
@@ -185,6 +184,7 @@ fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
         severity: Severity::Info,
         text: "late events are arriving from the time without a connection".into(),
         recovery: String::new(),
+        nodes: BTreeSet::new(),
         rests_on: BTreeSet::new(),
         is_over_by_any: false,
         recalls: BTreeSet::new(),
@@ -193,7 +193,7 @@ fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
         number,
         at_unix_ms,
         step: IncidentStep::Opened {
-            rule: RULE.to_owned(),
+            rule: RULE,
             subject: Thing::Cluster,
             said,
         },

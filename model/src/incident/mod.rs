@@ -16,11 +16,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::RememberedValue;
 use crate::finding::{Severity, Thing};
+use crate::rule::RuleId;
 use crate::text::Text;
 use facts::journal::Meaning;
 use facts::name::NodeName;
 use facts::report::Family;
 
+pub(crate) use cause::Causes;
 pub use watch::{IncidentWatch, WINDOW_MS};
 
 /// Counts up within its cluster.
@@ -48,7 +50,7 @@ pub struct IncidentTransition {
 #[serde(rename_all = "snake_case")]
 pub enum IncidentStep {
     Opened {
-        rule: String,
+        rule: RuleId,
         subject: Thing,
         said: IncidentDetails,
     },
@@ -84,6 +86,8 @@ pub struct IncidentDetails {
     /// What is true when it is over: `switch sw-b is back`. Empty: the sentence alone.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub recovery: String,
+    /// The affected nodes.
+    pub nodes: BTreeSet<NodeName>,
     /// What must be known to say that it is over.
     pub rests_on: BTreeSet<(NodeName, Family)>,
     /// Any of it is enough to say so.
@@ -109,7 +113,7 @@ pub enum CloseReason {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Incident {
     pub number: Number,
-    pub rule: String,
+    pub rule: RuleId,
     pub subject: Thing,
     pub said: IncidentDetails,
     pub opened_unix_ms: i64,
@@ -149,6 +153,7 @@ impl Incident {
     /// A line of the past stands where its time is.
     fn add_past_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
         self.history.add(node, what, at_unix_ms);
+        self.said.nodes.insert(node.clone());
         self.said.severity = self.history.severity();
         self.said.text = self.history.text();
         self.add_line(at_unix_ms, format!("{node}: {words}"));
@@ -173,7 +178,7 @@ pub struct Incidents {
     last: Number,
     open: BTreeMap<Number, Incident>,
     closed: VecDeque<Incident>,
-    numbers: BTreeMap<(String, Thing), Number>,
+    numbers: BTreeMap<(RuleId, Thing), Number>,
 }
 
 impl Incidents {
@@ -215,8 +220,8 @@ impl Incidents {
     }
 
     /// The one about this subject, open or over.
-    fn about(&self, rule: &str, subject: &Thing) -> Option<&Incident> {
-        let key = (rule.to_owned(), subject.clone());
+    fn about(&self, rule: RuleId, subject: &Thing) -> Option<&Incident> {
+        let key = (rule, subject.clone());
         self.get(*self.numbers.get(&key)?)
     }
 
@@ -228,7 +233,7 @@ impl Incidents {
                 rule,
                 subject,
                 said,
-            } => self.opened(number, at, rule, subject, said),
+            } => self.opened(number, at, *rule, subject, said),
             IncidentStep::Changed { said } => {
                 if let Some(open) = self.open.get_mut(&number) {
                     // What it rests on may have changed alone, and that is no news.
@@ -264,14 +269,14 @@ impl Incidents {
         &mut self,
         number: Number,
         at: i64,
-        rule: &str,
+        rule: RuleId,
         subject: &Thing,
         said: &IncidentDetails,
     ) {
         self.last = self.last.max(number);
         let mut incident = Incident {
             number,
-            rule: rule.to_owned(),
+            rule,
             subject: subject.clone(),
             said: said.clone(),
             opened_unix_ms: at,
@@ -283,7 +288,7 @@ impl Incidents {
             history: late::History::default(),
         };
         incident.add_line(at, said.text.to_string());
-        let key = (rule.to_owned(), subject.clone());
+        let key = (rule, subject.clone());
         self.numbers.insert(key, number);
         self.open.insert(number, incident);
     }

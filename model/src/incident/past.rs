@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::cause::Numbers;
 use super::{Incidents, Number};
 use crate::finding::{Finding, Thing};
+use crate::rule::RuleId;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct FindingPast {
     /// What is open, as it was found last, and when.
     last: BTreeMap<Number, (Finding, u64)>,
     /// By the rule that tells of it, in whatever words.
-    lost: BTreeMap<&'static str, BTreeMap<Thing, LossTimes>>,
+    lost: BTreeMap<RuleId, BTreeMap<Thing, LossTimes>>,
 }
 
 /// That a thing is lost.
@@ -73,7 +74,7 @@ impl FindingPast {
         incidents: &Incidents,
         found: &BTreeSet<Number>,
     ) -> Option<Number> {
-        let lost = self.lost.get(finding.rule)?;
+        let lost = self.lost.get(&finding.rule)?;
         let since_ms = |thing| lost.get(thing).map(|lost| lost.since_ms);
         let began_ms = finding.symptoms.iter().filter_map(since_ms).max()?;
         let mut causes = self.alone(incidents, found);
@@ -88,7 +89,7 @@ impl FindingPast {
         found: &'a BTreeSet<Number>,
     ) -> impl Iterator<Item = (Number, &'a Finding)> {
         let is_lost = |last: &Finding| {
-            let lost = self.lost.get(last.rule);
+            let lost = self.lost.get(&last.rule);
             lost.is_some_and(|lost| last.symptoms.iter().all(|thing| lost.contains_key(thing)))
         };
         let alone = self.alone(incidents, found);

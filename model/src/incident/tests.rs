@@ -39,7 +39,7 @@ impl Watched {
     fn look_once(&mut self) -> Vec<IncidentTransition> {
         // What else is worth telling of eight healthy nodes is not what these tests are about.
         let mut found = rule::findings(&self.world.scene());
-        found.retain(|finding| finding.rule.starts_with("bond-"));
+        found.retain(|finding| finding.rule.name.starts_with("bond-"));
         self.look_at(&found)
     }
 
@@ -78,13 +78,14 @@ impl Watched {
     /// Rules of what is open, and the incident that each is under.
     fn placed(&self) -> Vec<(Number, &str, Option<Number>)> {
         let open = self.incidents.open();
-        open.map(|open| (open.number, open.rule.as_str(), open.under))
+        open.map(|open| (open.number, open.rule.name, open.under))
             .collect()
     }
 
     fn open(&self) -> Vec<(Number, String)> {
         let open = self.incidents.open();
-        open.map(|open| (open.number, open.rule.clone())).collect()
+        open.map(|open| (open.number, open.rule.to_string()))
+            .collect()
     }
 }
 
@@ -208,13 +209,14 @@ fn of_many_that_are_over_those_that_may_come_back_keep_their_numbers() {
         severity: Severity::Warning,
         text: "it is wrong".into(),
         recovery: String::new(),
+        nodes: std::collections::BTreeSet::new(),
         rests_on: BTreeSet::new(),
         is_over_by_any: false,
         recalls: BTreeSet::new(),
     };
     let mut incidents = Incidents::default();
     let mut is_over = |number: Number, at_unix_ms: i64| {
-        let rule = "bond-degraded".to_owned();
+        let rule = rule::bond_degraded::RULE;
         let subject = Thing::Guest(u32::try_from(number).unwrap());
         let said = said.clone();
         let why = CloseReason::NotFoundAnyMore;
@@ -234,7 +236,9 @@ fn of_many_that_are_over_those_that_may_come_back_keep_their_numbers() {
         }
         (
             incidents.closed().count(),
-            incidents.about("bond-degraded", &Thing::Guest(1)).is_some(),
+            incidents
+                .about(rule::bond_degraded::RULE, &Thing::Guest(1))
+                .is_some(),
         )
     };
     let many = MAX_CLOSED as Number * 2;
@@ -266,7 +270,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
         let found = Finding::new(Severity::Warning, bond, format!("a port of {of} is down"));
         let found = found.is_loss_of([port(of)]);
         Finding {
-            rule: "bond-degraded",
+            rule: rule::bond_degraded::RULE,
             ..found.seen_in(&name(of), Family::Bonds, "down")
         }
     };
@@ -274,7 +278,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
     let found = Finding::new(Severity::Critical, switch, "the switch is down".to_owned());
     let found = found.takes([port("pve-01"), port("pve-02")]);
     let switch = Finding {
-        rule: "switch-down",
+        rule: rule::switch_down::RULE,
         ..found.seen_in(&name("pve-01"), Family::Bonds, "down")
     };
     (switch, [bond("pve-01"), bond("pve-02")])
@@ -349,7 +353,7 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
         let is_lost = Finding::new(Severity::Warning, Thing::Guest(guest), "it is lost");
         let is_lost = is_lost.seen_in(&name("pve-01"), Family::Bonds, "down");
         Finding {
-            rule: "ha-service-error",
+            rule: rule::ha_service_error::RULE,
             ..is_lost
         }
     };

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::{CauseTree, Causes, Move, Numbers, moves};
-use super::late;
 use super::past::FindingPast;
 use super::{
     CloseReason, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, MAX_OPEN,
     Number, RETURN_MS,
 };
-use crate::finding::{Finding, OF_LEASES, SETTLES_MS, Severity, Thing};
+use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
+use crate::rule::{self, RuleId, RuleInput};
 use crate::scene::Scene;
 use crate::text::Text;
 use facts::report::Facts as _;
@@ -30,7 +30,7 @@ const OUTLIVES_MS: u64 = 150_000;
 /// So long a symptom must be without its cause until it stands by itself.
 const LEAVES_MS: u64 = 12_000;
 
-type Key = (&'static str, Thing);
+type Key = (RuleId, Thing);
 
 /// How long anything must have been there until it opens an incident: what one thing broke arrives within this time.
 pub const WINDOW_MS: u64 = 300;
@@ -113,6 +113,22 @@ impl IncidentWatch {
             .collect()
     }
 
+    /// Evaluates all rules, and marks the findings that have not settled yet.
+    pub fn findings(&self, incidents: &Incidents, scene: &Scene<'_>) -> Vec<Finding> {
+        let mut findings = rule::findings(scene);
+        for finding in &mut findings {
+            let incident = incidents.about(finding.rule, &finding.subject);
+            finding.is_settling = !incident.is_some_and(Incident::is_open)
+                && self.found_for_ms(finding, scene) < finding.settles_ms;
+        }
+        findings
+    }
+
+    fn found_for_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
+        let since = self.found_ms.get(&(finding.rule, finding.subject.clone()));
+        since.map_or(0, |since| scene.now.mono_ms.saturating_sub(*since))
+    }
+
     /// What is to be written down, in this order. The caller folds it once it is.
     pub fn update(
         &mut self,
@@ -191,7 +207,7 @@ impl IncidentWatch {
                 .any(|hidden| !found.contains(&hidden.number))
         };
         for open in incidents.open() {
-            if open.rule == late::RULE {
+            if open.rule.input == RuleInput::LateEvents {
                 if self.is_all_told(open, scene) {
                     let why = CloseReason::AllTold;
                     steps.push((open.number, IncidentStep::Closed { why }));
@@ -240,7 +256,7 @@ impl IncidentWatch {
         findings: &'a [Finding],
         causes: &Causes<'_>,
         scene: &Scene<'_>,
-    ) -> BTreeSet<(&'static str, &'a Thing)> {
+    ) -> BTreeSet<(RuleId, &'a Thing)> {
         let now_ms = scene.now.mono_ms;
         let keys = findings
             .iter()
@@ -251,10 +267,7 @@ impl IncidentWatch {
             (key, since)
         };
         self.found_ms = keys.map(since).collect();
-        let found_for_ms = |finding: &Finding| {
-            let since = self.found_ms.get(&(finding.rule, finding.subject.clone()));
-            since.map_or(0, |since| now_ms.saturating_sub(*since))
-        };
+        let found_for_ms = |finding: &Finding| self.found_for_ms(finding, scene);
         let is_open = |finding: &Finding| {
             let about = incidents.about(finding.rule, &finding.subject);
             about.is_some_and(Incident::is_open)
@@ -266,7 +279,7 @@ impl IncidentWatch {
             .filter(|finding| !is_open(finding) && !is_settled(finding));
         let left_ms =
             will_be.map(|finding| settles_ms(finding).saturating_sub(found_for_ms(finding)));
-        self.settled_ms = left_ms.min().map(|left_ms| now_ms.saturating_add(left_ms));
+        let settled_ms = left_ms.min().map(|left_ms| now_ms.saturating_add(left_ms));
         let cause_settles = |finding: &Finding| {
             let cause = causes.cause_of(finding);
             cause.is_some_and(|cause| !is_open(cause) && !is_settled(cause))
@@ -275,8 +288,9 @@ impl IncidentWatch {
             !is_settled(finding)
                 || (found_for_ms(finding) < CAUSE_SETTLES_MS && cause_settles(finding))
         };
-        let unsettled = findings.iter().filter(waits);
-        unsettled.map(Finding::key).collect()
+        let unsettled = findings.iter().filter(waits).map(Finding::key).collect();
+        self.settled_ms = settled_ms;
+        unsettled
     }
 
     fn still(
@@ -358,7 +372,7 @@ impl IncidentWatch {
 /// Whether all that the incident rests on is read and fresh. What rests on nothing can never be said to be over; leases
 /// rest on what was decided.
 fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
-    if OF_LEASES.contains(&open.rule.as_str()) {
+    if open.rule.input == RuleInput::Leases {
         return scene.leases.is_some();
     }
     let is_read = |(node, family): &(_, _)| {
@@ -385,7 +399,7 @@ fn returns(over: &Incident, scene: &Scene<'_>) -> bool {
 
 fn opened(finding: &Finding) -> IncidentStep {
     IncidentStep::Opened {
-        rule: finding.rule.to_owned(),
+        rule: finding.rule,
         subject: finding.subject.clone(),
         said: details(finding),
     }
@@ -400,6 +414,7 @@ fn details(finding: &Finding) -> IncidentDetails {
         rests_on: rests_on
             .map(|evidence| (evidence.node.clone(), evidence.family))
             .collect(),
+        nodes: finding.nodes.clone(),
         is_over_by_any: finding.is_over_by_any,
         recalls: finding.recalls.clone(),
     }

@@ -1,8 +1,7 @@
-//! What operators accept as it is, until a day that they name: a loss that they know of, or a condition that stands, is a
-//! note then.
+//! Acceptances: known problems that an operator has turned into notes, until a given day.
 //!
-//! Only what is *seen* can be accepted ([`KINDS`]): were a reading that is missing accepted, forgetting it would make a GO. Nor can
-//! votes, another lease, or a node that would not come back.
+//! Only an observed problem can be accepted: one of [`CONDITIONS`], or a finding of a rule that declares it. Missing
+//! evidence, votes and another lease never can.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,30 +9,14 @@ use facts::identity::short_name;
 use serde::{Deserialize, Serialize};
 
 use super::clock;
-use crate::finding::Thing;
+use crate::finding::{Finding, Severity, Thing};
 use crate::kind::ReasonKind;
+use crate::rule_spec::RuleId;
 use crate::text::{Attribution, PersonAction, Text};
+use facts::name::NodeName;
 
-/// The kinds of reasons that can be accepted.
-pub const KINDS: &[ReasonKind] = &[
-    ReasonKind::NodeDown,
-    ReasonKind::Redundancy,
-    ReasonKind::NoBackupSeen,
-];
-/// The rules whose losses can be: of a path, as it stands. What they tell of votes, of a watchdog or of a split is never accepted.
-pub const RULES: &[&str] = &[
-    "switch-down",
-    "bond-no-active-port",
-    "bond-ports-missing",
-    "bond-no-lacp-partner",
-    "bond-port-churned",
-    "bond-degraded",
-    "link-hung",
-    "bridge-without-port",
-    "corosync-network-down",
-    "corosync-link-down",
-    "corosync-one-way-link",
-];
+/// The gate's own reasons that can be accepted.
+pub const CONDITIONS: [ReasonKind; 2] = [ReasonKind::NodeDown, ReasonKind::NoBackupSeen];
 /// What stands for longer is looked at again once a year.
 pub const MAX_ACCEPTED_S: i64 = 366 * 86_400;
 /// How many are accepted at once.
@@ -43,12 +26,47 @@ pub const MAX_ACCEPTED: usize = 100;
 pub struct Acceptance {
     pub kind: ReasonKind,
     pub subject: Thing,
-    /// Of a path: what was told of it, word for word. One more port that is gone, or another one, is news.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub told: BTreeSet<String>,
+    /// The findings about the subject and their effects, when they were accepted. Empty for [`CONDITIONS`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<AcceptedFinding>,
     pub by: String,
     pub reason: String,
     pub until_unix_ms: i64,
+}
+
+/// The extent of a finding when it was accepted. A finding that grows beyond it warns again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptedFinding {
+    pub rule: RuleId,
+    pub subject: Thing,
+    severity: Severity,
+    nodes: BTreeSet<NodeName>,
+    symptoms: BTreeSet<Thing>,
+    values: Vec<u32>,
+}
+
+impl From<&Finding> for AcceptedFinding {
+    fn from(finding: &Finding) -> Self {
+        Self {
+            rule: finding.rule,
+            subject: finding.subject.clone(),
+            severity: finding.severity,
+            nodes: finding.nodes.clone(),
+            symptoms: finding.symptoms.clone(),
+            values: finding.values.clone(),
+        }
+    }
+}
+
+impl AcceptedFinding {
+    pub fn covers(&self, finding: &Finding) -> bool {
+        finding.rule.acceptable
+            && finding.key() == (self.rule, &self.subject)
+            && finding.severity <= self.severity
+            && finding.nodes.is_subset(&self.nodes)
+            && finding.symptoms.is_subset(&self.symptoms)
+            && finding.values == self.values
+    }
 }
 
 impl Acceptance {
@@ -94,17 +112,16 @@ impl From<Acceptances> for Vec<Acceptance> {
 }
 
 impl Acceptances {
-    /// The one that covers this now.
-    pub fn covering(
-        &self,
-        (kind, subject): &(ReasonKind, Thing),
-        sentence: &str,
-        now_unix_ms: i64,
-    ) -> Option<&Acceptance> {
-        let acceptance = self.0.get(&(*kind, subject.clone()))?;
-        let is_meant = *kind != ReasonKind::Redundancy || acceptance.told.contains(sentence);
-        let counts = KINDS.contains(kind) && is_meant && acceptance.until_unix_ms > now_unix_ms;
-        counts.then_some(acceptance)
+    /// The acceptance in force for one of [`CONDITIONS`].
+    pub fn covering(&self, key: &(ReasonKind, Thing), now_unix_ms: i64) -> Option<&Acceptance> {
+        let acceptance = self.0.get(key).filter(|_| CONDITIONS.contains(&key.0));
+        acceptance.filter(|one| one.until_unix_ms > now_unix_ms)
+    }
+
+    /// The acceptance in force for a finding.
+    pub fn covering_finding(&self, finding: &Finding, now_unix_ms: i64) -> Option<&Acceptance> {
+        self.at(now_unix_ms)
+            .find(|one| one.findings.iter().any(|accepted| accepted.covers(finding)))
     }
 
     /// Those whose time is not over.
@@ -134,15 +151,18 @@ impl Acceptances {
 mod tests {
     use super::*;
 
-    fn degraded() -> (ReasonKind, Thing) {
-        (ReasonKind::Redundancy, Thing::Switch("sw-a".to_owned()))
+    fn node_down(name: &str) -> (ReasonKind, Thing) {
+        (
+            ReasonKind::NodeDown,
+            Thing::Node(NodeName::new(name).unwrap()),
+        )
     }
 
-    fn accepted(key: &(ReasonKind, Thing), told: &[&str]) -> Acceptances {
+    fn accepted(key: &(ReasonKind, Thing)) -> Acceptances {
         let acceptance = Acceptance {
             kind: key.0,
             subject: key.1.clone(),
-            told: told.iter().map(ToString::to_string).collect(),
+            findings: Vec::new(),
             by: "operator anna".to_owned(),
             reason: "the new one comes in May".to_owned(),
             until_unix_ms: 2_000,
@@ -153,28 +173,28 @@ mod tests {
     }
 
     #[test]
-    fn it_covers_what_it_names_until_its_time_is_over() {
-        let key = degraded();
-        let accepted = accepted(&key, &["sw-a is down"]);
-        let covers = |sentence, at| accepted.covering(&key, sentence, at).is_some();
-        assert!(covers("sw-a is down", 1_999));
-        assert!(!covers("sw-a is down", 2_000));
-        assert!(!covers("sw-a is down, and more of it", 1_500));
-        let other = (ReasonKind::Redundancy, Thing::Switch("sw-b".to_owned()));
-        assert!(accepted.covering(&other, "sw-a is down", 1_500).is_none());
+    fn covers_its_subject_until_it_expires() {
+        let key = node_down("pve-08");
+        let accepted = accepted(&key);
+        assert!(accepted.covering(&key, 1_999).is_some());
+        assert!(accepted.covering(&key, 2_000).is_none());
+        assert!(accepted.covering(&node_down("pve-07"), 1_500).is_none());
     }
 
     #[test]
-    fn what_is_not_in_the_table_is_never_covered() {
-        for kind in ReasonKind::ALL.iter().filter(|kind| !KINDS.contains(kind)) {
+    fn other_kinds_are_never_covered() {
+        for kind in ReasonKind::ALL
+            .iter()
+            .filter(|kind| !CONDITIONS.contains(kind))
+        {
             let key = (*kind, Thing::Cluster);
-            assert!(accepted(&key, &[""]).covering(&key, "", 1_500).is_none());
+            assert!(accepted(&key).covering(&key, 1_500).is_none());
         }
     }
 
     #[test]
     fn what_is_over_makes_room() {
-        let mut accepted = accepted(&degraded(), &[]);
+        let mut accepted = accepted(&node_down("pve-08"));
         assert_eq!(accepted.at(1_500).count(), 1);
         assert_eq!(accepted.at(2_000).count(), 0);
         let (kind, subject) = (ReasonKind::NodeDown, Thing::Cluster);

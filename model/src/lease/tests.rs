@@ -31,7 +31,7 @@ fn steps() -> Vec<LeaseStep> {
         LeaseStep::Accepted(Box::new(Acceptance {
             kind: ReasonKind::NoBackupSeen,
             subject: Thing::Guest(100),
-            told: BTreeSet::new(),
+            findings: Vec::new(),
             by: private("acceptor"),
             reason: private("scratch"),
             until_unix_ms: i64::MAX,

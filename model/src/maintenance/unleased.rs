@@ -8,11 +8,9 @@ use serde::Serialize;
 use crate::cluster::{Cluster, GoingDown, Now, RememberedValue};
 use crate::incident::Incidents;
 use crate::lease::{Leases, clock};
+use crate::rule::node_shutting_down;
 use facts::name::NodeName;
 use facts::power::ShutdownKind;
-
-/// The rule that tells of nodes on their way down.
-const RULE: &str = "node-shutting-down";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct UnleasedShutdown {
@@ -27,7 +25,9 @@ pub struct UnleasedShutdown {
 impl UnleasedShutdown {
     /// Each, until it is heard with another kernel, says that it stays up after all, or leaves the cluster.
     pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
-        let open = incidents.open().filter(|open| open.rule == RULE);
+        let open = incidents
+            .open()
+            .filter(|open| open.rule == node_shutting_down::RULE);
         let recalled = open.flat_map(|open| &open.said.recalls);
         let going = recalled.filter_map(|(node, recall)| match recall {
             RememberedValue::GoingDown(going) => Some((node, going)),

@@ -85,7 +85,7 @@ impl LeaseWatch {
         for one in leases.accepted().at(at_unix_ms) {
             let key = (one.kind, one.subject.clone());
             let is_over = match is_there(one, found, scene) {
-                Some(false) if one.kind == ReasonKind::Redundancy => {
+                Some(false) if !one.findings.is_empty() => {
                     let since = before.remove(&key).unwrap_or(now_ms);
                     self.untold_ms.insert(key.clone(), since);
                     now_ms.saturating_sub(since) >= UNTOLD_MS
@@ -225,15 +225,14 @@ fn is_there(one: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bo
         (ReasonKind::NodeDown, Thing::Node(node)) => {
             is_member(scene, node).map(|is_member| !is_member)
         }
-        (ReasonKind::Redundancy, subject) => {
-            let node = match subject {
-                Thing::Node(node) | Thing::Iface(node, _) | Thing::Vlan(node, _, _) => Some(node),
-                _ => None,
-            };
-            let is_seen = node.is_none_or(|node| scene.node(node).is_some());
-            let mut told = found.iter().filter(|found| found.subject == *subject);
-            let is_told = told.any(|found| one.told.contains(&found.text.to_string()));
-            (is_seen || is_told).then_some(is_told)
+        (_, subject) if !one.findings.is_empty() => {
+            let is_seen = subject
+                .nodes()
+                .into_iter()
+                .all(|node| scene.node(node).is_some());
+            let mut own = found.iter().filter(|found| found.subject == *subject);
+            let is_found = own.any(|found| one.findings.iter().any(|it| it.covers(found)));
+            (is_seen || is_found).then_some(is_found)
         }
         _ => None,
     }

@@ -3,9 +3,25 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-aggregators-differ",
+    page: include_str!("../../../docs/rules/bond-aggregators-differ.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "all ports are in one aggregator again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -53,11 +69,10 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::bond::MiiStatus;
-
-    const RULE: &str = "bond-aggregators-differ";
 
     #[test]
     fn a_port_beside_the_active_aggregator_is_told() {

@@ -3,9 +3,25 @@
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, MiiStatus};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-degraded",
+    page: include_str!("../../../docs/rules/bond-degraded.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "all ports are up again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -70,8 +86,6 @@ mod tests {
     use super::*;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "bond-degraded";
 
     #[test]
     fn a_bond_with_one_port_down_is_degraded() {

@@ -3,9 +3,25 @@
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-flapping",
+    page: include_str!("../../../docs/rules/bond-flapping.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the bond is stable again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
@@ -97,10 +113,9 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "bond-flapping";
 
     fn bounce(world: &mut World, link: usize, times: usize) {
         for _ in 0..times {
@@ -140,6 +155,6 @@ mod tests {
                 value(&mut report.bonds)[0].active_slave = Some(iface(port));
             });
         }
-        expect!["warning pve-03/bond0: bond0 of pve-03 changed its active port 7 times within 10 minutes: packets are lost each time"].assert_eq(&world.sentences("bond-flapping"));
+        expect!["warning pve-03/bond0: bond0 of pve-03 changed its active port 7 times within 10 minutes: packets are lost each time"].assert_eq(&world.sentences(crate::rule::bond_flapping::RULE));
     }
 }

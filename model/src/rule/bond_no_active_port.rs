@@ -5,9 +5,25 @@
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, MiiStatus};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-no-active-port",
+    page: include_str!("../../../docs/rules/bond-no-active-port.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the bond has an active port again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -69,8 +85,6 @@ mod tests {
     use super::*;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "bond-no-active-port";
 
     #[test]
     fn a_bond_whose_ports_are_all_down_is_dead_whatever_it_says_of_itself() {

@@ -4,9 +4,25 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-no-lacp-partner",
+    page: include_str!("../../../docs/rules/bond-no-lacp-partner.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "LACP is answered again",
+});
 
 /// A switch that comes back answers on one bond after the other, and with the slow rate only every 30 s.
 const SETTLES_MS: u64 = 35_000;
@@ -102,11 +118,11 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, mac, value};
     use expect_test::expect;
     use facts::bond::{BondMode, Churn, MiiStatus};
 
-    const RULE: &str = "bond-no-lacp-partner";
     const NOBODY: &str = "00:00:00:00:00:00";
 
     #[test]

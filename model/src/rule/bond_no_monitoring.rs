@@ -3,9 +3,26 @@
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-no-monitoring",
+    page: include_str!("../../../docs/rules/bond-no-monitoring.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    // Without monitoring the bond does not fail over.
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::PathGoesDown),
+    },
+    acceptable: true,
+    recovery: "the bond monitors its ports",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -40,10 +57,9 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "bond-no-monitoring";
 
     #[test]
     fn a_bond_that_watches_nothing_is_told() {

@@ -5,9 +5,25 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, Churn, is_passing};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-port-churned",
+    page: include_str!("../../../docs/rules/bond-port-churned.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "LACP is in sync again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -65,11 +81,10 @@ fn bad_state(node: &FreshNode<'_>, port: &BondPort) -> Option<(&'static str, u32
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::bond::Churn;
-
-    const RULE: &str = "bond-port-churned";
 
     fn with_state(churn: Churn, state: Option<u32>) -> String {
         let mut world = World::healthy();

@@ -4,12 +4,28 @@
 use super::{NodeThresholds, configured, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::Bond;
 use facts::interfaces::ConfBond;
 use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-ports-missing",
+    page: include_str!("../../../docs/rules/bond-ports-missing.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the bond has all its ports again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -146,12 +162,11 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, sentence: Text) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known, value};
     use expect_test::expect;
     use facts::interfaces::{ConfBond, Configuration, Interface, Interfaces};
     use facts::report::NodeReport;
-
-    const RULE: &str = "bond-ports-missing";
 
     fn configure(report: &mut NodeReport, slaves: &[&str]) {
         let bond = Interface {

@@ -4,9 +4,21 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-speed-unknown",
+    page: include_str!("../../../docs/rules/bond-speed-unknown.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::Fault),
+    acceptable: false,
+    recovery: "the port reports its speed again",
+});
 
 /// Drivers of network cards that know the speed of a link which is up. Virtual ones mostly do not.
 const TELLING: &[&str] = &[
@@ -74,11 +86,10 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::report::NodeReport;
-
-    const RULE: &str = "bond-speed-unknown";
 
     fn forget_speed(report: &mut NodeReport, driver: &str) {
         let port = &mut value(&mut report.bonds)[0].slaves[1];

@@ -4,9 +4,25 @@
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondPort, Duplex};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-speeds-differ",
+    page: include_str!("../../../docs/rules/bond-speeds-differ.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "all ports have the same speed again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
@@ -39,7 +55,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         format!("{}; {result}", ports.join(", ")),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
-        .is_loss_of(lacp::things(name, &lesser))
+        .identified_by(lesser.iter().filter_map(|port| port.speed_mbps)).is_loss_of(lacp::things(name, &lesser))
         .remedy(format!(
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",
             lacp::names(&lesser)
@@ -52,11 +68,10 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::bond::{BondMode, Duplex, MiiStatus};
-
-    const RULE: &str = "bond-speeds-differ";
 
     #[test]
     fn a_slow_or_half_duplex_port_in_a_bond_is_told() {

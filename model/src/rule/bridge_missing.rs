@@ -6,9 +6,25 @@ use std::collections::BTreeMap;
 use super::{Scene, configured, peers};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bridge-missing",
+    page: include_str!("../../../docs/rules/bridge-missing.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the bridge is back",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -100,13 +116,12 @@ fn elsewhere(node: &NodeName, bridge: &IfaceName, have: &[&NodeName], of: usize)
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, iface, known, value};
     use expect_test::expect;
     use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
     use facts::link::Link;
     use facts::report::NodeReport;
-
-    const RULE: &str = "bridge-missing";
 
     fn configure(report: &mut NodeReport, bridges: &[&str]) {
         let bridge = |name: &&str| Interface {

@@ -7,9 +7,25 @@ use super::Scene;
 use super::peers::{self, Majority};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bridge-not-vlan-aware",
+    page: include_str!("../../../docs/rules/bridge-not-vlan-aware.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the VLAN-aware setting matches the other nodes again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -71,10 +87,9 @@ fn finding(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "bridge-not-vlan-aware";
 
     fn unaware(world: &mut World, nodes: &[&str]) {
         for node in nodes {

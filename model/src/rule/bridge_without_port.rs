@@ -6,11 +6,27 @@ use std::collections::BTreeMap;
 use super::{Scene, configured, peers, stack, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::Bridge;
 use facts::interfaces::ConfBridge;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bridge-without-port",
+    page: include_str!("../../../docs/rules/bridge-without-port.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the bridge has its ports again",
+});
 
 /// Spare ports that a remedy names.
 const MAX_SPARE: usize = 6;
@@ -169,8 +185,6 @@ mod tests {
     use facts::interfaces::{Configuration, Interface, Interfaces};
     use facts::report::NodeReport;
 
-    const RULE: &str = "bridge-without-port";
-
     fn configure(report: &mut NodeReport, ports: &[&str]) {
         let bridge = Interface {
             name: "vmbr0".to_owned(),
@@ -206,7 +220,7 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", rename);
         expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port, eno3 is not there: the bridge has no uplink"].assert_eq(&world.sentences(RULE));
-        let found = crate::rule::named(RULE).unwrap().evaluate(&world.scene());
+        let found = crate::rule::findings_of(RULE, &world.scene());
         expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
         assert!(
             found[0]

@@ -5,8 +5,21 @@ use super::node_silent::{SETTLES_MS, is_silent};
 use crate::cluster::Node;
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "cluster-out-of-sight",
+    page: include_str!("../../../docs/rules/cluster-out-of-sight.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the cluster is watched again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes = scene.cluster.nodes.values();
@@ -39,11 +52,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::fleet::Hearing;
     use expect_test::expect;
-
-    const RULE: &str = "cluster-out-of-sight";
 
     #[test]
     fn all_agents_silent_are_one_finding_that_takes_their_silence() {

@@ -3,10 +3,21 @@
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::rule_spec::*;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
-pub const RULE: &str = "collector-silent";
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "collector-silent",
+    page: include_str!("../../../docs/rules/collector-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the collector answers again",
+});
+
 /// One that was restarted is back by then.
 const LOST_S: u64 = 60;
 

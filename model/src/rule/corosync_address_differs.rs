@@ -6,8 +6,25 @@ use super::NodeThresholds;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-address-differs",
+    page: include_str!("../../../docs/rules/corosync-address-differs.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // A restarted corosync reads the file, while its peers keep their running configuration.
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Warn(When::NodeRestarts),
+        elsewhere: Weigh::Warn(When::NodeRestarts),
+    },
+    acceptable: false,
+    recovery: "corosync's address is right again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let differ = differing(node).unwrap_or_default();
@@ -49,10 +66,9 @@ fn differing(node: &FreshNode<'_>) -> Option<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-address-differs";
 
     #[test]
     fn another_address_than_in_the_file_is_told() {

@@ -10,10 +10,26 @@ use super::NodeThresholds;
 use super::membership::{between, listed};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::{Address, Link};
 use facts::name::LinkNumber;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-captured-ring",
+    page: include_str!("../../../docs/rules/corosync-captured-ring.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "corosync's route is right again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let told = captured(node).unwrap_or_default();
@@ -104,11 +120,10 @@ fn home(links: &[Link], own: IpAddr) -> Option<(&Link, u8)> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, iface, value};
     use expect_test::expect;
     use facts::link::Link;
-
-    const RULE: &str = "corosync-captured-ring";
 
     fn vpn(world: &mut World, address: &str, length: u8) {
         world.edit("pve-02", |report| {

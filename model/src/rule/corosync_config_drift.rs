@@ -6,9 +6,26 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-config-drift",
+    page: include_str!("../../../docs/rules/corosync-config-drift.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // A restarted corosync reads the file, while its peers keep their running configuration.
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Warn(When::NodeRestarts),
+        elsewhere: Weigh::Warn(When::NodeRestarts),
+    },
+    acceptable: false,
+    recovery: "corosync.conf is the same as on the others again",
+});
 
 /// A change of the file arrives on one node after the other, and corosync takes it over after that.
 const SETTLES_MS: u64 = 60_000;
@@ -108,10 +125,9 @@ fn differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-config-drift";
 
     #[test]
     fn a_node_with_another_copy_is_named_with_what_differs() {

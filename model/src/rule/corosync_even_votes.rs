@@ -4,8 +4,20 @@ use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-even-votes",
+    page: include_str!("../../../docs/rules/corosync-even-votes.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "the risk of an even split is gone",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -29,7 +41,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("{votes} votes and no qdevice"),
         format!("if the network splits {half} to {half}, both halves lose quorum"),
     );
-    let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Info, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
         .seen_in(node, Family::CorosyncConf, format!("{} nodes, no quorum.device", conf.nodes.len()))
         .remedy("A qdevice outside the cluster decides between two halves: `pvecm qdevice setup ADDRESS`.")
         .undo("`pvecm qdevice remove`");
@@ -38,11 +50,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::corosync_conf::DeviceSection;
-
-    const RULE: &str = "corosync-even-votes";
 
     #[test]
     fn eight_votes_have_two_halves() {

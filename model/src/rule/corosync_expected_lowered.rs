@@ -5,8 +5,24 @@ use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-expected-lowered",
+    page: include_str!("../../../docs/rules/corosync-expected-lowered.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "expected votes match corosync.conf again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -42,7 +58,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
              both be quorate"
         ),
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
         .seen_in(
             node,
             Family::Corosync,
@@ -57,10 +73,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-expected-lowered";
 
     #[test]
     fn fewer_votes_than_the_nodelist_has_are_by_hand() {

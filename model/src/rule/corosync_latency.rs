@@ -6,8 +6,24 @@ use super::Scene;
 use super::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-latency",
+    page: include_str!("../../../docs/rules/corosync-latency.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::WarnIfItLasts(When::NetworkChanges),
+        elsewhere: Weigh::WarnIfItLasts(When::Always),
+    },
+    acceptable: true,
+    recovery: "corosync's latency is normal again",
+});
 
 /// It is sampled twice a minute, and a node that is busy for a moment is no slow network.
 const SETTLES_MS: u64 = 90_000;
@@ -111,11 +127,10 @@ fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
-
-    const RULE: &str = "corosync-latency";
 
     fn takes(us: impl Fn(u32, u32) -> u32) -> World {
         let mut world = World::with_nodes(4);

@@ -9,10 +9,26 @@ use super::membership::{
 };
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::dark_ports;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-link-down",
+    page: include_str!("../../../docs/rules/corosync-link-down.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the corosync link is up again",
+});
 
 /// Corosync's pings miss a link on one pair after the other: until then it is not known whether all of a node's links, or of
 /// a network's, are down.
@@ -207,10 +223,9 @@ fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-link-down";
 
     fn cut(world: &mut World, one: u32, other: u32) {
         for (from, to) in [(one, other), (other, one)] {

@@ -6,8 +6,24 @@ use super::Scene;
 use super::membership::{FaultGroup, NodePair, groups, listed, name_of, nodelist};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-link-flapping",
+    page: include_str!("../../../docs/rules/corosync-link-flapping.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the corosync link is stable again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -105,11 +121,10 @@ fn flapping(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
-
-    const RULE: &str = "corosync-link-flapping";
 
     fn connected(world: &mut World, to: u32, bit: u8) {
         let keys = [1, 2, 3, 4].map(|id| {

@@ -6,10 +6,22 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{Site, Stack, stacks_of_links, switch_label};
 use facts::name::NodeName;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-links-together",
+    page: include_str!("../../../docs/rules/corosync-links-together.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync's links take separate paths",
+});
 
 /// The thing that all links of a node have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,10 +94,9 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, iface, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-links-together";
 
     #[test]
     fn links_on_two_switches_have_nothing_in_common() {

@@ -3,8 +3,20 @@
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-margin",
+    page: include_str!("../../../docs/rules/corosync-margin.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "the cluster has a spare vote",
+});
 
 /// While nodes join, one after the other says how many votes are there.
 const SETTLES_MS: u64 = 10_000;
@@ -50,7 +62,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "no node can fail without an outage",
         format!("all {} votes are needed", votes.total),
     );
-    let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Info, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
         .settles_in(SETTLES_MS)
         .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
     let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {
@@ -62,10 +74,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use expect_test::expect;
-
-    const RULE: &str = "corosync-margin";
 
     #[test]
     fn a_small_cluster_at_full_strength_is_as_it_was_built() {

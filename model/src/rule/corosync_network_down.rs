@@ -7,9 +7,25 @@ use super::corosync_link_down::SETTLES_MS;
 use super::membership::{FaultGroup, NodePair, groups, is_any_down, pairs};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::LinkNumber;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-network-down",
+    page: include_str!("../../../docs/rules/corosync-network-down.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the network is up again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -47,7 +63,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         } else {
             Severity::Critical
         };
-        let found = Finding::new(severity, Thing::Network(*link), sentence)
+        let found = Finding::new(severity, Thing::Network(*link), sentence).affects(scene.cluster.nodes.keys())
             .settles_in(SETTLES_MS)
             .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::thing))
             .takes([Thing::Network(*link)])
@@ -74,10 +90,9 @@ fn speaks(node: &FreshNode<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-network-down";
 
     #[test]
     fn a_network_that_no_pair_has_is_one_finding() {
@@ -93,7 +108,11 @@ mod tests {
             }
         });
         expect!["critical corosync network 1: corosync link 1 is down between all nodes; one link is left"].assert_eq(&world.sentences(RULE));
-        assert!(world.found("corosync-link-down").is_empty());
+        assert!(
+            world
+                .found(crate::rule::corosync_link_down::RULE)
+                .is_empty()
+        );
     }
 
     #[test]

@@ -8,9 +8,22 @@ use super::membership::{between, has_member, is_quorate, names, nodelist};
 use super::outage::{guests_of, guests_without_room, resets, votes_left};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-node-left",
+    page: include_str!("../../../docs/rules/corosync-node-left.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "back in the cluster",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -110,11 +123,10 @@ fn left(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use crate::fleet::Hearing;
     use expect_test::expect;
-
-    const RULE: &str = "corosync-node-left";
 
     fn leaves(world: &mut World, id: u32) {
         let gone = format!("pve-{id:02}");

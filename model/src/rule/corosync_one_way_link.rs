@@ -7,9 +7,25 @@ use super::Scene;
 use super::membership::{FaultGroup, NodePair, counted, groups, is_any_down, listed};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-one-way-link",
+    page: include_str!("../../../docs/rules/corosync-one-way-link.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the link works both ways again",
+});
 
 /// The two ends of a link find out at different moments that it is down, or up again.
 const SETTLES_MS: u64 = 12_000;
@@ -176,10 +192,9 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-one-way-link";
 
     fn cut(world: &mut World, from: &str, to: u32) {
         world.edit(from, |report| {

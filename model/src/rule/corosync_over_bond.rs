@@ -7,11 +7,23 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondMode, LacpRate};
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber};
 use facts::report::{Facts, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-over-bond",
+    page: include_str!("../../../docs/rules/corosync-over-bond.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync is off the risky bond mode",
+});
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum BondTrait {
@@ -166,8 +178,6 @@ mod tests {
     use super::*;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-over-bond";
 
     #[test]
     fn slow_lacp_under_one_of_two_networks_is_worth_knowing() {

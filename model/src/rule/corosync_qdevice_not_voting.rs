@@ -4,11 +4,27 @@ use super::Scene;
 use super::membership::{listed, nodelist, reforming_ms};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
 use facts::corosync::Corosync;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-qdevice-not-voting",
+    page: include_str!("../../../docs/rules/corosync-qdevice-not-voting.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "it votes again",
+});
 
 const SETTLES_MS: u64 = 10_000;
 
@@ -85,11 +101,10 @@ fn why(corosync: &Corosync, is_configured: bool) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::corosync::Qdevice;
-
-    const RULE: &str = "corosync-qdevice-not-voting";
 
     fn device(world: &mut World, votes: u32, flags: &str) {
         world.edit_all(|_, report| {

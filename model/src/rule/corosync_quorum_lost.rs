@@ -8,9 +8,22 @@ use super::membership::{between, counted, listed, name_of, names, nodelist};
 use super::outage::resets;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-quorum-lost",
+    page: include_str!("../../../docs/rules/corosync-quorum-lost.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate counts the votes itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "quorum is back",
+});
 
 /// Nodes do not tell of it at the same moment.
 const SETTLES_MS: u64 = 1_000;
@@ -73,13 +86,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let sentence = with_resets(scene, sentence, of_part);
         // A corosync that is restarted is alone at first; and a part that has just fallen silent said last that it
         // is quorate.
-        let found = lost(Thing::Node(first), sentence, &heard).settles_in(REJOINS_MS);
+        let silent = silent(&nodes, &partition);
+        let found = lost(Thing::Node(first), sentence, &heard)
+            .settles_in(REJOINS_MS)
+            .affects(heard)
+            .affects(silent.iter().flat_map(Thing::nodes));
         let links = cut_links(&nodes, [&partition]);
-        Some(
-            because_of(found, &links)
-                .takes(links)
-                .takes(silent(&nodes, &partition)),
-        )
+        Some(because_of(found, &links).takes(links).takes(silent))
     };
     partitions.into_iter().filter_map(part).collect()
 }
@@ -218,10 +231,9 @@ fn lost(subject: Thing, sentence: Text, nodes: &[&NodeName]) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-quorum-lost";
 
     fn without_quorum(world: &mut World, nodes: &[u32]) {
         for id in nodes {

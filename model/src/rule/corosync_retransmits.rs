@@ -4,8 +4,24 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-retransmits",
+    page: include_str!("../../../docs/rules/corosync-retransmits.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "corosync's retransmits have stopped",
+});
 
 const WINDOW_MS: u64 = 600_000;
 
@@ -44,11 +60,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
-
-    const RULE: &str = "corosync-retransmits";
 
     fn sent_again(world: &mut World, count: u64) {
         let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))];

@@ -10,12 +10,24 @@ use super::Scene;
 use super::membership::counted;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{Stack, stacks_of_addresses, stacks_of_links};
 use facts::link::{Address, Link};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::storage::{StorageConfig, StorageKind};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-shared-path",
+    page: include_str!("../../../docs/rules/corosync-shared-path.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync has dedicated ports",
+});
 
 /// Who shares a link, by node: `storage nas1`, `migrations`.
 type Sharing = BTreeMap<LinkNumber, BTreeMap<String, BTreeSet<NodeName>>>;
@@ -179,8 +191,6 @@ mod tests {
     use crate::cluster::testing::{World, known, value};
     use expect_test::expect;
     use facts::storage::Storage;
-
-    const RULE: &str = "corosync-shared-path";
 
     fn give_storage(world: &mut World, server: &str) {
         let storage = StorageConfig {

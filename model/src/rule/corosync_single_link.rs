@@ -4,8 +4,20 @@ use super::Scene;
 use super::membership::nodelist;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-single-link",
+    page: include_str!("../../../docs/rules/corosync-single-link.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync has a second link",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -23,7 +35,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             conf.nodes.len()
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
         .seen_in(node, Family::CorosyncConf, "only ring0_addr in the nodelist")
         .remedy(
             "Add `ring1_addr` on another network (another switch, no bond of the first) to every node in \
@@ -35,10 +47,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-single-link";
 
     #[test]
     fn one_address_a_node_is_one_link() {

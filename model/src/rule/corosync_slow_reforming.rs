@@ -4,8 +4,20 @@
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-slow-reforming",
+    page: include_str!("../../../docs/rules/corosync-slow-reforming.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync's timeouts are short enough",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -33,7 +45,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
              despite quorum (token {token} ms, consensus {consensus} ms)"
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
         .seen_in(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
         .remedy(
             "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have it, and \
@@ -45,11 +57,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
-
-    const RULE: &str = "corosync-slow-reforming";
 
     fn runs_with(world: &mut World, token: u32, consensus: u32) {
         let keys = [("token", token), ("consensus", consensus)]

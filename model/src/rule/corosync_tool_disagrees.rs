@@ -5,9 +5,25 @@ use std::collections::BTreeSet;
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync::Corosync;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-tool-disagrees",
+    page: include_str!("../../../docs/rules/corosync-tool-disagrees.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::WarnIfItLasts(When::Always),
+        elsewhere: Weigh::WarnIfItLasts(When::Always),
+    },
+    acceptable: false,
+    recovery: "pvecm and corosync agree again",
+});
 
 /// The tool is asked once a minute, and the libraries speak at once.
 const SETTLES_MS: u64 = 180_000;
@@ -50,10 +66,9 @@ fn words(said: &Corosync) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-tool-disagrees";
 
     #[test]
     fn a_tool_that_misses_a_member_is_told() {

@@ -5,9 +5,25 @@ use std::collections::BTreeSet;
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-two-quorate-parts",
+    page: include_str!("../../../docs/rules/corosync-two-quorate-parts.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the split brain ended",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -32,7 +48,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         ),
     );
     let words = "Quorate: Yes, and the other is not a member";
-    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
         .seen_in(one, Family::Corosync, words)
         .seen_in(other, Family::Corosync, words)
         .remedy(
@@ -58,10 +74,9 @@ fn part<'a>(node: &'a FreshNode<'_>) -> Option<(&'a NodeName, BTreeSet<u32>)> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "corosync-two-quorate-parts";
 
     #[test]
     fn two_quorate_halves_are_told_and_a_change_under_way_is_not() {

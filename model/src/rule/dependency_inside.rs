@@ -2,9 +2,21 @@
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::{ServicePlace, SharedService, place};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "dependency-inside",
+    page: include_str!("../../../docs/rules/dependency-inside.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "the collector or qdevice moved off its node",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let on = |service| match place(scene.cluster, scene.now, scene.site, service) {
@@ -45,12 +57,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, name, value};
     use crate::topology::{Dependency, ServicePlace, SharedService};
     use expect_test::expect;
     use facts::corosync_conf::DeviceSection;
-
-    const RULE: &str = "dependency-inside";
 
     fn world(host: &str) -> World {
         let mut world = World::healthy();

@@ -4,8 +4,21 @@ use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-disarmed",
+    page: include_str!("../../../docs/rules/ha-disarmed.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "HA is armed again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -17,6 +30,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
     let sentence = Text::new("HA is disarmed", "no guest is recovered when a node fails");
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+        .affects(scene.cluster.nodes.keys())
         .seen_in(reader, Family::Ha, "manager_status: disarm")
         .remedy("`ha-manager crm-command arm-ha`")
         .undo("`ha-manager crm-command disarm-ha freeze`");
@@ -25,12 +39,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::{Disarm, FencingState};
-
-    const RULE: &str = "ha-disarmed";
 
     #[test]
     fn a_cluster_without_fencing_is_told_of() {

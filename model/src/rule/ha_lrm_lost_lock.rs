@@ -5,9 +5,25 @@ use super::NodeThresholds;
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::LrmState;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-lrm-lost-lock",
+    page: include_str!("../../../docs/rules/ha-lrm-lost-lock.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "the HA manager stopped waiting for its lock",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let name = node.name();
@@ -28,12 +44,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, name, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::LrmState;
-
-    const RULE: &str = "ha-lrm-lost-lock";
 
     #[test]
     fn a_lost_lock_is_told_by_the_node_itself() {

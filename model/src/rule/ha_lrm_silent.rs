@@ -6,10 +6,26 @@ use super::membership::is_quorate;
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-lrm-silent",
+    page: include_str!("../../../docs/rules/ha-lrm-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "the HA manager runs again",
+});
 
 /// By the node's own word and clock. Without a pmxcfs it has none: that is another finding.
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -49,13 +65,12 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known, name, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::power::{Power, PowerState};
     use facts::report::NodeReport;
-
-    const RULE: &str = "ha-lrm-silent";
 
     fn stops(world: &mut World) {
         world.edit("pve-02", |report| {

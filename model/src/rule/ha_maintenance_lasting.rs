@@ -4,8 +4,21 @@ use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-maintenance-lasting",
+    page: include_str!("../../../docs/rules/ha-maintenance-lasting.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "HA's maintenance mode has ended",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -35,6 +48,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 "no guest is recovered if its node dies",
             );
             Finding::new(Severity::Warning, Thing::Cluster, sentence)
+                .affects(scene.cluster.nodes.keys())
                 .seen_in(reader, Family::Ha, "manager_status: disarm")
                 .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
                 .undo("`ha-manager crm-command disarm-ha freeze`")
@@ -52,12 +66,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, name, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::{Disarm, FencingState, HaNodeState};
-
-    const RULE: &str = "ha-maintenance-lasting";
 
     #[test]
     fn a_maintenance_is_told_after_an_hour() {

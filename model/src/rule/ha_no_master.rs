@@ -4,8 +4,21 @@ use super::Scene;
 use super::ha_view::{best, has_master};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-no-master",
+    page: include_str!("../../../docs/rules/ha-no-master.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "HA has a master again",
+});
 
 /// After a crash of the master, or a power cut of all nodes, another one takes over when its lock has run out: in two minutes.
 const TAKEN_OVER_WITHIN_MS: u64 = 180_000;
@@ -22,7 +35,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "no HA manager leads the cluster",
         "guests are not recovered when a node fails",
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
         .settles_in(TAKEN_OVER_WITHIN_MS)
         .seen_in(reader, Family::Ha, "manager_status is no longer updated")
         .remedy(
@@ -33,11 +46,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
-
-    const RULE: &str = "ha-no-master";
 
     #[test]
     fn a_manager_status_that_nobody_writes_is_told_where_there_are_services() {

@@ -4,10 +4,23 @@ use super::Scene;
 use super::ha_view::best;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::{HaService, ServiceState};
 use facts::name::NodeName;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-service-error",
+    page: include_str!("../../../docs/rules/ha-service-error.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the HA error is gone",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -32,7 +45,7 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
         format!("HA has given up on {id}{on}"),
         "it is in state error, and is not restarted or moved any more",
     );
-    Finding::new(Severity::Critical, Thing::Service(id.to_owned()), sentence)
+    Finding::new(Severity::Critical, Thing::Service(id.to_owned()), sentence).affects(&service.node)
         .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
         .remedy(format!(
             "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then `ha-manager set \
@@ -43,12 +56,11 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::ha::ServiceState;
-
-    const RULE: &str = "ha-service-error";
 
     #[test]
     fn a_service_in_error_is_told_once() {

@@ -6,9 +6,25 @@ use super::ha_view::pmxcfs_failure;
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-watchdog-expiring",
+    page: include_str!("../../../docs/rules/ha-watchdog-expiring.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "the HA watchdog alarm ended",
+});
 
 /// Whoever lives on for so long after the alarm is not reset any more, whatever the clocks differ by.
 const OVER_AFTER_MS: i64 = 600_000;
@@ -60,11 +76,10 @@ fn finding(node: &FreshNode<'_>, sentence: Text, last: &JournalEvent) -> Finding
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::journal::Journal;
-
-    const RULE: &str = "ha-watchdog-expiring";
 
     fn says(world: &mut World, lines: &[&str]) {
         let events = lines.iter().map(|line| {

@@ -3,18 +3,19 @@
 
 use super::Scene;
 use crate::finding::Finding;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "late-history",
+    page: include_str!("../../../docs/rules/late-history.md"),
+    input: RuleInput::LateEvents,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "all late events have arrived",
+});
 
 pub(super) fn evaluate(_: &Scene<'_>) -> Vec<Finding> {
     Vec::new()
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::incident::late;
-    use crate::rule;
-
-    #[test]
-    fn its_page_stands_under_the_name_of_its_incidents() {
-        assert!(rule::named(late::RULE).is_some());
-    }
 }

@@ -3,6 +3,18 @@
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::LeaseState;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "lease-broken",
+    page: include_str!("../../../docs/rules/lease-broken.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Note(ReasonKind::Fault),
+    acceptable: false,
+    recovery: "the warning about `maintenance break` expired",
+});
 
 /// So long it is told, for those who look at what is wrong now; the list of leases has it for ever.
 const TOLD_FOR_MS: i64 = 600_000;
@@ -20,6 +32,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "",
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+        .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
@@ -31,12 +44,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
     use expect_test::expect;
-
-    const RULE: &str = "lease-broken";
 
     #[test]
     fn a_lease_that_was_broken_is_told_for_ten_minutes() {

@@ -5,6 +5,19 @@ use super::membership::{between, nodelist};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::LeaseState;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "lease-overdue",
+    page: include_str!("../../../docs/rules/lease-overdue.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the overdue maintenance ended",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
@@ -21,7 +34,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&heard).map(|(_, conf)| between(conf, &lease.grant.nodes));
     let nodes = lease.grant.nodes.iter().cloned().map(Thing::Node);
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(&lease.grant.nodes)
         .is_loss_of([])
         .takes(links.unwrap_or_default())
         .takes(nodes)
@@ -36,12 +49,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
     use expect_test::expect;
-
-    const RULE: &str = "lease-overdue";
 
     #[test]
     fn a_lease_is_told_when_its_time_is_over() {

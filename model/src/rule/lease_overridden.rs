@@ -2,6 +2,19 @@
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "lease-overridden",
+    page: include_str!("../../../docs/rules/lease-overridden.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the forced maintenance ended",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
@@ -17,7 +30,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         ),
         verdict,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
@@ -30,12 +43,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::lease::testing::{granted, take};
     use crate::lease::{LeaseStep, Leases};
     use expect_test::expect;
-
-    const RULE: &str = "lease-overridden";
 
     #[test]
     fn a_lease_that_was_taken_against_the_verdict_is_told_as_long_as_it_is_held() {

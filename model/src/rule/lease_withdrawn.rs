@@ -3,6 +3,19 @@
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::LeaseState;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "lease-withdrawn",
+    page: include_str!("../../../docs/rules/lease-withdrawn.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the withdrawn maintenance ended",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
@@ -14,7 +27,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("it is no longer safe to take {names} down"),
         &lease.withdrawn_because,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(
@@ -27,12 +40,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::lease::LeaseStep;
     use crate::lease::testing::{step, take};
     use expect_test::expect;
-
-    const RULE: &str = "lease-withdrawn";
 
     #[test]
     fn a_lease_without_its_ground_is_told() {

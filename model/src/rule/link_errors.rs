@@ -5,9 +5,25 @@
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-errors",
+    page: include_str!("../../../docs/rules/link-errors.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the errors have stopped",
+});
 
 const WINDOW_MS: u64 = 600_000;
 
@@ -54,11 +70,10 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::link::Statistics;
-
-    const RULE: &str = "link-errors";
 
     fn count(world: &mut World, statistics: &Statistics) {
         world.edit("pve-03", |report| {

@@ -5,9 +5,25 @@
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-flapping",
+    page: include_str!("../../../docs/rules/link-flapping.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the link is stable again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
@@ -54,11 +70,10 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::link::Statistics;
-
-    const RULE: &str = "link-flapping";
 
     #[test]
     fn a_port_that_comes_and_goes_is_told_with_the_number() {

@@ -6,10 +6,26 @@ use std::collections::BTreeMap;
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-hung",
+    page: include_str!("../../../docs/rules/link-hung.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the card has stopped hanging",
+});
 
 /// What stands on a card is back so long after its reset.
 const RETURNS_MS: i64 = 60_000;
@@ -112,8 +128,6 @@ mod tests {
     use crate::cluster::testing::{World, iface, known};
     use facts::journal::Journal;
 
-    const RULE: &str = "link-hung";
-
     fn event(world: &World, seconds_ago: i64, meaning: Meaning) -> JournalEvent {
         let at = world.now.unix_ms - seconds_ago * 1_000;
         JournalEvent {
@@ -150,7 +164,7 @@ mod tests {
         ];
         tell(&mut world, events);
         expect!["critical pve-03/eno3: eno3 of pve-03 hung 2 times within 30 minutes: its link stays up, but it sends nothing"].assert_eq(&world.sentences(RULE));
-        let found = crate::rule::named(RULE).unwrap().evaluate(&world.scene());
+        let found = crate::rule::findings_of(RULE, &world.scene());
         assert!(
             found[0]
                 .takes

@@ -6,9 +6,25 @@
 use super::NodeThresholds;
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-slower-than-before",
+    page: include_str!("../../../docs/rules/link-slower-than-before.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the link runs at its usual speed",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
@@ -33,7 +49,7 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
     let subject = Thing::Iface(name.clone(), port.clone());
     // In a bond the others follow from it: speeds that differ, an aggregator of its own.
     let found = Finding::new(Severity::Warning, subject.clone(), sentence)
-        .takes([subject])
+        .takes([subject]).identified_by([is])
         .recalls(name, RememberedValue::Speed { port: port.clone(), best_mbps: was })
         .seen_in(name, Family::Links, format!("{port}: {is} Mbps"))
         .remedy(format!(
@@ -44,10 +60,9 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "link-slower-than-before";
 
     #[test]
     fn a_port_that_came_back_slower_is_told() {

@@ -9,10 +9,26 @@ use super::peers::{self, Majority};
 use super::{Scene, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-slower-than-peers",
+    page: include_str!("../../../docs/rules/link-slower-than-peers.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the link is as fast as the others again",
+});
 
 /// Ports that can be held against each other.
 type Kin<'a> = (&'a IfaceName, &'a str, Option<&'a IfaceName>);
@@ -64,7 +80,7 @@ fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]
         ),
     );
     let thing = Thing::Iface(name.clone(), iface.clone());
-    let found = Finding::new(Severity::Warning, thing.clone(), sentence).takes([thing]).remedy(format!(
+    let found = Finding::new(Severity::Warning, thing.clone(), sentence).takes([thing]).identified_by([port.mbps]).remedy(format!(
         "Replace the cable of {iface} and check its switch port; `ethtool {iface}` on {name} shows what both sides offer."
     ));
     let words = |found: Finding, other: &LinkSpeed<'_>| {
@@ -83,11 +99,10 @@ fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::NodePast;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "link-slower-than-peers";
 
     fn slow(world: &mut World, node: &str) {
         world.edit(node, |report| {

@@ -1,8 +1,7 @@
-//! What is wrong, one rule a file. Each has a row in [`ALL`] and a page in `docs/rules`, which is what
-//! `quorate explain` prints.
+//! The rules, one in each file. A file declares its [`Rule`] and has the function that evaluates it.
 //!
-//! A rule looks at fresh facts alone ([`FreshNode`]), and what is unknown makes it silent: whether a finding that was
-//! there is over is for [`crate::incident`] to say, which knows what each rests on.
+//! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a missing finding does not
+//! prove that a fault is over: [`crate::incident`] decides that.
 
 mod configured;
 #[cfg(test)]
@@ -18,262 +17,249 @@ mod switch_ports;
 mod vlans;
 
 // The rules.
-mod bond_aggregators_differ;
-mod bond_degraded;
-mod bond_flapping;
-mod bond_no_active_port;
-mod bond_no_lacp_partner;
-mod bond_no_monitoring;
-mod bond_partners_differ;
-mod bond_port_churned;
-mod bond_ports_missing;
-mod bond_speed_unknown;
-mod bond_speeds_differ;
-mod bridge_missing;
-mod bridge_not_vlan_aware;
-mod bridge_without_port;
-mod cluster_out_of_sight;
-mod collector_silent;
-mod corosync_address_differs;
-mod corosync_captured_ring;
-mod corosync_config_drift;
-mod corosync_even_votes;
-mod corosync_expected_lowered;
-mod corosync_latency;
-mod corosync_link_down;
-mod corosync_link_flapping;
-mod corosync_links_together;
-mod corosync_margin;
-mod corosync_network_down;
-mod corosync_node_left;
-mod corosync_one_way_link;
-mod corosync_over_bond;
-mod corosync_qdevice_not_voting;
-mod corosync_quorum_lost;
-mod corosync_retransmits;
-mod corosync_shared_path;
-mod corosync_single_link;
-mod corosync_slow_reforming;
-mod corosync_tool_disagrees;
-mod corosync_two_quorate_parts;
-mod dependency_inside;
-mod ha_disarmed;
-mod ha_lrm_lost_lock;
-mod ha_lrm_silent;
-mod ha_maintenance_lasting;
-mod ha_no_master;
-mod ha_service_error;
-mod ha_watchdog_expiring;
-mod late_history;
-mod lease_broken;
-mod lease_overdue;
-mod lease_overridden;
-mod lease_withdrawn;
-mod link_errors;
-mod link_flapping;
-mod link_hung;
-mod link_slower_than_before;
-mod link_slower_than_peers;
-mod mtu_path_smaller;
-mod mtu_peers_differ;
-mod mtu_stack_mismatch;
-mod node_certificate;
-mod node_clock_skew;
-mod node_clock_unsynchronised;
-mod node_in_maintenance;
-mod node_shutting_down;
-mod node_silent;
-mod node_versions_differ;
-mod node_would_not_return;
-mod pmxcfs_silent;
-mod switch_contradicted;
-mod switch_down;
-mod switch_in_maintenance;
-mod vlan_interface_missing;
-mod vlan_missing_on_bridge;
-mod vlan_missing_on_switch;
-mod vlan_not_seen;
+pub mod bond_aggregators_differ;
+pub mod bond_degraded;
+pub mod bond_flapping;
+pub mod bond_no_active_port;
+pub mod bond_no_lacp_partner;
+pub mod bond_no_monitoring;
+pub mod bond_partners_differ;
+pub mod bond_port_churned;
+pub mod bond_ports_missing;
+pub mod bond_speed_unknown;
+pub mod bond_speeds_differ;
+pub mod bridge_missing;
+pub mod bridge_not_vlan_aware;
+pub mod bridge_without_port;
+pub mod cluster_out_of_sight;
+pub mod collector_silent;
+pub mod corosync_address_differs;
+pub mod corosync_captured_ring;
+pub mod corosync_config_drift;
+pub mod corosync_even_votes;
+pub mod corosync_expected_lowered;
+pub mod corosync_latency;
+pub mod corosync_link_down;
+pub mod corosync_link_flapping;
+pub mod corosync_links_together;
+pub mod corosync_margin;
+pub mod corosync_network_down;
+pub mod corosync_node_left;
+pub mod corosync_one_way_link;
+pub mod corosync_over_bond;
+pub mod corosync_qdevice_not_voting;
+pub mod corosync_quorum_lost;
+pub mod corosync_retransmits;
+pub mod corosync_shared_path;
+pub mod corosync_single_link;
+pub mod corosync_slow_reforming;
+pub mod corosync_tool_disagrees;
+pub mod corosync_two_quorate_parts;
+pub mod dependency_inside;
+pub mod ha_disarmed;
+pub mod ha_lrm_lost_lock;
+pub mod ha_lrm_silent;
+pub mod ha_maintenance_lasting;
+pub mod ha_no_master;
+pub mod ha_service_error;
+pub mod ha_watchdog_expiring;
+pub mod late_history;
+pub mod lease_broken;
+pub mod lease_overdue;
+pub mod lease_overridden;
+pub mod lease_withdrawn;
+pub mod link_errors;
+pub mod link_flapping;
+pub mod link_hung;
+pub mod link_slower_than_before;
+pub mod link_slower_than_peers;
+pub mod mtu_path_smaller;
+pub mod mtu_peers_differ;
+pub mod mtu_stack_mismatch;
+pub mod node_certificate;
+pub mod node_clock_skew;
+pub mod node_clock_unsynchronised;
+pub mod node_in_maintenance;
+pub mod node_shutting_down;
+pub mod node_silent;
+pub mod node_versions_differ;
+pub mod node_would_not_return;
+pub mod pmxcfs_silent;
+pub mod switch_contradicted;
+pub mod switch_down;
+pub mod switch_in_maintenance;
+pub mod vlan_interface_missing;
+pub mod vlan_missing_on_bridge;
+pub mod vlan_missing_on_switch;
+pub mod vlan_not_seen;
+
+use serde::{Deserialize, Deserializer};
 
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Thing};
 use crate::scene::{NodeThresholds, Scene};
 
+pub use crate::rule_spec::{
+    GateEffect, InMaintenance, Rule, RuleId, RuleInput, Urgency, Weigh, When,
+};
 pub use collector_silent::RULE as COLLECTOR_SILENT;
+pub(crate) use membership::listed;
 pub use pmxcfs_silent::{no_answer_from, pmxcfs_hangs_on};
+pub(crate) use switch_ports::ports_at;
 
-/// The function of a rule.
+/// The function that evaluates a rule.
 #[derive(Debug, Clone, Copy)]
 enum RuleFn {
-    /// At one node by itself: looked again only when that node said something.
+    /// Called once for each node that reports.
     Node(fn(&FreshNode<'_>, &NodeThresholds<'_>) -> Vec<Finding>),
-    /// At all nodes together.
+    /// Called once for the whole cluster.
     Cluster(fn(&Scene<'_>) -> Vec<Finding>),
 }
 
-/// How soon people are told of what a rule finds. docs/alerts.md has the table for them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Urgency {
-    /// Minutes count: quorum is lost, a node is about to reset itself, a switch is gone.
-    AtOnce,
-    /// Told if it is still there after a while.
-    IfItLasts,
-    /// How the cluster is built. It wakes nobody.
-    WeakPoint,
+/// Looks a rule up by its name.
+pub fn named(name: &str) -> Option<RuleId> {
+    ALL.iter().copied().find(|rule| rule.name == name)
 }
 
-#[derive(Debug)]
-pub struct Rule {
-    /// In lower case with hyphens, as the page is called.
-    pub name: &'static str,
-    /// Its first line is `# ` and one sentence.
-    pub page: &'static str,
-    pub urgency: Urgency,
-    /// The words of the RESOLVED message, for findings that bring none of their own.
-    recovery: &'static str,
-    evaluate: RuleFn,
-}
-
-impl Rule {
-    /// The page's one sentence.
-    pub fn title(&self) -> &'static str {
-        let first = self.page.lines().next().unwrap_or_default();
-        first.trim_start_matches("# ")
-    }
-
-    /// What it finds in all of the cluster.
-    pub fn evaluate(&self, scene: &Scene<'_>) -> Vec<Finding> {
-        match self.evaluate {
-            RuleFn::Node(evaluate) => {
-                let of_node = |node: FreshNode<'_>| evaluate(&node, &scene.tuned(node.name()));
-                self.named(scene.nodes().flat_map(of_node).collect())
-            }
-            RuleFn::Cluster(evaluate) => self.named(evaluate(scene)),
-        }
-    }
-
-    fn named(&self, mut findings: Vec<Finding>) -> Vec<Finding> {
-        for finding in &mut findings {
-            finding.rule = self.name;
-            if finding.recovery.is_empty() {
-                finding.recovery = match &finding.subject {
-                    Thing::Cluster | Thing::Margin => self.recovery.to_owned(),
-                    subject => format!("{subject}: {}", self.recovery),
-                };
-            }
-        }
-        findings
-    }
-}
-
-/// The rule of this name.
-pub fn named(name: &str) -> Option<&'static Rule> {
-    ALL.iter().find(|rule| rule.name == name)
-}
-
-/// All that all rules find.
+/// Evaluates every rule.
 pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
-    ALL.iter().flat_map(|rule| rule.evaluate(scene)).collect()
+    let rules = FUNCTIONS.iter();
+    rules
+        .flat_map(|(rule, function)| evaluate(*rule, *function, scene))
+        .collect()
 }
 
-pub(crate) use membership::listed;
-pub(crate) use switch_ports::ports_at;
+/// Evaluates one rule.
+pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
+    let function = FUNCTIONS.iter().find(|(id, _)| *id == rule);
+    function.map_or_else(Vec::new, |(_, function)| evaluate(rule, *function, scene))
+}
 
-/// Builds the rows and includes the pages.
-macro_rules! rules {
-    ($($file:ident: $name:literal, $scope:ident, $urgency:ident, $recovery:literal;)+) => {
-        /// Every rule, the causes of each family before their symptoms.
-        pub const ALL: &[Rule] = &[
-            $(Rule {
-                name: $name,
-                page: include_str!(concat!("../../../docs/rules/", $name, ".md")),
-                urgency: Urgency::$urgency,
-                recovery: $recovery,
-                evaluate: RuleFn::$scope($file::evaluate),
-            },)+
-        ];
+fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
+    let found = match function {
+        RuleFn::Node(evaluate) => {
+            let of_node = |node: FreshNode<'_>| evaluate(&node, &scene.tuned(node.name()));
+            scene.nodes().flat_map(of_node).collect()
+        }
+        RuleFn::Cluster(evaluate) => evaluate(scene),
+    };
+    found
+        .into_iter()
+        .map(|finding| complete(rule, finding))
+        .collect()
+}
 
-        /// The file of each rule, for the test that looks for its tests.
+/// Sets the rule of a finding, and the fields that the rule left empty.
+fn complete(rule: RuleId, mut finding: Finding) -> Finding {
+    finding.rule = rule;
+    if finding.recovery.is_empty() {
+        finding.recovery = match &finding.subject {
+            Thing::Cluster | Thing::Margin => rule.recovery.to_owned(),
+            subject => format!("{subject}: {}", rule.recovery),
+        };
+    }
+    if finding.nodes.is_empty() {
+        finding.nodes = finding.implied_nodes();
+    }
+    finding
+}
+
+impl<'de> Deserialize<'de> for RuleId {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(named(&String::deserialize(deserializer)?).unwrap_or(Self::UNKNOWN))
+    }
+}
+
+macro_rules! registry {
+    ($($scope:ident($file:ident),)+) => {
+        /// Every rule. Within a family, causes come before their effects.
+        pub const ALL: &[RuleId] = &[$($file::RULE,)+];
+
+        const FUNCTIONS: &[(RuleId, RuleFn)] = &[$(($file::RULE, RuleFn::$scope($file::evaluate)),)+];
+
+        /// The name and the source of each rule's file.
         #[cfg(test)]
-        const FILES: &[(&str, &str)] = &[$(($name, include_str!(concat!(stringify!($file), ".rs"))),)+];
+        const FILES: &[(RuleId, &str, &str)] =
+            &[$(($file::RULE, stringify!($file), include_str!(concat!(stringify!($file), ".rs"))),)+];
     };
 }
 
-rules! {
-    node_in_maintenance: "node-in-maintenance", Cluster, IfItLasts, "the maintenance ended";
-    switch_in_maintenance: "switch-in-maintenance", Cluster, IfItLasts, "the maintenance ended";
-    lease_overdue: "lease-overdue", Cluster, IfItLasts, "the overdue maintenance ended";
-    lease_withdrawn: "lease-withdrawn", Cluster, IfItLasts, "the withdrawn maintenance ended";
-    lease_overridden: "lease-overridden", Cluster, IfItLasts, "the forced maintenance ended";
-    lease_broken: "lease-broken", Cluster, IfItLasts, "the warning about `maintenance break` expired";
-    switch_down: "switch-down", Cluster, AtOnce, "the links are back";
-    bond_no_active_port: "bond-no-active-port", Node, IfItLasts, "the bond has an active port again";
-    bond_ports_missing: "bond-ports-missing", Node, IfItLasts, "the bond has all its ports again";
-    bond_flapping: "bond-flapping", Node, IfItLasts, "the bond is stable again";
-    bond_no_lacp_partner: "bond-no-lacp-partner", Node, IfItLasts, "LACP is answered again";
-    bond_partners_differ: "bond-partners-differ", Node, IfItLasts, "all ports have one LACP partner again";
-    bond_aggregators_differ: "bond-aggregators-differ", Node, IfItLasts, "all ports are in one aggregator again";
-    bond_port_churned: "bond-port-churned", Node, IfItLasts, "LACP is in sync again";
-    bond_speeds_differ: "bond-speeds-differ", Node, IfItLasts, "all ports have the same speed again";
-    bond_speed_unknown: "bond-speed-unknown", Node, WeakPoint, "the port reports its speed again";
-    bond_degraded: "bond-degraded", Node, IfItLasts, "all ports are up again";
-    bond_no_monitoring: "bond-no-monitoring", Node, WeakPoint, "the bond monitors its ports";
-    link_hung: "link-hung", Node, IfItLasts, "the card has stopped hanging";
-    link_flapping: "link-flapping", Node, IfItLasts, "the link is stable again";
-    link_errors: "link-errors", Node, IfItLasts, "the errors have stopped";
-    link_slower_than_peers: "link-slower-than-peers", Cluster, IfItLasts, "the link is as fast as the others again";
-    mtu_stack_mismatch: "mtu-stack-mismatch", Node, IfItLasts, "the MTUs match again";
-    mtu_peers_differ: "mtu-peers-differ", Cluster, IfItLasts, "the MTUs match again";
-    mtu_path_smaller: "mtu-path-smaller", Cluster, IfItLasts, "the path carries the full MTU again";
-    link_slower_than_before: "link-slower-than-before", Node, IfItLasts, "the link runs at its usual speed";
-    bridge_without_port: "bridge-without-port", Cluster, IfItLasts, "the bridge has its ports again";
-    bridge_missing: "bridge-missing", Cluster, IfItLasts, "the bridge is back";
-    bridge_not_vlan_aware: "bridge-not-vlan-aware", Cluster, IfItLasts, "the VLAN-aware setting matches the other nodes again";
-    vlan_missing_on_bridge: "vlan-missing-on-bridge", Cluster, IfItLasts, "the bridge carries the same VLANs as on other nodes";
-    vlan_interface_missing: "vlan-interface-missing", Cluster, IfItLasts, "the VLAN interfaces are complete again";
-    vlan_missing_on_switch: "vlan-missing-on-switch", Cluster, IfItLasts, "the switch port announces the same VLANs as the others";
-    vlan_not_seen: "vlan-not-seen", Cluster, IfItLasts, "VLAN traffic matches the other nodes again";
-    switch_contradicted: "switch-contradicted", Cluster, IfItLasts, "the cabling matches collector.toml again";
-    cluster_out_of_sight: "cluster-out-of-sight", Cluster, IfItLasts, "the cluster is watched again";
-    collector_silent: "collector-silent", Cluster, IfItLasts, "the collector answers again";
-    late_history: "late-history", Cluster, AtOnce, "all late events have arrived";
-    corosync_quorum_lost: "corosync-quorum-lost", Cluster, AtOnce, "quorum is back";
-    corosync_node_left: "corosync-node-left", Cluster, IfItLasts, "back in the cluster";
-    node_silent: "node-silent", Cluster, IfItLasts, "its agent reports again";
-    corosync_margin: "corosync-margin", Cluster, WeakPoint, "the cluster has a spare vote";
-    corosync_two_quorate_parts: "corosync-two-quorate-parts", Cluster, IfItLasts, "the split brain ended";
-    node_shutting_down: "node-shutting-down", Cluster, IfItLasts, "the shutdown is over";
-    pmxcfs_silent: "pmxcfs-silent", Cluster, AtOnce, "pmxcfs answers again";
-    ha_watchdog_expiring: "ha-watchdog-expiring", Node, AtOnce, "the HA watchdog alarm ended";
-    ha_lrm_lost_lock: "ha-lrm-lost-lock", Node, AtOnce, "the HA manager stopped waiting for its lock";
-    ha_lrm_silent: "ha-lrm-silent", Node, AtOnce, "the HA manager runs again";
-    ha_no_master: "ha-no-master", Cluster, IfItLasts, "HA has a master again";
-    ha_service_error: "ha-service-error", Cluster, IfItLasts, "the HA error is gone";
-    corosync_network_down: "corosync-network-down", Cluster, IfItLasts, "the network is up again";
-    corosync_link_down: "corosync-link-down", Cluster, IfItLasts, "the corosync link is up again";
-    corosync_one_way_link: "corosync-one-way-link", Cluster, IfItLasts, "the link works both ways again";
-    corosync_qdevice_not_voting: "corosync-qdevice-not-voting", Cluster, IfItLasts, "it votes again";
-    corosync_expected_lowered: "corosync-expected-lowered", Cluster, IfItLasts, "expected votes match corosync.conf again";
-    corosync_tool_disagrees: "corosync-tool-disagrees", Node, IfItLasts, "pvecm and corosync agree again";
-    corosync_retransmits: "corosync-retransmits", Cluster, IfItLasts, "corosync's retransmits have stopped";
-    corosync_slow_reforming: "corosync-slow-reforming", Cluster, WeakPoint, "corosync's timeouts are short enough";
-    corosync_config_drift: "corosync-config-drift", Cluster, IfItLasts, "corosync.conf is the same as on the others again";
-    corosync_address_differs: "corosync-address-differs", Node, IfItLasts, "corosync's address is right again";
-    corosync_link_flapping: "corosync-link-flapping", Cluster, IfItLasts, "the corosync link is stable again";
-    corosync_latency: "corosync-latency", Cluster, IfItLasts, "corosync's latency is normal again";
-    corosync_captured_ring: "corosync-captured-ring", Node, IfItLasts, "corosync's route is right again";
-    corosync_over_bond: "corosync-over-bond", Cluster, WeakPoint, "corosync is off the risky bond mode";
-    corosync_single_link: "corosync-single-link", Cluster, WeakPoint, "corosync has a second link";
-    corosync_links_together: "corosync-links-together", Cluster, WeakPoint, "corosync's links take separate paths";
-    corosync_shared_path: "corosync-shared-path", Cluster, WeakPoint, "corosync has dedicated ports";
-    ha_disarmed: "ha-disarmed", Cluster, IfItLasts, "HA is armed again";
-    ha_maintenance_lasting: "ha-maintenance-lasting", Cluster, IfItLasts, "HA's maintenance mode has ended";
-    node_would_not_return: "node-would-not-return", Node, IfItLasts, "the boot problem is fixed";
-    node_clock_skew: "node-clock-skew", Cluster, IfItLasts, "the clock is right again";
-    node_clock_unsynchronised: "node-clock-unsynchronised", Cluster, IfItLasts, "the clock is synchronised again";
-    node_certificate: "node-certificate", Cluster, IfItLasts, "the certificate was renewed";
-    node_versions_differ: "node-versions-differ", Cluster, IfItLasts, "the versions match again";
-    dependency_inside: "dependency-inside", Cluster, WeakPoint, "the collector or qdevice moved off its node";
-    corosync_even_votes: "corosync-even-votes", Cluster, WeakPoint, "the risk of an even split is gone";
+registry! {
+    Cluster(node_in_maintenance),
+    Cluster(switch_in_maintenance),
+    Cluster(lease_overdue),
+    Cluster(lease_withdrawn),
+    Cluster(lease_overridden),
+    Cluster(lease_broken),
+    Cluster(switch_down),
+    Node(bond_no_active_port),
+    Node(bond_ports_missing),
+    Node(bond_flapping),
+    Node(bond_no_lacp_partner),
+    Node(bond_partners_differ),
+    Node(bond_aggregators_differ),
+    Node(bond_port_churned),
+    Node(bond_speeds_differ),
+    Node(bond_speed_unknown),
+    Node(bond_degraded),
+    Node(bond_no_monitoring),
+    Node(link_hung),
+    Node(link_flapping),
+    Node(link_errors),
+    Cluster(link_slower_than_peers),
+    Node(mtu_stack_mismatch),
+    Cluster(mtu_peers_differ),
+    Cluster(mtu_path_smaller),
+    Node(link_slower_than_before),
+    Cluster(bridge_without_port),
+    Cluster(bridge_missing),
+    Cluster(bridge_not_vlan_aware),
+    Cluster(vlan_missing_on_bridge),
+    Cluster(vlan_interface_missing),
+    Cluster(vlan_missing_on_switch),
+    Cluster(vlan_not_seen),
+    Cluster(switch_contradicted),
+    Cluster(cluster_out_of_sight),
+    Cluster(collector_silent),
+    Cluster(late_history),
+    Cluster(corosync_quorum_lost),
+    Cluster(corosync_node_left),
+    Cluster(node_silent),
+    Cluster(corosync_margin),
+    Cluster(corosync_two_quorate_parts),
+    Cluster(node_shutting_down),
+    Cluster(pmxcfs_silent),
+    Node(ha_watchdog_expiring),
+    Node(ha_lrm_lost_lock),
+    Node(ha_lrm_silent),
+    Cluster(ha_no_master),
+    Cluster(ha_service_error),
+    Cluster(corosync_network_down),
+    Cluster(corosync_link_down),
+    Cluster(corosync_one_way_link),
+    Cluster(corosync_qdevice_not_voting),
+    Cluster(corosync_expected_lowered),
+    Node(corosync_tool_disagrees),
+    Cluster(corosync_retransmits),
+    Cluster(corosync_slow_reforming),
+    Cluster(corosync_config_drift),
+    Node(corosync_address_differs),
+    Cluster(corosync_link_flapping),
+    Cluster(corosync_latency),
+    Node(corosync_captured_ring),
+    Cluster(corosync_over_bond),
+    Cluster(corosync_single_link),
+    Cluster(corosync_links_together),
+    Cluster(corosync_shared_path),
+    Cluster(ha_disarmed),
+    Cluster(ha_maintenance_lasting),
+    Node(node_would_not_return),
+    Cluster(node_clock_skew),
+    Cluster(node_clock_unsynchronised),
+    Cluster(node_certificate),
+    Cluster(node_versions_differ),
+    Cluster(dependency_inside),
+    Cluster(corosync_even_votes),
 }
 
 #[cfg(test)]
@@ -300,27 +286,25 @@ mod tests {
     }
 
     #[test]
-    fn the_page_of_alerts_names_what_is_told_at_once_and_what_never() {
-        let page = include_str!("../../../docs/alerts.md");
-        let named = |when: &str| -> BTreeSet<&str> {
-            let row = page.lines().find(|line| line.contains(when)).unwrap();
-            let names = row.split('`').skip(1).step_by(2);
-            names.filter(|name| named(name).is_some()).collect()
-        };
-        let of = |urgency: Urgency| -> BTreeSet<&str> {
-            let rules = ALL.iter().filter(|rule| rule.urgency == urgency);
-            rules.map(|rule| rule.name).collect()
-        };
-        assert_eq!(named("| at once |"), of(Urgency::AtOnce));
-        assert_eq!(named("| never, but "), of(Urgency::WeakPoint));
+    fn file_and_page_are_named_after_the_rule() {
+        for (rule, file, source) in FILES {
+            assert_eq!(rule.name.replace('-', "_"), *file);
+            assert!(source.contains(&format!("docs/rules/{rule}.md")), "{rule}");
+        }
     }
 
-    /// Late history is not found by a look at the nodes, and has its tests where it is built.
-    const NEVER_FINDS: &[&str] = &[crate::incident::late::RULE];
+    #[test]
+    fn unknown_rule_name_deserializes() {
+        let read = |name: &str| serde_json::from_value::<RuleId>(name.into()).unwrap();
+        assert_eq!(read("switch-down"), switch_down::RULE);
+        assert_eq!(read("retired-rule"), RuleId::UNKNOWN);
+    }
 
     #[test]
     fn every_rule_is_tested_for_what_it_finds_and_for_where_it_is_silent() {
-        for (name, file) in FILES.iter().filter(|(name, _)| !NEVER_FINDS.contains(name)) {
+        // Late events are tested in `incident::late`.
+        let has_findings = |rule: &RuleId| rule.input != RuleInput::LateEvents;
+        for (name, _, file) in FILES.iter().filter(|(rule, ..)| has_findings(rule)) {
             let tests = file
                 .split_once("#[cfg(test)]")
                 .map_or("", |(_, tests)| tests);

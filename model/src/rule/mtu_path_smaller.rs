@@ -6,9 +6,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "mtu-path-smaller",
+    page: include_str!("../../../docs/rules/mtu-path-smaller.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::WarnIfItLasts(When::NetworkChanges),
+        elsewhere: Weigh::WarnIfItLasts(When::Always),
+    },
+    acceptable: true,
+    recovery: "the path carries the full MTU again",
+});
 
 /// knet begins with small packets on a link that came up, and looks for what passes in steps (`pmtud_interval`, 60 s).
 const SETTLES_MS: u64 = 90_000;
@@ -112,7 +128,7 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
             least.set
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Network(link), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Network(link), sentence).identified_by([least.passes, least.set])
         .remedy(format!(
             "Allow frames of {} bytes on every switch port of this network, or set the interfaces to 1500. `ping -M do \
              -s {} ADDRESS` between two nodes shows whether it passes.",
@@ -156,11 +172,10 @@ fn shared_end(scene: &Scene<'_>, small: &[&PathMtu<'_>]) -> Option<NodeName> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known, value};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
-
-    const RULE: &str = "mtu-path-smaller";
 
     fn world(mtu: u32, passes: u32, knet_mtu: u32) -> World {
         let mut world = World::healthy();

@@ -10,10 +10,26 @@ use super::Scene;
 use super::peers::{self, Majority};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::{Address, Link};
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "mtu-peers-differ",
+    page: include_str!("../../../docs/rules/mtu-peers-differ.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the MTUs match again",
+});
 
 type Network = (IpAddr, u8);
 
@@ -115,7 +131,7 @@ fn finding(
             agreed.agree, agreed.of, agreed.value
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence).identified_by([port.mtu, agreed.value])
         .remedy(format!(
             "Give {iface} and the interfaces below it `mtu {}` in /etc/network/interfaces of {name}; check with \
              `ifreload -a -s`, then `ping -M do -s {} ADDRESS` to a peer.",
@@ -139,10 +155,9 @@ fn finding(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
-
-    const RULE: &str = "mtu-peers-differ";
 
     #[test]
     fn the_node_with_another_mtu_in_a_network_is_told() {

@@ -5,9 +5,25 @@
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::link::Link;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "mtu-stack-mismatch",
+    page: include_str!("../../../docs/rules/mtu-stack-mismatch.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the MTUs match again",
+});
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().map_or(&[][..], Vec::as_slice);
@@ -48,7 +64,7 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
             below.join(", ")
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), upper.name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), upper.name.clone()), sentence).identified_by([mtu, *least])
         .seen_in(name, Family::Links, format!("{}: mtu {mtu}", upper.name))
         .remedy(format!(
             "In /etc/network/interfaces give {} and {} the same `mtu`; the switch must pass it too. Without jumbo \
@@ -62,11 +78,10 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, iface, value};
     use expect_test::expect;
     use facts::link::Link;
-
-    const RULE: &str = "mtu-stack-mismatch";
 
     #[test]
     fn a_bridge_that_is_larger_than_its_bond_is_told() {

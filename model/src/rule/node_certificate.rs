@@ -5,9 +5,21 @@ use super::Scene;
 use super::membership::{counted, listed};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::certificate::Certificate;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-certificate",
+    page: include_str!("../../../docs/rules/node-certificate.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the certificate was renewed",
+});
 
 const AUTHORITY: &str = "pve-root-ca.pem";
 const DAY_S: i64 = 86_400;
@@ -77,13 +89,12 @@ fn finding(node: &FreshNode<'_>, subject: Thing, says: &[String]) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use expect_test::expect;
     use jiff::Timestamp;
 
     use crate::cluster::testing::{World, known};
     use facts::certificate::Certificate;
-
-    const RULE: &str = "node-certificate";
 
     fn expires(world: &mut World, name: &str, days: i64) {
         let at = Timestamp::from_millisecond(world.now.unix_ms + days * 86_400_000 + 1_000).ok();

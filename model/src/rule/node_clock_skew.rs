@@ -4,8 +4,20 @@
 use super::Scene;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-clock-skew",
+    page: include_str!("../../../docs/rules/node-clock-skew.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::Fault),
+    acceptable: false,
+    recovery: "the clock is right again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -74,10 +86,9 @@ fn seconds(ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use expect_test::expect;
-
-    const RULE: &str = "node-clock-skew";
 
     fn skewed(skews: &[i64]) -> World {
         let mut world = World::with_nodes(u32::try_from(skews.len()).unwrap());

@@ -4,9 +4,21 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-clock-unsynchronised",
+    page: include_str!("../../../docs/rules/node-clock-unsynchronised.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::Fault),
+    acceptable: false,
+    recovery: "the clock is synchronised again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let is_off = |node: &FreshNode<'_>| {
@@ -43,11 +55,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::clock::Clock;
-
-    const RULE: &str = "node-clock-unsynchronised";
 
     #[test]
     fn clocks_that_say_so_are_unsynchronised_and_told_together() {

@@ -7,7 +7,20 @@ use super::membership::{between, nodelist};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::Lease;
+use crate::rule_spec::*;
 use facts::name::NodeName;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-in-maintenance",
+    page: include_str!("../../../docs/rules/node-in-maintenance.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the maintenance ended",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
@@ -32,14 +45,13 @@ fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, name};
     use crate::finding::Thing;
     use crate::lease::testing::{step, take};
     use crate::lease::{LeaseState, LeaseStep};
     use crate::rule;
     use expect_test::expect;
-
-    const RULE: &str = "node-in-maintenance";
 
     #[test]
     fn a_lease_is_told_as_long_as_it_excuses_its_node() {

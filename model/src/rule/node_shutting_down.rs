@@ -8,10 +8,23 @@ use super::outage::votes_left;
 use crate::cluster::{FreshNode, Node, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::{Lease, clock};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::power::{Power, PowerState, ShutdownKind};
 use facts::report::{Fact, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-shutting-down",
+    page: include_str!("../../../docs/rules/node-shutting-down.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the shutdown is over",
+});
 
 /// A shutdown and a start take so long at most. Until then that the node is away is no news; after that it is.
 const RETURNS_WITHIN_MS: u64 = 900_000;
@@ -158,6 +171,7 @@ fn power(node: &Node) -> Option<&Power> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use expect_test::expect;
     use jiff::Timestamp;
 
@@ -169,8 +183,6 @@ mod tests {
     use crate::maintenance::UnleasedShutdown;
     use crate::rule;
     use facts::power::{AnnouncedShutdown, Power, PowerState, ShutdownKind, ShutdownMode};
-
-    const RULE: &str = "node-shutting-down";
 
     fn power(world: &mut World, state: PowerState) {
         world.edit("pve-02", |report| {

@@ -6,8 +6,21 @@ use super::membership::{all_have, id_of, nodelist, reforming_ms};
 use crate::cluster::{FreshNode, Node};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-silent",
+    page: include_str!("../../../docs/rules/node-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "its agent reports again",
+});
 
 /// A collector that has just started has not heard anybody yet.
 const START_MS: u64 = 120_000;
@@ -86,11 +99,10 @@ fn has_told_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::fleet::Hearing;
     use expect_test::expect;
-
-    const RULE: &str = "node-silent";
 
     #[test]
     fn that_only_the_agent_is_gone_is_said_once_the_peers_would_know_better() {

@@ -6,9 +6,21 @@ use super::Scene;
 use super::membership::listed;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-versions-differ",
+    page: include_str!("../../../docs/rules/node-versions-differ.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::Fault),
+    acceptable: false,
+    recovery: "the versions match again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -45,11 +57,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::packages::Packages;
-
-    const RULE: &str = "node-versions-differ";
 
     #[test]
     fn another_major_version_is_told_and_another_minor_one_is_not() {

@@ -6,9 +6,25 @@ use super::membership::listed;
 use super::prepared_network::{missing_ports, prepared_network};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-would-not-return",
+    page: include_str!("../../../docs/rules/node-would-not-return.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::WouldNotReturn,
+        on_target: Weigh::Block(When::Always),
+        elsewhere: Weigh::Note,
+    },
+    acceptable: false,
+    recovery: "the boot problem is fixed",
+});
 
 const FULL_PERCENT: u8 = 98;
 /// In the middle of an upgrade packages are halfway, and nobody need be told.
@@ -132,12 +148,11 @@ fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, known};
     use expect_test::expect;
     use facts::boot::{Boot, FileSystem};
     use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
-
-    const RULE: &str = "node-would-not-return";
 
     fn bridge_on(port: &str) -> Interfaces {
         let bridge = Interface {

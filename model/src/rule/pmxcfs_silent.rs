@@ -5,11 +5,27 @@ use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
 use super::outage::resets_at;
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
 use facts::name::NodeName;
 use facts::reading::NO_ANSWER;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "pmxcfs-silent",
+    page: include_str!("../../../docs/rules/pmxcfs-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "pmxcfs answers again",
+});
 
 /// An upgrade starts it anew within a second or two.
 const RESTARTS_WITHIN_MS: u64 = 8_000;
@@ -26,10 +42,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// For whoever just asked it in vain: its node may not have noticed yet.
 pub fn pmxcfs_hangs_on(node: &NodeName, why: &str) -> Finding {
-    Finding {
-        rule: "pmxcfs-silent",
-        ..hangs(node, why)
-    }
+    super::complete(RULE, hangs(node, why))
 }
 
 /// For whoever just asked the node, and heard nothing at all.
@@ -38,14 +51,12 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         format!("{node} does not answer at this moment"),
         "it may just have gone down",
     );
-    Finding {
-        rule: "pmxcfs-silent",
-        ..Finding::new(Severity::Critical, Thing::Node(node.clone()), sentence)
-    }
-    .seen_in(node, Family::Members, why)
-    .remedy(format!(
-        "Check if {node} is up; `quorate status` shows it within seconds."
-    ))
+    let found = Finding::new(Severity::Critical, Thing::Node(node.clone()), sentence)
+        .seen_in(node, Family::Members, why)
+        .remedy(format!(
+            "Check if {node} is up; `quorate status` shows it within seconds."
+        ));
+    super::complete(RULE, found)
 }
 
 fn hangs(name: &NodeName, why: &str) -> Finding {
@@ -99,12 +110,11 @@ fn described(name: &NodeName, why: &str, severity: Severity, sentence: Text) -> 
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
     use facts::reading::Reading;
-
-    const RULE: &str = "pmxcfs-silent";
 
     #[test]
     fn a_dead_pmxcfs_is_told_with_what_it_does_to_an_armed_node() {

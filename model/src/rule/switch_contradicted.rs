@@ -5,9 +5,26 @@ use std::collections::BTreeMap;
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use crate::topology::contradictions;
 use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "switch-contradicted",
+    page: include_str!("../../../docs/rules/switch-contradicted.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // The forecast for a switch is only as good as the known cabling.
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::PathGoesDown),
+    },
+    acceptable: false,
+    recovery: "the cabling matches collector.toml again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // Of one switch all stands in one finding, so that it has one identity.
@@ -38,11 +55,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::World;
     use crate::topology::{DeclaredSwitch, PortPattern};
     use expect_test::expect;
-
-    const RULE: &str = "switch-contradicted";
 
     fn declare(world: &mut World, rows: &[(&str, &str)]) {
         world.site.switches = rows

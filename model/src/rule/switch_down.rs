@@ -13,9 +13,25 @@ use super::{Scene, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "switch-down",
+    page: include_str!("../../../docs/rules/switch-down.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the links are back",
+});
 
 /// Ports that go dark within this time go together.
 const TOGETHER_MS: u64 = 5_000;
@@ -307,6 +323,7 @@ fn finding(
     let found = Finding::new(severity, Thing::Switch(switch.to_owned()), sentence)
         .takes([Thing::Switch(switch.to_owned())])
         .takes(takes)
+        .identified_by(u32::try_from(lost.len()))
         .recovers_as(recovery)
         .remedy(remedy);
     let words = |found: Finding, port: &SwitchPort<'_>| {
@@ -400,12 +417,11 @@ fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name:
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use crate::fleet::Hearing;
     use expect_test::expect;
     use facts::report::NodeReport;
-
-    const RULE: &str = "switch-down";
 
     fn dark(report: &mut NodeReport, places: &[usize]) {
         for place in places {

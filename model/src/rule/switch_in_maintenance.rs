@@ -6,6 +6,19 @@ use super::Scene;
 use super::switch_down::taken_at;
 use crate::finding::{Finding, Severity, Thing};
 use crate::lease::LeasedSwitch;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "switch-in-maintenance",
+    page: include_str!("../../../docs/rules/switch-in-maintenance.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the maintenance ended",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
@@ -41,6 +54,7 @@ pub(super) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Thing
 
 #[cfg(test)]
 mod tests {
+    use super::{RULE, RuleId};
     use crate::cluster::testing::{World, value};
     use crate::finding::Finding;
     use crate::fleet::Hearing;
@@ -48,11 +62,9 @@ mod tests {
     use crate::rule;
     use expect_test::expect;
 
-    const RULE: &str = "switch-in-maintenance";
-
-    fn is_planned(world: &World, rule: &str) -> bool {
+    fn is_planned(world: &World, rule: RuleId) -> bool {
         let found = rule::findings(&world.scene());
-        let named = |name: &str| -> Vec<Finding> {
+        let named = |name: RuleId| -> Vec<Finding> {
             let found = found.iter().filter(|found| found.rule == name);
             found.cloned().collect()
         };
@@ -76,7 +88,7 @@ mod tests {
         take_switch(&mut world, "sw-b");
         expect!["info switch sw-b: switch sw-b is in maintenance: reserved by operator anna (new firmware), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
         goes_dark(&mut world);
-        assert!(is_planned(&world, "switch-down"));
+        assert!(is_planned(&world, crate::rule::switch_down::RULE));
     }
 
     #[test]
@@ -85,6 +97,6 @@ mod tests {
         take_switch(&mut world, "sw-b");
         goes_dark(&mut world);
         world.hearing("pve-04", Hearing::Silent);
-        assert!(!is_planned(&world, "switch-down"));
+        assert!(!is_planned(&world, crate::rule::switch_down::RULE));
     }
 }

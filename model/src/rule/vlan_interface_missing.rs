@@ -6,10 +6,26 @@ use std::collections::BTreeMap;
 use super::{Scene, configured, peers, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::interfaces::Interface;
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "vlan-interface-missing",
+    page: include_str!("../../../docs/rules/vlan-interface-missing.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the VLAN interfaces are complete again",
+});
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -116,14 +132,13 @@ fn elsewhere(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, iface, known, value};
     use expect_test::expect;
     use facts::interfaces::{ConfVlan, Configuration, Interface, Interfaces};
     use facts::link::Link;
     use facts::name::VlanId;
     use facts::report::NodeReport;
-
-    const RULE: &str = "vlan-interface-missing";
 
     fn configure(report: &mut NodeReport, vlans: &[u64]) {
         let vlan = |id: &u64| Interface {

@@ -6,10 +6,26 @@ use std::collections::BTreeMap;
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::Bridge;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "vlan-missing-on-bridge",
+    page: include_str!("../../../docs/rules/vlan-missing-on-bridge.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the bridge carries the same VLANs as on other nodes",
+});
 
 struct BridgePath<'a> {
     node: &'a NodeName,
@@ -69,7 +85,7 @@ fn finding(
             lack.have, lack.of
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface((*node).clone(), bridge.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface((*node).clone(), bridge.clone()), sentence).identified_by(lack.vlans.bounds())
         .remedy(format!(
             "Compare `bridge-vids` of {bridge} in /etc/network/interfaces of {node} with a peer's; check with `ifreload \
              -a -s`, and what runs with `bridge vlan show dev {ports}`."
@@ -93,11 +109,10 @@ fn finding(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::name::VlanId;
-
-    const RULE: &str = "vlan-missing-on-bridge";
 
     fn carry_up_to(world: &mut World, node: &str, last: u64) {
         world.edit(node, |report| {

@@ -6,10 +6,26 @@ use std::collections::BTreeMap;
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::lldp::Neighbour;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "vlan-missing-on-switch",
+    page: include_str!("../../../docs/rules/vlan-missing-on-switch.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "the switch port announces the same VLANs as the others",
+});
 
 struct AnnouncedVlans<'a> {
     node: &'a NodeName,
@@ -73,7 +89,7 @@ fn finding(
             lack.have, lack.of
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence).identified_by(lack.vlans.bounds())
         .seen_in(node, Family::Lldp, format!("{port}: without {}", lack.vlans))
         .remedy(format!(
             "On {switch}, compare the VLANs of the port{its_port} with those of another node's; `lldpcli show neighbors \
@@ -88,12 +104,11 @@ fn finding(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, value};
     use expect_test::expect;
     use facts::name::VlanId;
     use facts::report::NodeReport;
-
-    const RULE: &str = "vlan-missing-on-switch";
 
     fn announce(report: &mut NodeReport, vlans: &[u64]) {
         let vlans = vlans.iter().map(|id| VlanId::new(*id).unwrap());

@@ -6,10 +6,26 @@ use std::collections::BTreeMap;
 use super::{Scene, vlans};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::{Bridge, BridgePort};
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "vlan-not-seen",
+    page: include_str!("../../../docs/rules/vlan-not-seen.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::Note,
+        elsewhere: Weigh::Warn(When::TrafficMoves),
+    },
+    acceptable: true,
+    recovery: "VLAN traffic matches the other nodes again",
+});
 
 /// So many other nodes, and no fewer than all of them, must hear the VLAN.
 const MIN_PEERS: usize = 3;
@@ -114,7 +130,7 @@ fn finding(
             ears.len() - 1
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence).identified_by(missed.bounds())
         .seen_in(node, Family::Bridges, format!("{bridge}: {what} learnt by {port}"))
         .seen_in(node, Family::Links, format!("{port}: has a link"))
         .remedy(format!(
@@ -136,13 +152,12 @@ fn finding(
 
 #[cfg(test)]
 mod tests {
+    use super::RULE;
     use crate::cluster::testing::{World, iface, value};
     use expect_test::expect;
     use facts::bridge::LearntAddresses;
     use facts::name::VlanId;
     use facts::report::NodeReport;
-
-    const RULE: &str = "vlan-not-seen";
 
     fn hear(report: &mut NodeReport, vlans: &[(u64, u32)]) {
         let seen = |(vlan, addresses): &(u64, u32)| LearntAddresses {

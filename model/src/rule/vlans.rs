@@ -45,6 +45,23 @@ impl VlanSet {
             .is_some_and(|word| word & (1 << (vlan % 64)) != 0)
     }
 
+    fn ranges(&self) -> Vec<(u16, u16)> {
+        let mut ranges: Vec<(u16, u16)> = Vec::new();
+        for vlan in self.iter() {
+            match ranges.last_mut() {
+                Some((_, last)) if *last + 1 == vlan => *last = vlan,
+                _ => ranges.push((vlan, vlan)),
+            }
+        }
+        ranges
+    }
+
+    /// The first and the last id of each range.
+    pub(super) fn bounds(&self) -> impl Iterator<Item = u32> {
+        let ranges = self.ranges().into_iter();
+        ranges.flat_map(|(first, last)| [first.into(), last.into()])
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::EMPTY
     }
@@ -57,13 +74,7 @@ impl VlanSet {
 /// `VLAN 30`, `VLANs 30, 100-199`
 impl fmt::Display for VlanSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut ranges: Vec<(u16, u16)> = Vec::new();
-        for vlan in self.iter() {
-            match ranges.last_mut() {
-                Some((_, last)) if *last + 1 == vlan => *last = vlan,
-                _ => ranges.push((vlan, vlan)),
-            }
-        }
+        let ranges = self.ranges();
         let is_one = matches!(ranges.as_slice(), [(first, last)] if first == last);
         f.write_str(if is_one { "VLAN " } else { "VLANs " })?;
         for (place, (first, last)) in ranges.iter().take(MAX_NAMED).enumerate() {

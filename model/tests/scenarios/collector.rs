@@ -13,7 +13,6 @@ use model::glance;
 use model::incident::{IncidentStep, IncidentTransition, IncidentWatch, Incidents, Number};
 use model::lease::{self, Grant, Leases};
 use model::maintenance;
-use model::rule;
 use model::scene::{Scene, Thresholds};
 use model::topology;
 use model::whatif::{Hypothesis, WhatIf};
@@ -228,7 +227,7 @@ impl Collector {
         let thresholds = Thresholds::default();
         let scene = Scene::new(&self.cluster, now, &thresholds, &self.declared)
             .with_leases(Some(&self.leases));
-        let found = rule::findings(&scene);
+        let found = self.watch.findings(&self.incidents, &scene);
         let steps = self.watch.update(&self.incidents, &found, &scene);
         let lease_steps = self.lease_watch.update(&self.leases, &found, &scene);
         let is_news = |step: &&IncidentTransition| match &step.step {

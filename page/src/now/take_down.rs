@@ -121,7 +121,8 @@ impl NowPage<'_> {
 
     pub(super) fn is_switch_down(&self, id: &str) -> bool {
         let subject = format!("switch {id}");
-        causes::open(self.status).any(|one| one.rule == "switch-down" && one.subject == subject)
+        causes::open(self.status)
+            .any(|one| one.rule == model::rule::switch_down::RULE.name && one.subject == subject)
     }
 
     /// The worst first, and of these what is true of most.

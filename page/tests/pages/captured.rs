@@ -83,7 +83,7 @@ fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
     };
     v1::Incident {
         number,
-        rule: finding.rule.to_owned(),
+        rule: finding.rule.to_string(),
         subject: finding.subject.to_string(),
         severity: severity.into(),
         headline: finding.text.headline.clone(),

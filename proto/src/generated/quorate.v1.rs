@@ -2391,9 +2391,15 @@ pub mod fleet_server {
     }
 }
 /// A person's part in something. Names and typed reasons are never in a headline, a detail or a remedy.
+#[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Attribution {
     #[prost(enumeration = "PersonAction", tag = "1")]
+    #[serde(
+        rename = "action",
+        serialize_with = "crate::json::field::word::<crate::v1::PersonAction, _>"
+    )]
+    #[schemars(with = "crate::v1::PersonAction")]
     pub action: i32,
     /// The identity in the person's certificate or login.
     #[prost(string, tag = "2")]
@@ -2402,15 +2408,20 @@ pub struct Attribution {
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum PersonAction {
+    #[serde(rename = "unknown")]
     Unspecified = 0,
     /// Began a maintenance, and owns it.
+    #[serde(rename = "began")]
     Began = 1,
     /// Ended a maintenance by force.
+    #[serde(rename = "broke")]
     Broke = 2,
     /// Accepted a warning.
+    #[serde(rename = "accepted")]
     Accepted = 3,
 }
 impl PersonAction {
@@ -4270,6 +4281,9 @@ pub struct Incident {
     /// `switch sw-a is back`. Only while it is open and fresh data no longer shows it: it closes unless it comes back.
     #[prost(string, tag = "18")]
     pub recovery: ::prost::alloc::string::String,
+    /// The affected nodes.
+    #[prost(string, repeated, tag = "40")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// One message about an incident to one receiver.
 #[derive(serde::Serialize, schemars::JsonSchema)]

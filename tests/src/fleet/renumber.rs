@@ -136,7 +136,7 @@ mod tests {
         }
         let (thresholds, site) = (Thresholds::default(), Site::default());
         let found = model::rule::findings(&Scene::new(&cluster, now, &thresholds, &site));
-        let mut rules = Vec::from_iter(found.iter().map(|found| found.rule));
+        let mut rules = Vec::from_iter(found.iter().map(|found| found.rule.name));
         rules.sort_unstable();
         assert_eq!(rules, ["corosync-even-votes", "corosync-links-together"]);
     }

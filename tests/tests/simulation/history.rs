@@ -9,19 +9,20 @@ use facts::report::{Fact, Family};
 use model::finding::{SETTLES_MS, Thing};
 use model::fleet::Hearing;
 use model::incident::{Incident, Number};
+use model::rule::RuleId;
+use model::rule::bond_degraded::RULE;
 use quorate_collector as collector;
 
 use super::node::{BONDS, Node};
 
 /// The rule that speaks of a pulled cable.
-const RULE: &str = "bond-degraded";
 /// How long nothing must be wrong until an incident is over, and within which time what comes back is the same one.
 const CALM_MS: u64 = 30_000;
 const RETURN_MS: i64 = 600_000;
 /// How far the collector may lag behind a node that it calls connected: missed heartbeats, and what is under way.
 const BEHIND_MS: u64 = 15_000;
 
-type Key = (String, Thing);
+type Key = (RuleId, Thing);
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -54,7 +55,7 @@ impl History {
     pub(crate) fn look(&mut self, view: &ClusterView, nodes: &[Node], now_ms: u64) {
         let mut open = BTreeSet::new();
         for incident in view.incidents.open() {
-            let key = (incident.rule.clone(), incident.subject.clone());
+            let key = (incident.rule, incident.subject.clone());
             assert!(
                 open.insert(key),
                 "seed {}: two are open: {incident:?}",
@@ -69,7 +70,7 @@ impl History {
 
     fn meet(&mut self, incident: &Incident, nodes: &[Node]) {
         let (seed, number) = (self.seed, incident.number);
-        let key = (incident.rule.clone(), incident.subject.clone());
+        let key = (incident.rule, incident.subject.clone());
         let before = self.numbers.entry(number).or_insert_with(|| key.clone());
         assert_eq!(
             *before, key,

@@ -41,7 +41,7 @@ fn beat(world: &mut World, stream: StreamId, skew_ms: i64) {
 fn told(world: &mut World) -> Vec<String> {
     let incidents = world.view().incidents;
     let all = incidents.open().chain(incidents.closed());
-    let late = all.filter(|one| one.rule == model::incident::late::RULE);
+    let late = all.filter(|one| one.rule == model::rule::late_history::RULE);
     late.map(|one| one.said.text.to_string()).collect()
 }
 

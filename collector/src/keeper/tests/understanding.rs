@@ -9,7 +9,7 @@ use super::*;
 const BOND: &str = r#"[{"name":"bond0","slaves":[
     {"name":"eno1","mii_status":"up","speed_unknown":false},
     {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
-const RULE: &str = "bond-degraded";
+use model::rule::bond_degraded::RULE;
 /// What is found has settled by then, and the rules have looked again.
 const SETTLED_MS: u64 = 5_500;
 /// It is decided, and the ledger is not looked into again yet.
@@ -97,9 +97,7 @@ fn check_numbers(incidents: &model::incident::Incidents, seed: u64) {
     let all = || incidents.open().chain(incidents.closed());
     let numbers: BTreeSet<u64> = all().map(|one| one.number).collect();
     assert_eq!(numbers.len(), all().count(), "seed {seed}");
-    let subjects: BTreeSet<_> = all()
-        .map(|one| (one.rule.clone(), one.subject.clone()))
-        .collect();
+    let subjects: BTreeSet<_> = all().map(|one| (one.rule, one.subject.clone())).collect();
     assert_eq!(subjects.len(), all().count(), "seed {seed}");
     assert!(numbers.last().is_none_or(|last| *last <= incidents.last()));
 }

@@ -81,12 +81,13 @@ impl World {
             severity: Severity::Warning,
             text: format!("about {of}").into(),
             recovery: String::new(),
+            nodes: std::collections::BTreeSet::new(),
             rests_on: BTreeSet::from([(node(of), Family::Bonds)]),
             is_over_by_any: false,
             recalls: BTreeSet::new(),
         };
         let step = IncidentStep::Opened {
-            rule: "bond-degraded".to_owned(),
+            rule: model::rule::bond_degraded::RULE,
             subject: Thing::Node(node(of)),
             said,
         };

@@ -139,12 +139,11 @@ fn only_what_is_there_now_can_be_accepted() {
     }
 }
 
-fn told(rule: &'static str, sentence: &str) -> Finding {
+fn dead_switch(rule: rule::RuleId, ports: u32) -> Finding {
     let subject = Thing::Switch("sw-a".to_owned());
     let severity = crate::finding::Severity::Warning;
-    let mut finding = Finding::new(severity, subject, sentence.to_owned());
-    finding.rule = rule;
-    finding
+    let found = Finding::new(severity, subject, "sw-a is down".to_owned()).identified_by([ports]);
+    Finding { rule, ..found }
 }
 
 fn heavy(world: &World, found: &Finding) -> bool {
@@ -155,17 +154,20 @@ fn heavy(world: &World, found: &Finding) -> bool {
 }
 
 #[test]
-fn of_a_path_what_was_told_is_accepted_and_nothing_more() {
+fn acceptance_ends_when_the_fault_grows() {
     let mut world = ordinary(8);
-    let one = told("switch-down", "sw-a is down, and 2 ports with it");
-    let more = told("switch-down", "sw-a is down, and 3 ports with it");
+    let one = dead_switch(rule::switch_down::RULE, 2);
+    let more = dead_switch(rule::switch_down::RULE, 3);
     assert!(heavy(&world, &one));
     let asked = wanted(&world, "redundancy", "switch sw-a");
     let leases = world.leases.clone().unwrap();
     let decide =
         |found: &Finding| accept(&world.scene(), std::slice::from_ref(found), &leases, &asked);
-    for rule in ["corosync-expected-lowered", "ha-watchdog-expiring"] {
-        assert!(decide(&told(rule, "it is so")).is_err(), "{rule}");
+    for rule in [
+        rule::corosync_expected_lowered::RULE,
+        rule::ha_watchdog_expiring::RULE,
+    ] {
+        assert!(decide(&dead_switch(rule, 2)).is_err(), "{rule}");
     }
     let decided = decide(&one).unwrap();
     step(&mut world, LeaseStep::Accepted(Box::new(decided)));
@@ -176,7 +178,7 @@ fn of_a_path_what_was_told_is_accepted_and_nothing_more() {
 #[test]
 fn what_is_mended_for_a_while_is_not_accepted_any_more() {
     let mut world = ordinary(8);
-    let one = told("switch-down", "sw-a is down");
+    let one = dead_switch(rule::switch_down::RULE, 2);
     let asked = wanted(&world, "redundancy", "switch sw-a");
     let leases = world.leases.clone().unwrap();
     let decided = accept(&world.scene(), std::slice::from_ref(&one), &leases, &asked);

@@ -247,7 +247,7 @@ fn when_the_node_dies_the_message_says_where_to_make_room() {
     let found = crate::rule::findings(&world.scene());
     let left = found
         .iter()
-        .find(|found| found.rule == "corosync-node-left")
+        .find(|found| found.rule == crate::rule::corosync_node_left::RULE)
         .unwrap();
     expect![[r#"
         pve-03 runs, but is cut off from the others: no other node has memory for 1 HA guest (vm:100); 3 of 3 votes left, can lose 1 more

@@ -22,14 +22,17 @@ fn found(world: &World) -> Vec<Finding> {
     found.retain(|finding| {
         families
             .iter()
-            .any(|family| finding.rule.starts_with(family))
+            .any(|family| finding.rule.name.starts_with(family))
     });
     found
 }
 
 #[track_caller]
 fn check(world: &World, expect: &[&str]) {
-    let said: Vec<&str> = found(world).iter().map(|finding| finding.rule).collect();
+    let said: Vec<&str> = found(world)
+        .iter()
+        .map(|finding| finding.rule.name)
+        .collect();
     assert_eq!(said, expect);
 }
 
@@ -41,7 +44,7 @@ fn check_roots(world: &World, expect: &[(&str, Thing)]) {
         .iter()
         .filter(|finding| !all.iter().any(|other| other.explains(finding)));
     let mut roots: Vec<(&str, Thing)> = roots
-        .map(|finding| (finding.rule, finding.subject.clone()))
+        .map(|finding| (finding.rule.name, finding.subject.clone()))
         .collect();
     roots.retain(|(rule, _)| *rule != "corosync-even-votes");
     assert_eq!(roots, expect);
@@ -154,7 +157,10 @@ fn a_dead_node_is_one_root_with_its_links_and_its_silence_under_it() {
         &world,
         &[("corosync-node-left", Thing::Node(name("pve-04")))],
     );
-    let all: Vec<&str> = found(&world).iter().map(|finding| finding.rule).collect();
+    let all: Vec<&str> = found(&world)
+        .iter()
+        .map(|finding| finding.rule.name)
+        .collect();
     assert_eq!(
         all,
         [

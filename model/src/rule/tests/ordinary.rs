@@ -20,11 +20,13 @@ fn check(world: &mut World) {
         let findings = crate::rule::findings(&world.scene()).into_iter();
         let is_told = |found: &crate::finding::Finding| {
             found.severity > Severity::Info
-                || FAMILIES.iter().any(|family| found.rule.starts_with(family))
+                || FAMILIES
+                    .iter()
+                    .any(|family| found.rule.name.starts_with(family))
         };
         let told: Vec<String> = findings
             .filter(is_told)
-            .map(|found| format!("{}: {}", found.rule, found.text))
+            .map(|found| format!("{}: {}", found.rule.name, found.text))
             .collect();
         assert!(told.is_empty(), "{told:#?}");
     }
@@ -211,8 +213,10 @@ fn nodes_of_which_little_is_known_are_nothing() {
         report.interfaces = Reading::Failed { why: why() }
     });
     let findings = crate::rule::findings(&world.scene());
-    let told = findings
-        .iter()
-        .filter(|found| FAMILIES.iter().any(|family| found.rule.starts_with(family)));
+    let told = findings.iter().filter(|found| {
+        FAMILIES
+            .iter()
+            .any(|family| found.rule.name.starts_with(family))
+    });
     assert_eq!(told.count(), 0);
 }

@@ -13,12 +13,17 @@ use facts::report::NodeReport;
 #[track_caller]
 fn check(world: &World, causes: &[&str], hidden: &[&str]) {
     let findings = crate::rule::findings(&world.scene());
-    let is_of_a_network = |found: &&Finding| !found.rule.starts_with("corosync");
+    let is_of_a_network = |found: &&Finding| !found.rule.name.starts_with("corosync");
     let (explained, standing): (Vec<&Finding>, Vec<&Finding>) = findings
         .iter()
         .filter(is_of_a_network)
         .partition(|found| findings.iter().any(|cause| cause.explains(found)));
-    let names = |found: &[&Finding]| found.iter().map(|found| found.rule).collect::<Vec<_>>();
+    let names = |found: &[&Finding]| {
+        found
+            .iter()
+            .map(|found| found.rule.name)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(
         (names(&standing), names(&explained)),
         (causes.to_vec(), hidden.to_vec())
@@ -143,7 +148,12 @@ fn a_hung_card_takes_its_corosync_link_and_the_other_nodes_view_of_it() {
         peer.unwrap().connected = Some(false);
     });
     let findings = crate::rule::findings(&world.scene());
-    let named = |rule: &str| findings.iter().find(|found| found.rule == rule).unwrap();
+    let named = |rule: &str| {
+        findings
+            .iter()
+            .find(|found| found.rule.name == rule)
+            .unwrap()
+    };
     assert!(named("link-hung").explains(named("corosync-one-way-link")));
 }
 

@@ -307,7 +307,7 @@ impl Situation {
             step: LeaseStep::Accepted(Box::new(Acceptance {
                 kind: ReasonKind::NodeDown,
                 subject: Thing::Node(node_name(*id)),
-                told: BTreeSet::new(),
+                findings: Vec::new(),
                 by: "operator anna".to_owned(),
                 reason: "it is a spare".to_owned(),
                 until_unix_ms: world.now.unix_ms + 1_000_000,

@@ -1,0 +1,174 @@
+//! The effect of the rules' findings on a verdict.
+//!
+//! Each finding is weighed alone, by the [`GateEffect`] of its rule, the request and the facts. So one more finding never
+//! improves a verdict. Grouping under a cause only shortens the list of reasons.
+
+use super::case::Case;
+use super::verdict::{Reason, Weight};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::incident::Causes;
+use crate::kind::ReasonKind;
+use crate::lease::accepted::Acceptance;
+use crate::request::Action;
+use crate::rule::{GateEffect, Weigh, When};
+use facts::name::{NodeName, enumerated};
+use facts::report::{Facts as _, Family};
+
+/// The families that most findings rest on. If one is not reported, a fault can go unnoticed.
+const READ: [Family; 8] = [
+    Family::Links,
+    Family::Bonds,
+    Family::Bridges,
+    Family::Corosync,
+    Family::CorosyncConf,
+    Family::Members,
+    Family::Ha,
+    Family::Tasks,
+];
+
+struct WeighedFinding<'a> {
+    finding: &'a Finding,
+    kind: ReasonKind,
+    weight: Weight,
+    acceptance: Option<&'a Acceptance>,
+}
+
+pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Reason>) {
+    reasons.extend(case.heard.iter().filter_map(|node| unread(case, node)));
+    let weighed: Vec<_> = found.iter().filter_map(|one| weigh(case, one)).collect();
+    let causes = Causes::among(weighed.iter().map(|one| one.finding));
+    // A cause that weighs at least as much stands for its effects. Blockers are always listed.
+    let is_represented = |effect: &WeighedFinding<'_>| {
+        let cause = causes.cause_of(effect.finding);
+        let cause = cause.and_then(|cause| weighed.iter().find(|one| one.finding == cause));
+        effect.weight < Weight::Blocker && cause.is_some_and(|cause| cause.weight >= effect.weight)
+    };
+    for one in weighed.iter().filter(|one| !is_represented(one)) {
+        let (subject, text) = (one.finding.subject.clone(), one.finding.text.clone());
+        let mut reason = case.reason_from(
+            Reason::new(one.weight, one.kind, subject, text),
+            one.finding,
+        );
+        if let Some(acceptance) = one.acceptance {
+            super::accepting::apply(acceptance, &mut reason);
+        }
+        reasons.push(reason);
+    }
+}
+
+/// Returns `None` if the verdict does not list the finding.
+fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>> {
+    let (kind, weigh) = match finding.rule.gate {
+        GateEffect::Ignore => return None,
+        _ if is_absence_of_nodes(case, finding) => return None,
+        GateEffect::Note(kind) => (kind, Weigh::Note),
+        GateEffect::Counts {
+            kind,
+            on_target,
+            elsewhere,
+        } => {
+            let mut nodes = finding.subject.nodes().into_iter();
+            let is_on_target = nodes.any(|node| case.is_target(node));
+            (kind, if is_on_target { on_target } else { elsewhere })
+        }
+    };
+    let (weight, when) = match weigh {
+        Weigh::Block(when) => (Weight::Blocker, when),
+        Weigh::BlockIfCritical(when) if finding.severity == Severity::Critical => {
+            (Weight::Blocker, when)
+        }
+        Weigh::WarnIfItLasts(_) if finding.is_settling => return None,
+        Weigh::Warn(when) | Weigh::WarnIfItLasts(when) | Weigh::BlockIfCritical(when) => {
+            (Weight::Warning, when)
+        }
+        Weigh::Note => (Weight::Note, When::Always),
+    };
+    let counts = weight > Weight::Note && applies(case, when);
+    let accepted = case
+        .scene
+        .leases
+        .filter(|_| counts)
+        .map(|leases| leases.accepted());
+    let acceptance = accepted.and_then(|all| all.covering_finding(finding, case.scene.now.unix_ms));
+    Some(WeighedFinding {
+        finding,
+        kind,
+        weight: if counts && acceptance.is_none() {
+            weight
+        } else {
+            Weight::Note
+        },
+        acceptance,
+    })
+}
+
+fn applies(case: &Case<'_>, when: When) -> bool {
+    let request = case.request;
+    let is_done_to_nodes = !request.nodes.is_empty();
+    let restarts = is_done_to_nodes && request.action.stops_guests();
+    let path_goes_down = !request.things.is_empty();
+    let may_have_guests = |name: &NodeName| {
+        let guests = case.node(name).and_then(|node| node.guests());
+        guests.is_none_or(|guests| guests.here.iter().any(|guest| guest.running != Some(false)))
+            || case
+                .node(name)
+                .is_some_and(|node| !case.is_whole(node, Family::Guests))
+    };
+    match when {
+        When::Always => true,
+        When::NodeRestarts => restarts,
+        When::NetworkChanges => is_done_to_nodes && request.action == Action::Network,
+        When::PathGoesDown => path_goes_down,
+        When::TrafficMoves => {
+            path_goes_down || (restarts && request.nodes.iter().any(may_have_guests))
+        }
+    }
+}
+
+/// Whether the finding only reports that nodes outside the membership are unreachable.
+///
+/// The check of the members weighs those nodes. An operator may have accepted that one is off.
+fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
+    let is_absent = |thing: &Thing| {
+        let is_connection = matches!(thing, Thing::Knet { .. });
+        let mut nodes = thing.nodes().into_iter();
+        nodes.any(|node| (is_connection || case.node(node).is_none()) && case.is_out(node))
+    };
+    !finding.symptoms.is_empty() && finding.symptoms.iter().all(is_absent)
+}
+
+/// A family of [`READ`] in an admin's words.
+fn topic(family: Family) -> &'static str {
+    match family {
+        Family::Links => "network interfaces",
+        Family::CorosyncConf => "corosync.conf",
+        Family::Members => "cluster membership",
+        Family::Ha => "HA state",
+        Family::Tasks => "running tasks",
+        other => other.key(),
+    }
+}
+
+/// Of a node asked about its own grounds say what is needed, but for corosync.
+fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let counts = |family: &Family| *family == Family::Corosync || !case.is_target(node.name());
+    let is_known = |family: Family| node.fact(family).is_some_and(|fact| fact.standing().known);
+    let families = READ.into_iter().filter(counts);
+    let unread = families.filter(|family| !is_known(*family) && !case.is_absent(node, *family));
+    let topics: Vec<&str> = unread.map(topic).collect();
+    if topics.is_empty() {
+        return None;
+    }
+    let name = node.name();
+    let sentence = format!(
+        "{name} has sent no recent data on {}, so that was not checked",
+        enumerated(topics)
+    );
+    let subject = Thing::Node(name.clone());
+    Some(
+        Reason::warning(ReasonKind::ReadingMissing, subject, sentence).remedy(format!(
+            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
+        )),
+    )
+}

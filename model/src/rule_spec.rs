@@ -1,0 +1,188 @@
+//! The declaration of a rule: its name, and how alerts, maintenance and the gate treat its findings.
+//!
+//! Each file in `rule/` has one [`Rule`]. It has no defaults, so the author of a new rule answers every question.
+
+use std::cmp::Ordering;
+use std::fmt;
+use std::ops::Deref;
+
+use serde::{Serialize, Serializer};
+
+pub(crate) use crate::kind::ReasonKind;
+
+/// Everything about a rule except the function that evaluates it.
+#[derive(Debug)]
+pub struct Rule {
+    /// Lower case with hyphens. Configuration files and stored incidents refer to it.
+    pub name: &'static str,
+    /// The Markdown that `quorate explain` prints. Its first line is the title.
+    pub page: &'static str,
+    pub input: RuleInput,
+    pub urgency: Urgency,
+    pub maintenance: InMaintenance,
+    pub gate: GateEffect,
+    /// Whether `quorate accept` can turn its warning into a note.
+    pub acceptable: bool,
+    /// The text of the RESOLVED message, unless a finding brings its own.
+    pub recovery: &'static str,
+}
+
+impl Rule {
+    /// The first line of the page.
+    pub fn title(&self) -> &'static str {
+        let first = self.page.lines().next().unwrap_or_default();
+        first.trim_start_matches("# ")
+    }
+}
+
+/// The data that a rule reads. It decides what must be known before an incident can close.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RuleInput {
+    /// The nodes' current reports.
+    Facts,
+    /// The cluster's maintenance leases.
+    Leases,
+    /// Journal lines that arrive long after they were written. They open incidents without a finding.
+    LateEvents,
+}
+
+/// How soon a finding is sent to the receivers, least urgent first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    /// A weakness of the setup. Only the weekly message lists it.
+    WeakPoint,
+    /// Sent if it is still there after a short wait.
+    IfItLasts,
+    /// Sent immediately: quorum is lost, a node is about to reset itself, a switch is down.
+    AtOnce,
+}
+
+/// Whether planned work can keep a finding from being sent.
+///
+/// Planned work is a granted maintenance or an orderly shutdown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InMaintenance {
+    /// The finding is the planned work. Its `takes` are the predicted effects.
+    Plan,
+    /// Expected if the work takes down everything that the finding reports as lost.
+    Expected,
+    /// Like `Expected`, but the work must also take down the subject itself.
+    ExpectedOnTarget,
+    /// Always sent.
+    NeverExpected,
+}
+
+/// The effect of a finding on a verdict.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GateEffect {
+    /// Not listed: one of the gate's own checks reads the same facts, or no action depends on them.
+    Ignore,
+    /// Listed as a note of this kind.
+    Note(ReasonKind),
+    Counts {
+        kind: ReasonKind,
+        /// Applies if the subject belongs to a node that the action is done to.
+        on_target: Weigh,
+        /// Applies if the subject stays: another node, a switch, a network.
+        elsewhere: Weigh,
+    },
+}
+
+/// The weight of a finding in a verdict. If the condition does not hold, the finding is a note.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Weigh {
+    Note,
+    Warn(When),
+    /// Warns once the finding has settled. For measurements that spike on a healthy cluster.
+    WarnIfItLasts(When),
+    /// Blocks if the finding is critical, and warns otherwise.
+    BlockIfCritical(When),
+    Block(When),
+}
+
+/// The actions that depend on the subject of a finding, or make it worse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum When {
+    Always,
+    /// A reboot, shutdown or upgrade. Corosync starts again from its files.
+    NodeRestarts,
+    /// The network of a node is reconfigured.
+    NetworkChanges,
+    /// A switch or a corosync network is taken down.
+    PathGoesDown,
+    /// Traffic takes other ports: a path goes down, or a node with running guests restarts.
+    TrafficMoves,
+}
+
+/// A handle to a declared rule. Compared and serialized by name.
+#[derive(Clone, Copy)]
+pub struct RuleId(&'static Rule);
+
+impl RuleId {
+    /// Stands for a stored rule name that this version does not have. Its findings warn.
+    pub const UNKNOWN: Self = Self(&Rule {
+        name: "unknown-rule",
+        page: "# A rule of another version of Quorate\n",
+        input: RuleInput::Facts,
+        urgency: Urgency::IfItLasts,
+        maintenance: InMaintenance::Expected,
+        gate: GateEffect::Counts {
+            kind: ReasonKind::Fault,
+            on_target: Weigh::Warn(When::Always),
+            elsewhere: Weigh::Warn(When::Always),
+        },
+        acceptable: false,
+        recovery: "the fault is gone",
+    });
+
+    pub(crate) const fn new(rule: &'static Rule) -> Self {
+        Self(rule)
+    }
+}
+
+impl Deref for RuleId {
+    type Target = Rule;
+
+    fn deref(&self) -> &Rule {
+        self.0
+    }
+}
+
+impl PartialEq for RuleId {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for RuleId {}
+
+impl PartialOrd for RuleId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for RuleId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.name.cmp(other.name)
+    }
+}
+
+impl fmt::Display for RuleId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name)
+    }
+}
+
+impl fmt::Debug for RuleId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.name.fmt(f)
+    }
+}
+
+/// `Deserialize` needs the registry, and is implemented in `rule`.
+impl Serialize for RuleId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name)
+    }
+}
