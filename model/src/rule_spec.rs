@@ -33,6 +33,43 @@ impl Rule {
         let first = self.page.lines().next().unwrap_or_default();
         first.trim_start_matches("# ")
     }
+
+    /// The page, with a section on alerts and verdicts that is derived from the declaration.
+    pub fn documentation(&self) -> String {
+        let alert = match self.urgency {
+            Urgency::AtOnce => "sent at once",
+            Urgency::IfItLasts => "sent if it lasts",
+            Urgency::WeakPoint => "listed only in the weekly message",
+        };
+        let maintenance = match self.maintenance {
+            InMaintenance::Plan => "its predicted effects are not sent",
+            InMaintenance::Expected => "not sent if the work explains it",
+            InMaintenance::ExpectedOnTarget => {
+                "not sent if it is about the node or switch that is worked on"
+            }
+            InMaintenance::NeverExpected => "makes no difference",
+        };
+        let gate = match self.gate {
+            GateEffect::Ignore => "not listed under this name".to_owned(),
+            GateEffect::Note(_) => "a note".to_owned(),
+            GateEffect::Counts {
+                on_target,
+                elsewhere,
+                ..
+            } => format!("on the node that you ask about, {on_target}; elsewhere, {elsewhere}"),
+        };
+        let accept = match self.gate {
+            GateEffect::Counts { kind, .. } if self.acceptable => format!(
+                "- To accept it: `quorate accept {} SUBJECT`.\n",
+                kind.name()
+            ),
+            _ => String::new(),
+        };
+        format!(
+            "{}\n## Alerts and verdicts\n\n- Alert: {alert}.\n- Maintenance: {maintenance}.\n- `quorate check`: {gate}.\n{accept}",
+            self.page
+        )
+    }
 }
 
 /// The data that a rule reads. It decides what must be known before an incident can close.
@@ -98,6 +135,28 @@ pub enum Weigh {
     /// Blocks if the finding is critical, and warns otherwise.
     BlockIfCritical(When),
     Block(When),
+}
+
+impl fmt::Display for Weigh {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (answer, when) = match *self {
+            Self::Note => return f.write_str("a note"),
+            Self::Warn(when) => ("WARN", when),
+            Self::WarnIfItLasts(when) => ("WARN if it lasts", when),
+            Self::BlockIfCritical(when) => ("WARN, or NO-GO if it is critical", when),
+            Self::Block(when) => ("NO-GO", when),
+        };
+        let when = match when {
+            When::Always => "",
+            When::NodeRestarts => " for a reboot, shutdown or upgrade",
+            When::NetworkChanges => " for a network change",
+            When::PathGoesDown => " if a switch or a corosync network is taken down",
+            When::TrafficMoves => {
+                " if a switch, a corosync network or a node with running guests is taken down"
+            }
+        };
+        write!(f, "{answer}{when}")
+    }
 }
 
 /// The actions that depend on the subject of a finding, or make it worse.

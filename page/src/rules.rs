@@ -37,7 +37,8 @@ impl RulesPage<'_> {
 
     fn text(rule: &Rule) -> Html {
         let is_markup = |event: &Event<'_>| matches!(event, Event::Html(_) | Event::InlineHtml(_));
-        let events = Parser::new(rule.page).filter(|event| !is_markup(event));
+        let markdown = rule.documentation();
+        let events = Parser::new(&markdown).filter(|event| !is_markup(event));
         let mut text = String::new();
         html::push_html(&mut text, events);
         Safe(text)

@@ -189,6 +189,12 @@ impl Rack {
         boot::schedule_reboot(self.container(node)?, in_s)
     }
 
+    /// Makes the node's systemd report that it is shutting down. Nothing is stopped.
+    pub fn begin_shutdown(&self, node: &str) -> Result<()> {
+        ensure!(self.plan.plays_boot, "nodes of this rack have no systemd");
+        boot::begin_shutdown(self.container(node)?)
+    }
+
     /// As by `shutdown -c`.
     pub fn take_reboot_back(&self, node: &str) -> Result<()> {
         boot::take_back(self.container(node)?)

@@ -68,11 +68,11 @@ fn page(name: &str) -> Result<String, NoPage> {
             near: near(name),
         });
     };
-    // What goes elsewhere is the page as it stands in docs/rules.
+    // A pipe gets the Markdown.
     let Some(width) = terminal::width() else {
-        return Ok(rule.page.to_owned());
+        return Ok(rule.documentation());
     };
-    Ok(set(rule.page, width))
+    Ok(set(&rule.documentation(), width))
 }
 
 fn set(page: &str, width: usize) -> String {
@@ -168,7 +168,8 @@ mod tests {
             assert!(names().contains(rule.name));
             assert!(page(rule.name).unwrap().contains("## What to do"));
             for width in [20, 80] {
-                let text = anstream::adapter::strip_str(&set(rule.page, width)).to_string();
+                let text =
+                    anstream::adapter::strip_str(&set(&rule.documentation(), width)).to_string();
                 assert!(
                     text.lines().all(|line| line.chars().count() <= width),
                     "{text}"

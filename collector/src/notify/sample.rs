@@ -40,7 +40,6 @@ pub(crate) fn switch_down() -> Message {
             "pve-03: eno2: no carrier, 3 s ago".to_owned(),
         ],
         explains: 15,
-        alarms: 0,
         others: vec!["corosync link 1 of pve-03 is down".to_owned()],
         ..sample(
             rule::switch_down::RULE,
@@ -121,7 +120,8 @@ fn sample(rule: RuleId, subject: &str, severity: Severity, text: Text, remedy: &
         quorum: String::new(),
         evidence: Vec::new(),
         explains: 0,
-        alarms: 0,
+        alarms: std::collections::BTreeSet::new(),
+        cause: None,
         others: Vec::new(),
         remedy: vec![remedy.to_owned()],
         link: "https://quorate.example/incident/7".to_owned(),

@@ -1,5 +1,7 @@
 //! Incidents as messages: what is on the disk of them, with what the rules find now.
 
+use std::collections::BTreeMap;
+
 use model::alert::Alerts;
 use model::finding::{Finding, Severity};
 use model::incident::{Incident, Number};
@@ -15,24 +17,45 @@ pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<
     let open = view.incidents.open();
     let closed: Vec<&Incident> = view.incidents.closed().collect();
     let closed = closed.into_iter().rev().filter(|_| with_closed);
+    let groups = view.incidents.groups(&view.found);
+    let escalated = groups
+        .iter()
+        .filter(|group| group.worst().number != group.cause.number);
+    let worst: BTreeMap<Number, &Incident> = escalated
+        .map(|group| (group.cause.number, group.worst()))
+        .collect();
     open.chain(closed)
-        .map(|incident| message(view, incident, now))
+        .map(|incident| message(view, incident, worst.get(&incident.number).copied(), now))
         .collect()
 }
 
-fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
-    let is_it = |found: &&Finding| {
-        incident.is_open() && found.rule == incident.rule && found.subject == incident.subject
-    };
-    let found = view.found.iter().find(is_it);
+/// `worst` is the effect that the incident is presented by, if one is worse than the incident itself.
+fn message(
+    view: &ClusterView,
+    incident: &Incident,
+    worst: Option<&Incident>,
+    now: Now,
+) -> v1::Incident {
+    let found = incident.finding(&view.found);
     let lines = incident.lines.iter().map(|line| v1::IncidentLine {
         at_unix_ms: line.at_unix_ms,
         sentence: line.sentence.clone(),
     });
-    let said = found.map_or((incident.said.severity, &incident.said.text), |found| {
-        (found.severity, &found.text)
-    });
-    let nodes = found.map_or(&incident.said.nodes, |found| &found.nodes);
+    let lead = worst.unwrap_or(incident);
+    let lead_severity = lead
+        .finding(&view.found)
+        .map_or(lead.said.severity, |found| found.severity);
+    let (text, remedy) = match worst {
+        Some(effect) => effect.described_with(incident, &view.found),
+        None => (
+            incident.text(&view.found).clone(),
+            incident.remedy(&view.found).to_vec(),
+        ),
+    };
+    let mut nodes = found
+        .map_or(&incident.said.nodes, |found| &found.nodes)
+        .clone();
+    nodes.extend(lead.said.nodes.iter().cloned());
     let is_recovering =
         incident.is_open() && found.is_none() && view.recovering.contains(&incident.number);
     v1::Incident {
@@ -40,10 +63,10 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
         rule: incident.rule.name.to_owned(),
         nodes: nodes.iter().map(ToString::to_string).collect(),
         subject: incident.subject.to_string(),
-        severity: severity(said.0).into(),
-        headline: said.1.headline.clone(),
-        detail: said.1.detail.clone(),
-        people: proto::text::people(said.1),
+        severity: severity(lead_severity).into(),
+        people: proto::text::people(&text),
+        headline: text.headline,
+        detail: text.detail,
         opened_unix_ms: incident.opened_unix_ms,
         closed_unix_ms: incident.closed_unix_ms,
         cause: incident.under,
@@ -57,7 +80,7 @@ fn message(view: &ClusterView, incident: &Incident, now: Now) -> v1::Incident {
         evidence: found
             .map(|found| evidence(view, found, now))
             .unwrap_or_default(),
-        remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
+        remedy,
         undo: found.map(|found| found.undo.clone()).unwrap_or_default(),
         acknowledgement: view
             .alerts

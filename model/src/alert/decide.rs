@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::due::{Effects, effects, lasts, too_old, urgency};
+use super::due::too_old;
+use super::lead::{Lead, LeadSelector};
 use super::message::{
     MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, lasting, one_line, printable,
 };
 use super::policy::{Policy, Route};
 use super::weekly::weekly;
-use super::{AlertStep, AlertTransition, Alerts, MAX_OWED, Owed, Silence, Thread};
+use super::{AlertStep, AlertTransition, Alerts, MAX_OWED, Owed, Thread};
 use crate::finding::Finding;
-use crate::incident::{Incident, Incidents, Number, RETURN_MS};
-use crate::rule::{self, RuleInput, Urgency};
+use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
+use crate::rule::RuleInput;
 use crate::text::Text;
 
 /// An incident that has come back before is over for a chat only when it has stayed away for so long: a fault that comes and
@@ -38,13 +39,6 @@ pub struct AlertInput<'a> {
     pub is_handed_back: bool,
 }
 
-/// An incident that this receiver is to know of, and by which route.
-#[derive(Clone, Copy)]
-struct Match<'a> {
-    incident: &'a Incident,
-    route: &'a Route,
-}
-
 /// One more message of a thread.
 struct Update {
     head: Number,
@@ -58,9 +52,9 @@ struct Update {
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
     let mut steps = over_acknowledgements(alerts, input);
     let mut owed: Vec<Owed> = Vec::new();
-    let effects = effects(input.incidents);
+    let groups = input.incidents.groups(input.findings);
     for (receiver, routes) in policy.by_receiver() {
-        for word in updates(alerts, receiver, &routes, input, (&policy.page, &effects)) {
+        for word in updates(alerts, receiver, &routes, input, &policy.page, &groups) {
             add(&mut owed, receiver, word);
         }
     }
@@ -117,7 +111,8 @@ fn updates(
     receiver: &str,
     routes: &[&Route],
     input: &AlertInput<'_>,
-    (page, effects): (&str, &BTreeMap<Number, Effects>),
+    page: &str,
+    groups: &[IncidentGroup<'_>],
 ) -> Vec<Update> {
     let is_owed = |owed: &&Arc<Owed>| owed.to.contains(receiver);
     if alerts.owed().filter(is_owed).count() >= MAX_OWED {
@@ -129,27 +124,36 @@ fn updates(
         members.map(|member| (*member, *head))
     });
     let is_open = |thread: &&&Thread| !thread.is_over;
-    let goes_on = threads.values().filter(is_open);
-    let goes_on = goes_on.flat_map(|thread| &thread.members).collect();
-    let wanted: BTreeMap<Number, Match<'_>> = if input.is_handed_back {
-        BTreeMap::new()
-    } else {
-        wanted(alerts, routes, input, &goes_on)
+    let open_threads = threads.values().filter(is_open);
+    let selector = LeadSelector {
+        routes,
+        silences: alerts
+            .silences()
+            .filter(|silence| silence.holds_at(input.unix_ms))
+            .collect(),
+        in_threads: open_threads
+            .flat_map(|thread| &thread.members)
+            .copied()
+            .collect(),
+        findings: input.findings,
+        cluster: [input.cluster_name, input.cluster_id],
+        unix_ms: input.unix_ms,
     };
+    let leads = selector.select(if input.is_handed_back { &[] } else { groups });
     let planner = ReceiverPlanner {
         alerts,
         told_in: told.collect(),
         threads: &threads,
-        wanted: &wanted,
-        effects,
+        wanted: &leads.by_number,
+        represented_by: &leads.represented_by,
         input,
         page,
     };
     let mut words = Vec::new();
     // Of one thread one word at a time; the next look has the others.
     let mut spoken: BTreeSet<Number> = BTreeSet::new();
-    for one in wanted.values() {
-        if let Some(word) = planner.of_wanted(*one, &spoken) {
+    for one in leads.by_number.values() {
+        if let Some(word) = planner.of_wanted(one, &spoken) {
             spoken.insert(word.head);
             words.push(word);
         }
@@ -164,56 +168,20 @@ fn updates(
     words
 }
 
-/// Open, nobody's effect, told already or there for long enough, not silenced, and by some route.
-fn wanted<'a>(
-    alerts: &Alerts,
-    routes: &[&'a Route],
-    input: &AlertInput<'a>,
-    goes_on: &BTreeSet<&Number>,
-) -> BTreeMap<Number, Match<'a>> {
-    let silences: Vec<&Silence> = alerts
-        .silences()
-        .filter(|silence| silence.holds_at(input.unix_ms))
-        .collect();
-    let cluster = [input.cluster_name, input.cluster_id];
-    // An incident stays open for a while after its last finding, in case it comes back: that is no reason to wake anybody.
-    let found = input.findings.iter().map(Finding::key);
-    let found: BTreeSet<_> = found.collect();
-    let is_there = |open: &Incident| {
-        open.rule.input == RuleInput::LateEvents || found.contains(&(open.rule, &open.subject))
-    };
-    let is_due = |open: &Incident| {
-        goes_on.contains(&open.number) || (lasts(open, input.unix_ms) && is_there(open))
-    };
-    let stand = input
-        .incidents
-        .open()
-        .filter(|open| open.under.is_none() && is_due(open));
-    let heard = stand.filter(|open| !silences.iter().any(|silence| silence.fits(open)));
-    let wanted = heard.filter_map(|incident| {
-        let mut fitting = routes
-            .iter()
-            .filter(|route| route.fits(incident, cluster, input.unix_ms));
-        let route = *fitting.next()?;
-        Some((incident.number, Match { incident, route }))
-    });
-    wanted.collect()
-}
-
 /// Decides the messages of one receiver.
 struct ReceiverPlanner<'a> {
     alerts: &'a Alerts,
     threads: &'a BTreeMap<Number, &'a Thread>,
     /// The last thread that tells of each incident.
     told_in: BTreeMap<Number, Number>,
-    effects: &'a BTreeMap<Number, Effects>,
-    wanted: &'a BTreeMap<Number, Match<'a>>,
+    represented_by: &'a BTreeMap<Number, Number>,
+    wanted: &'a BTreeMap<Number, Lead<'a>>,
     input: &'a AlertInput<'a>,
     page: &'a str,
 }
 
 impl ReceiverPlanner<'_> {
-    fn of_wanted(&self, one: Match<'_>, spoken: &BTreeSet<Number>) -> Option<Update> {
+    fn of_wanted(&self, one: &Lead<'_>, spoken: &BTreeSet<Number>) -> Option<Update> {
         let number = one.incident.number;
         if let Some(head) = self.told_in.get(&number)
             && let Some(thread) = self.threads.get(head)
@@ -221,10 +189,7 @@ impl ReceiverPlanner<'_> {
             return (!spoken.contains(head)).then(|| self.goes_on(one, *head, thread))?;
         }
         let group = one.route.group_of(one.incident);
-        let is_effect = |member: &Number| {
-            let effect = self.input.incidents.get(*member);
-            effect.is_some_and(|effect| effect.under == Some(number))
-        };
+        let is_effect = |member: &Number| self.represented_by.get(member) == Some(&number);
         let has_effect = |thread: &Thread| thread.members.iter().any(is_effect);
         let is_of_group = |thread: &Thread| !group.is_empty() && thread.group == group;
         let joined = self
@@ -239,25 +204,25 @@ impl ReceiverPlanner<'_> {
         }
         let mut members = thread.members.clone();
         members.insert(number);
-        let last = rule::named(&thread.last.rule).map(|rule| rule.urgency);
-        let is_urgent = urgency(one.incident) == Urgency::AtOnce && last != Some(Urgency::AtOnce);
-        let kind = if one.incident.said.severity > thread.severity || is_urgent {
+        let is_worse = one.incident.said.severity > thread.last.severity
+            || self.has_new_alarm(one, *head, thread);
+        let kind = if is_worse {
             MessageKind::Worse
         } else if has_effect(thread) {
             MessageKind::Changed
         } else {
             MessageKind::More
         };
-        let lead = self.lead(&members).unwrap_or(one.incident);
+        let lead = self.lead(&members).unwrap_or(one);
         Some(self.update(kind, *head, members, thread, lead))
     }
 
     /// The first word of it, and of all others of its group that nobody told of yet.
-    fn opens(&self, one: Match<'_>, group: String, spoken: &BTreeSet<Number>) -> Option<Update> {
+    fn opens(&self, one: &Lead<'_>, group: String, spoken: &BTreeSet<Number>) -> Option<Update> {
         let number = one.incident.number;
         let is_told = |number: &Number| self.told_in.contains_key(number);
         let is_with =
-            |other: &Match<'_>| !group.is_empty() && other.route.group_of(other.incident) == group;
+            |other: &Lead<'_>| !group.is_empty() && other.route.group_of(other.incident) == group;
         let untold = self.wanted.iter().filter(|(number, _)| !is_told(number));
         let with = untold.filter(|(_, other)| is_with(other));
         let mut members: BTreeSet<Number> = with.map(|(number, _)| *number).collect();
@@ -265,7 +230,7 @@ impl ReceiverPlanner<'_> {
             return None;
         }
         members.insert(number);
-        let lead = self.lead(&members).unwrap_or(one.incident);
+        let lead = self.lead(&members).unwrap_or(one);
         let ends_quietly = !one.route.tells_end || one.incident.rule.input == RuleInput::LateEvents;
         let message = self.message(MessageKind::Opened, &members, lead);
         Some(Update {
@@ -278,27 +243,35 @@ impl ReceiverPlanner<'_> {
     }
 
     /// It was told of; is there more to say?
-    fn goes_on(&self, one: Match<'_>, head: Number, thread: &Thread) -> Option<Update> {
+    fn goes_on(&self, one: &Lead<'_>, head: Number, thread: &Thread) -> Option<Update> {
         let now = self.input.unix_ms;
-        let lead = self.lead(&thread.members).unwrap_or(one.incident);
-        let severity = lead.said.severity;
-        let known = self.alerts.acknowledged(lead.number);
+        let lead = self.lead(&thread.members).unwrap_or(one);
+        let severity = lead.incident.said.severity;
+        let known = self.alerts.acknowledged(lead.incident.number);
         let is_known = known.is_some_and(|known| severity <= known.severity);
         let is_due = |repeat: i64| now >= thread.called_unix_ms.saturating_add(repeat);
         let word = |kind| self.update(kind, head, thread.members.clone(), thread, lead);
         if thread.is_over {
             return (!is_known).then(|| word(MessageKind::Again));
         }
-        let effects = self.effects_of(lead);
-        if severity > thread.severity || (effects.alarms > 0 && thread.last.alarms == 0) {
+        if self.has_new_alarm(lead, head, thread) {
+            return Some(word(MessageKind::Worse));
+        }
+        if severity > thread.severity {
             return (!is_known).then(|| word(MessageKind::Worse));
         }
-        // Without building a message: this is looked at again and again.
         let last = &thread.last;
+        if self.has_worst_effect_ended(thread, lead) {
+            return (!self.is_held_back(thread)).then(|| self.over(head, thread));
+        }
+        // Without building a message: this is looked at again and again.
         let is_other = last.severity != severity
-            || last.text != printable(&lead.said.text)
-            || last.explains < effects.all
-            || (thread.members.len() > 1 || effects.alarms > 0)
+            || last.incident != lead.incident.number
+            || last.cause != lead.cause.map(|cause| cause.number)
+            || last.text != printable(&self.text(lead))
+            || last.explains < lead.effects
+            || last.alarms != self.alarms(&thread.members, lead)
+            || (thread.members.len() > 1 || !lead.alarms.is_empty())
                 && last.others != self.others(&thread.members, lead);
         if is_other && now >= last.at_unix_ms.saturating_add(CHANGES_EVERY_MS) {
             return Some(word(MessageKind::Changed));
@@ -319,30 +292,10 @@ impl ReceiverPlanner<'_> {
             .filter_map(|number| incidents.get(*number))
             .filter(|incident| incident.is_open())
             .collect();
-        let end = |kind, text: Text| {
-            let message = Message {
-                kind,
-                text,
-                at_unix_ms: self.input.unix_ms,
-                quorum: self.input.quorum.to_owned(),
-                ..Message::clone(&thread.last)
-            };
-            Update {
-                head,
-                members: thread.members.clone(),
-                group: thread.group.clone(),
-                ends_quietly: thread.ends_quietly,
-                message,
-            }
-        };
         if open.is_empty() {
-            let kind = if thread.ends_quietly {
-                MessageKind::Closed
-            } else {
-                MessageKind::Over
-            };
-            return (!self.is_held_back(thread)).then(|| end(kind, self.resolved(&thread.last)));
+            return (!self.is_held_back(thread)).then(|| self.over(head, thread));
         }
+        let end = |kind, text| self.end(kind, text, head, thread);
         if self.input.is_handed_back {
             let sentence = thread
                 .last
@@ -350,11 +303,15 @@ impl ReceiverPlanner<'_> {
                 .under("the collector is back and takes over this alert");
             return Some(end(MessageKind::Closed, sentence));
         }
-        let cause = open.iter().find_map(|open| open.under)?;
+        let mut represented = open
+            .iter()
+            .map(|open| self.represented_by.get(&open.number));
+        let cause = *represented.clone().flatten().next()?;
         let is_told_there = self.threads.iter().any(|(other, thread)| {
             *other != head && !thread.is_over && thread.members.contains(&cause)
         });
-        let is_effect = open.iter().all(|open| open.under.is_some());
+        let is_effect =
+            represented.all(|by| by.is_some()) && open.iter().all(|open| open.under.is_some());
         // One that is wanted takes this thread over.
         if !is_effect || (self.wanted.contains_key(&cause) && !is_told_there) {
             return None;
@@ -362,6 +319,58 @@ impl ReceiverPlanner<'_> {
         let cause = incidents.get(cause)?;
         let sentence = printable(&cause.said.text).under(format!("part of #{}", cause.number));
         Some(end(MessageKind::Joined, sentence))
+    }
+
+    /// Whether the group has an urgent incident that the receiver has not heard of.
+    fn has_new_alarm(&self, lead: &Lead<'_>, head: Number, thread: &Thread) -> bool {
+        let sent = &thread.last.alarms;
+        let is_in_other_thread = |number: &Number| {
+            let mut others = self.threads.iter().filter(|(other, _)| **other != head);
+            others.any(|(_, other)| !other.is_over && other.members.contains(number))
+        };
+        lead.alarms.iter().any(|alarm| {
+            // Finding the cause of an alarm is not worse news.
+            let explains_sent = alarm.under.is_none() && !sent.is_empty();
+            let acknowledged = self.alerts.acknowledged(alarm.number);
+            !sent.contains(&alarm.number)
+                && !explains_sent
+                && !is_in_other_thread(&alarm.number)
+                && acknowledged.is_none_or(|known| alarm.said.severity > known.severity)
+        })
+    }
+
+    /// Whether the last message led with an effect that is over, and only something milder remains.
+    fn has_worst_effect_ended(&self, thread: &Thread, lead: &Lead<'_>) -> bool {
+        let last = self.input.incidents.get(thread.last.incident);
+        thread.group.is_empty()
+            && thread.last.cause.is_some()
+            && last.is_some_and(|last| !last.is_open() && lead.incident.rank() < last.rank())
+    }
+
+    fn over(&self, head: Number, thread: &Thread) -> Update {
+        let kind = if thread.ends_quietly {
+            MessageKind::Closed
+        } else {
+            MessageKind::Over
+        };
+        self.end(kind, self.resolved(&thread.last), head, thread)
+    }
+
+    fn end(&self, kind: MessageKind, text: Text, head: Number, thread: &Thread) -> Update {
+        let message = Message {
+            kind,
+            text,
+            at_unix_ms: self.input.unix_ms,
+            quorum: self.input.quorum.to_owned(),
+            ..Message::clone(&thread.last)
+        };
+        Update {
+            head,
+            members: thread.members.clone(),
+            group: thread.group.clone(),
+            ends_quietly: thread.ends_quietly,
+            message,
+        }
     }
 
     /// `switch sw-b is back after 5 min`
@@ -393,15 +402,14 @@ impl ReceiverPlanner<'_> {
     }
 
     /// Of the incidents that a thread tells of and that stand by themselves, the worst.
-    fn lead(&self, members: &BTreeSet<Number>) -> Option<&Incident> {
+    fn lead(&self, members: &BTreeSet<Number>) -> Option<&Lead<'_>> {
         let stand = members.iter().filter_map(|number| self.wanted.get(number));
-        let worst = stand.max_by_key(|one| {
+        stand.max_by_key(|one| {
             (
                 one.incident.said.severity,
                 std::cmp::Reverse(one.incident.number),
             )
-        });
-        worst.map(|one| one.incident)
+        })
     }
 
     /// One more word of a thread. What is over for so long that it does not come back is left out.
@@ -411,7 +419,7 @@ impl ReceiverPlanner<'_> {
         head: Number,
         mut members: BTreeSet<Number>,
         thread: &Thread,
-        lead: &Incident,
+        lead: &Lead<'_>,
     ) -> Update {
         let stays = |number: &Number| {
             let known = self.input.incidents.get(*number);
@@ -431,33 +439,49 @@ impl ReceiverPlanner<'_> {
         }
     }
 
-    fn message(&self, kind: MessageKind, members: &BTreeSet<Number>, lead: &Incident) -> Message {
-        Message {
+    fn message(&self, kind: MessageKind, members: &BTreeSet<Number>, lead: &Lead<'_>) -> Message {
+        let mut message = Message {
             kind,
             others: self.others(members, lead),
-            explains: self.effects_of(lead).all,
-            alarms: self.effects_of(lead).alarms,
-            ..about(lead, self.input, self.page)
+            explains: lead.effects,
+            alarms: self.alarms(members, lead),
+            cause: lead.cause.map(|cause| cause.number),
+            ..about(lead.incident, self.input, self.page)
+        };
+        if let Some(cause) = lead.cause {
+            let (text, remedy) = lead.incident.described_with(cause, self.input.findings);
+            (message.text, message.remedy) = (printable(&text), remedy);
+        }
+        message
+    }
+
+    /// The text that a changed message would have. It follows the stored incidents, which change less often than findings.
+    fn text(&self, lead: &Lead<'_>) -> Text {
+        match lead.cause {
+            Some(cause) => lead.incident.described_with(cause, &[]).0,
+            None => lead.incident.said.text.clone(),
         }
     }
 
-    fn effects_of(&self, incident: &Incident) -> Effects {
-        self.effects
-            .get(&incident.number)
-            .copied()
-            .unwrap_or_default()
+    /// The urgent incidents of all groups in a thread.
+    fn alarms(&self, members: &BTreeSet<Number>, lead: &Lead<'_>) -> BTreeSet<Number> {
+        let leads = members.iter().filter_map(|number| self.wanted.get(number));
+        let alarms = leads.chain([lead]).flat_map(|lead| &lead.alarms);
+        alarms.map(|alarm| alarm.number).collect()
     }
 
-    /// What else stands by itself in a thread, or is urgent.
-    fn others(&self, members: &BTreeSet<Number>, lead: &Incident) -> Vec<String> {
-        let others = members.iter().filter(|number| **number != lead.number);
-        let others = others.filter_map(|number| self.wanted.get(number));
-        let others = others.map(|other| other.incident);
-        // What would wake somebody by itself is said with its cause.
-        let under = self.input.incidents.under(lead.number);
-        let alarms = under.filter(|effect| urgency(effect) == Urgency::AtOnce);
+    /// The other leads of a thread, and the urgent effects in the group of its lead.
+    fn others(&self, members: &BTreeSet<Number>, lead: &Lead<'_>) -> Vec<String> {
+        let others = members.iter().filter_map(|number| self.wanted.get(number));
+        let alarms = lead
+            .alarms
+            .iter()
+            .copied()
+            .filter(|alarm| alarm.under.is_some());
         let sentences = others
+            .map(|other| other.incident)
             .chain(alarms)
+            .filter(|other| other.number != lead.incident.number)
             .map(|other| one_line(&other.said.text.attributed()));
         first_of(sentences.collect(), MAX_OTHERS)
     }
@@ -465,10 +489,8 @@ impl ReceiverPlanner<'_> {
 
 /// An incident as a message.
 fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
-    let is_it = |found: &&Finding| found.rule == incident.rule && found.subject == incident.subject;
-    let found = input.findings.iter().find(is_it);
-    // It may have grown since it was written down.
-    let text = found.map_or(&incident.said.text, |found| &found.text);
+    let found = incident.finding(input.findings);
+    let text = incident.text(input.findings);
     let evidence = found.map(evidence_lines).unwrap_or_default();
     // Each cluster counts its own.
     let (number, cluster) = (incident.number, input.cluster_id);
@@ -490,7 +512,8 @@ fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
         quorum: input.quorum.to_owned(),
         evidence,
         explains: 0,
-        alarms: 0,
+        alarms: BTreeSet::new(),
+        cause: None,
         others: Vec::new(),
         remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
         link,

@@ -1,44 +1,19 @@
 //! When an incident is told: at once, if it lasts, or never.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::finding::Severity;
-use crate::incident::{Incident, Incidents, Number};
+use crate::incident::Incident;
 use crate::rule::Urgency;
 
 /// What is critical, and what is not, is told if it has been there for so long: half of all faults are over by then.
 const CRITICAL_LASTS_MS: i64 = 15_000;
 const WARNING_LASTS_MS: i64 = 60_000;
 
-/// The incidents that one hides.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Effects {
-    pub(super) all: usize,
-    /// Those that would be told at once.
-    pub(super) alarms: usize,
-}
-
-pub(super) fn effects(incidents: &Incidents) -> BTreeMap<Number, Effects> {
-    let mut by_cause: BTreeMap<Number, Effects> = BTreeMap::new();
-    for open in incidents.open() {
-        if let Some(cause) = open.under {
-            let effects = by_cause.entry(cause).or_default();
-            effects.all += 1;
-            effects.alarms += usize::from(urgency(open) == Urgency::AtOnce);
-        }
-    }
-    by_cause
-}
-
-pub(super) fn urgency(incident: &Incident) -> Urgency {
-    incident.rule.urgency
-}
-
 /// Whether it has been there for long enough to be told.
 pub(super) fn lasts(open: &Incident, now: i64) -> bool {
-    let waits_ms = match (urgency(open), open.said.severity) {
+    let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
         (Urgency::IfItLasts, Severity::Critical) => CRITICAL_LASTS_MS,
         (Urgency::IfItLasts, _) => WARNING_LASTS_MS,

@@ -2,6 +2,8 @@
 
 use facts::name_list::group_by_words;
 use facts::text::is_unprintable;
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -85,9 +87,10 @@ pub struct Message {
     pub evidence: Vec<String>,
     /// Findings that this one explains.
     pub explains: usize,
-    /// Of these, the ones that are told at once by themselves: more of them make it worse.
-    #[serde(default)]
-    pub alarms: usize,
+    /// The incidents in this message that are sent at once. A new one calls the receiver again.
+    pub alarms: BTreeSet<Number>,
+    /// The root cause, if the message leads with an effect.
+    pub cause: Option<Number>,
     /// The sentences of other incidents that are told together with this one, at most [`MAX_OTHERS`] and then how many more.
     pub others: Vec<String>,
     /// What to do, step by step.

@@ -8,6 +8,7 @@
 mod decide;
 mod deliveries;
 mod due;
+mod lead;
 mod message;
 mod policy;
 mod silence;

@@ -1,5 +1,7 @@
 //! What a chat hears of incidents that begin, change, hide each other, end and come back.
 
+mod grouping;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use expect_test::expect;
@@ -156,13 +158,16 @@ impl World {
     }
 
     fn look(&mut self) {
+        self.decide_with(&self.findings());
+    }
+
+    fn decide_with(&mut self, findings: &[Finding]) {
         for round in 0.. {
             assert!(round < 4, "there is always more to say");
-            let findings = self.findings();
             let input = AlertInput {
                 endings: &[],
                 incidents: &self.incidents,
-                findings: &findings,
+                findings,
                 cluster_name: "pve",
                 cluster_id: "0b9d3a52-6a36",
                 quorum: "OK, 8 of 8 votes, 5 needed, can lose 3 nodes",

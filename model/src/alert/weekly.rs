@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
 
-use super::due::urgency;
 use super::message::{Message, MessageKind, first_of, one_line};
 use super::{AlertInput, Alerts, Owed, Policy};
 use crate::finding::{Severity, Thing};
@@ -63,7 +62,7 @@ fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
 
 fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     let is_since = |at: Option<i64>| at.is_some_and(|at| at >= week.since_unix_ms);
-    let is_weak_point = |incident: &&Incident| urgency(incident) == Urgency::WeakPoint;
+    let is_weak_point = |incident: &&Incident| incident.rule.urgency == Urgency::WeakPoint;
     let closed = input.incidents.closed();
     let quiet: Vec<&Incident> = closed
         .filter(|over| is_since(over.closed_unix_ms) && !over.was_effect)
@@ -94,7 +93,8 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         quorum: input.quorum.to_owned(),
         evidence: Vec::new(),
         explains: 0,
-        alarms: 0,
+        alarms: BTreeSet::new(),
+        cause: None,
         others: first_of(lines, MAX_LINES),
         remedy: Vec::new(),
         link: match page {

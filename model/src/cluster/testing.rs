@@ -17,7 +17,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::{Cluster, HeldFact, NodeFacts, Now};
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity, Thing};
 use crate::fleet::Hearing;
 use crate::gate::CephAnswer;
 use crate::lease::Leases;
@@ -35,7 +35,7 @@ use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct World {
     pub cluster: Cluster,
     pub thresholds: Thresholds,
@@ -445,4 +445,12 @@ fn neighbour(port: &str, switch: &str, chassis: &str) -> Neighbour {
         },
         ..Neighbour::default()
     }
+}
+
+/// A finding of any rule, for tests that cover the whole registry. It rests on the corosync of pve-01.
+pub fn finding_of(rule: RuleId, severity: Severity, subject: Thing, headline: &str) -> Finding {
+    let mut found = Finding::new(severity, subject, headline.to_owned());
+    found = found.seen_in(&node_name(1), Family::Corosync, "evidence");
+    found.rule = rule;
+    found
 }

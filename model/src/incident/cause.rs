@@ -65,7 +65,9 @@ pub(super) struct Move {
     pub(super) cause: Option<Number>,
 }
 
-/// Who is to go under whom now, and is not there yet.
+/// The incidents whose cause changes now.
+///
+/// An open cause that is not in `found` keeps its effects: it may only be out of sight.
 pub(super) fn moves(
     incidents: &Incidents,
     findings: &[Finding],

@@ -6,6 +6,7 @@
 //! and so nothing is over.
 
 mod cause;
+mod group;
 pub mod late;
 mod past;
 mod watch;
@@ -23,6 +24,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 
 pub(crate) use cause::Causes;
+pub use group::IncidentGroup;
 pub use watch::{IncidentWatch, WINDOW_MS};
 
 /// Counts up within its cluster.

@@ -9,7 +9,7 @@ use super::{
     Number, RETURN_MS,
 };
 use crate::finding::{Finding, SETTLES_MS, Severity, Thing};
-use crate::rule::{self, RuleId, RuleInput};
+use crate::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 use crate::scene::Scene;
 use crate::text::Text;
 use facts::report::Facts as _;
@@ -24,6 +24,8 @@ const CHANGES_EVERY_MS: u64 = 600_000;
 /// A symptom waits so long at most for its cause to settle.
 const CAUSE_SETTLES_MS: u64 = 60_000;
 
+/// The same for a symptom that is sent at once.
+const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
 /// A cause ends after what it hides, so that no symptom is the last to stand; but it waits no longer than this.
 const OUTLIVES_MS: u64 = 150_000;
 
@@ -141,7 +143,13 @@ impl IncidentWatch {
         let (mut steps, numbers) = self.opened(incidents, findings, &causes, scene);
         self.past.see(findings, now_ms);
         let found = numbers.values().copied().collect();
-        let moves = moves(incidents, findings, &causes, &self.past, &numbers, &found);
+        // Planned work that cannot be seen any more must not go on covering its effects.
+        let is_lapsed = |open: &&Incident| {
+            open.rule.maintenance == InMaintenance::Plan && !is_known(open, scene)
+        };
+        let lapsed = incidents.open().filter(is_lapsed).map(|open| open.number);
+        let seen = lapsed.chain(numbers.values().copied()).collect();
+        let moves = moves(incidents, findings, &causes, &self.past, &numbers, &seen);
         self.past.remember(incidents, findings, &numbers, now_ms);
         steps.extend(self.settled(incidents, moves, scene));
         steps.extend(self.closed(incidents, &found, scene));
@@ -285,8 +293,11 @@ impl IncidentWatch {
             cause.is_some_and(|cause| !is_open(cause) && !is_settled(cause))
         };
         let waits = |finding: &&Finding| {
-            !is_settled(finding)
-                || (found_for_ms(finding) < CAUSE_SETTLES_MS && cause_settles(finding))
+            let longest_ms = match finding.rule.urgency {
+                Urgency::AtOnce => URGENT_CAUSE_SETTLES_MS,
+                Urgency::IfItLasts | Urgency::WeakPoint => CAUSE_SETTLES_MS,
+            };
+            !is_settled(finding) || (found_for_ms(finding) < longest_ms && cause_settles(finding))
         };
         let unsettled = findings.iter().filter(waits).map(Finding::key).collect();
         self.settled_ms = settled_ms;

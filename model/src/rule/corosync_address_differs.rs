@@ -40,8 +40,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         .seen_in(name, Family::Corosync, listed(&differ))
         .seen_in(name, Family::CorosyncConf, "ringN_addr of its own node")
         .remedy(format!(
-            "Corosync needs a restart to change an address. When `quorate check {name}` says GO, move its HA guests \
-             away, then run `systemctl restart corosync` there. One node at a time."
+            "Compare `ip address` on {name} with corosync.conf. If {name} lacks the new address, do not restart it or its \
+             corosync: undo the change. Its peers expect the old address until their corosync restarts, too."
         ))
         .undo("Put the old address back into /etc/pve/corosync.conf and raise config_version.");
     vec![found]

@@ -90,7 +90,9 @@ fn captured(node: &FreshNode<'_>) -> Option<Vec<(LinkNumber, String)>> {
             let covers = |address: &&Address| {
                 let length = address.prefix_len.unwrap_or(0);
                 let network = IpNet::new(address.address, length);
-                length >= prefix
+                // A routed mesh has the node's own address on each of its ports.
+                address.address != own
+                    && length >= prefix
                     && network.is_ok_and(|network| peers.iter().any(|peer| network.contains(peer)))
             };
             if let Some(address) = link.addresses.iter().flatten().find(covers) {
@@ -138,6 +140,13 @@ mod tests {
                 ..Link::named(iface("wg0"))
             });
         });
+    }
+
+    #[test]
+    fn routed_mesh_is_not_a_capture() {
+        let mut world = World::with_nodes(3);
+        vpn(&mut world, "10.1.0.2", 24);
+        assert!(world.found(RULE).is_empty());
     }
 
     #[test]

@@ -74,6 +74,16 @@ pub(super) fn schedule_reboot(container: &Container, in_s: u64) -> Result<()> {
     write(container, SCHEDULED, &text)
 }
 
+pub(super) fn begin_shutdown(container: &Container) -> Result<()> {
+    write(
+        container,
+        PATH,
+        &SYSTEMCTL.replace("SystemState=running", "SystemState=stopping"),
+    )?;
+    // The file wakes the agent.
+    schedule_reboot(container, 0)
+}
+
 pub(super) fn take_back(container: &Container) -> Result<()> {
     let path = container.path(SCHEDULED);
     std::fs::remove_file(&path).with_context(|| format!("{} is not there", path.display()))

@@ -37,6 +37,7 @@ mod rack;
 mod rack_stories;
 mod rolling;
 mod run;
+mod shutdown;
 mod silences;
 mod stopped_collector;
 mod truth;

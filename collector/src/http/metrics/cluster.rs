@@ -102,10 +102,12 @@ pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
     let known = picture.clusters.iter();
     for cluster in known.filter(|cluster| cluster.is_read() && cluster.view.are_alerts_kept) {
         let view = &cluster.view;
+        let groups = view.incidents.groups(&view.found);
         for (severity, word) in SEVERITIES {
-            let open = view.incidents.open();
-            let causes = open.filter(|open| open.under.is_none());
-            let those = causes.filter(|open| open.said.severity == severity).count();
+            let those = groups
+                .iter()
+                .filter(|group| group.worst().said.severity == severity)
+                .count();
             lines.add(&[&view.name, view.cluster.as_str(), word], those);
         }
     }

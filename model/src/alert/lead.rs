@@ -1,0 +1,119 @@
+//! Selects the incident that leads a receiver's message about each group of incidents.
+//!
+//! Every unplanned member of a group can make its message due, so a cause never hides something worse.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Silence;
+use super::due::lasts;
+use super::policy::Route;
+use crate::finding::Finding;
+use crate::incident::{Incident, IncidentGroup, Number};
+use crate::rule::{RuleInput, Urgency};
+
+/// The incident that a receiver is to hear about for one group.
+pub(super) struct Lead<'a> {
+    pub(super) incident: &'a Incident,
+    pub(super) route: &'a Route,
+    /// The root cause, if an effect leads.
+    pub(super) cause: Option<&'a Incident>,
+    /// The number of effects in the group.
+    pub(super) effects: usize,
+    /// The members that are sent at once and are not silenced, including the lead.
+    pub(super) alarms: Vec<&'a Incident>,
+}
+
+#[derive(Default)]
+pub(super) struct Leads<'a> {
+    pub(super) by_number: BTreeMap<Number, Lead<'a>>,
+    /// For every other open incident, the one that stands for it: its group's lead, or else its root cause.
+    pub(super) represented_by: BTreeMap<Number, Number>,
+}
+
+/// One receiver's view of the incidents.
+pub(super) struct LeadSelector<'a> {
+    pub(super) routes: &'a [&'a Route],
+    /// The silences in force.
+    pub(super) silences: Vec<&'a Silence>,
+    /// The incidents in the receiver's open threads.
+    pub(super) in_threads: BTreeSet<Number>,
+    pub(super) findings: &'a [Finding],
+    /// The name and the id of the cluster.
+    pub(super) cluster: [&'a str; 2],
+    pub(super) unix_ms: i64,
+}
+
+impl<'a> LeadSelector<'a> {
+    pub(super) fn select(&self, groups: &[IncidentGroup<'a>]) -> Leads<'a> {
+        let mut leads = Leads::default();
+        let found: BTreeSet<_> = self.findings.iter().map(Finding::key).collect();
+        // An incident stays open for a while after its last finding. That is no reason to wake anybody.
+        let is_there = |one: &Incident| {
+            one.rule.input == RuleInput::LateEvents || found.contains(&(one.rule, &one.subject))
+        };
+        for group in groups {
+            let lead = self.lead(group, is_there);
+            let number = lead
+                .as_ref()
+                .map_or(group.cause, |lead| lead.incident)
+                .number;
+            let others = group.members().chain(group.planned.iter().copied());
+            let others = others.filter(|other| other.number != number);
+            leads
+                .represented_by
+                .extend(others.map(|other| (other.number, number)));
+            leads.by_number.extend(lead.map(|lead| (number, lead)));
+        }
+        leads
+    }
+
+    fn lead(
+        &self,
+        group: &IncidentGroup<'a>,
+        is_there: impl Fn(&Incident) -> bool,
+    ) -> Option<Lead<'a>> {
+        let cause = group.cause;
+        let audible: Vec<&Incident> = group
+            .members()
+            .filter(|one| !self.is_silenced(one, cause))
+            .collect();
+        let is_due = |one: &Incident| {
+            self.in_threads.contains(&one.number) || (lasts(one, self.unix_ms) && is_there(one))
+        };
+        let routed = || {
+            audible
+                .iter()
+                .copied()
+                .filter(|one| self.route(one).is_some())
+        };
+        if !routed().any(is_due) {
+            return None;
+        }
+        // Once a message is due anyway, it can name a cause that is too young to be sent alone.
+        let is_named_cause = |one: &Incident| {
+            one.number == cause.number && is_there(one) && one.rule.urgency > Urgency::WeakPoint
+        };
+        let incident = group.worst_of(routed().filter(|one| is_due(one) || is_named_cause(one)))?;
+        let is_alarm = |one: &&Incident| one.rule.urgency == Urgency::AtOnce;
+        Some(Lead {
+            incident,
+            route: self.route(incident)?,
+            cause: (incident.number != cause.number).then_some(cause),
+            effects: group.effects.len() + group.planned.len(),
+            alarms: audible.iter().copied().filter(is_alarm).collect(),
+        })
+    }
+
+    /// A silence of the cause includes its effects, except those that are more severe or are sent at once.
+    fn is_silenced(&self, incident: &Incident, cause: &Incident) -> bool {
+        let fits = |one: &Incident| self.silences.iter().any(|silence| silence.fits(one));
+        let is_minor = incident.rule.urgency < Urgency::AtOnce
+            && incident.said.severity <= cause.said.severity;
+        fits(incident) || (is_minor && fits(cause))
+    }
+
+    fn route(&self, incident: &Incident) -> Option<&'a Route> {
+        let mut routes = self.routes.iter().copied();
+        routes.find(|route| route.fits(incident, self.cluster, self.unix_ms))
+    }
+}

@@ -1,0 +1,221 @@
+//! From findings through incidents to messages: a cause never hides something worse.
+
+use fastrand::Rng;
+
+use super::*;
+use crate::cluster::testing::{self, finding_of};
+use crate::incident::IncidentWatch;
+use crate::pattern::Pattern;
+use crate::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
+
+const EFFECT: &str = "the effect";
+const CAUSE: &str = "the cause";
+
+/// The collector's loop in virtual time, with one receiver.
+struct AlertPipeline {
+    cluster: testing::World,
+    watch: IncidentWatch,
+    chat: World,
+}
+
+impl AlertPipeline {
+    fn new(cluster: &testing::World, route: Route) -> Self {
+        let mut chat = World::new(vec![route]);
+        chat.now = cluster.now.unix_ms;
+        Self {
+            cluster: cluster.clone(),
+            watch: IncidentWatch::default(),
+            chat,
+        }
+    }
+
+    /// Evaluates after each of these pauses, and returns the messages that notify a person.
+    fn run(&mut self, findings: &[Finding], pauses_s: &[u64]) -> Vec<Message> {
+        for pause_s in pauses_s {
+            self.cluster.advance_s(*pause_s);
+            let scene = self.cluster.scene();
+            for step in self.watch.update(&self.chat.incidents, findings, &scene) {
+                self.chat.incidents.fold(&step);
+            }
+            self.chat.now = self.cluster.now.unix_ms;
+            self.chat.decide_with(findings);
+        }
+        let sent = self.chat.owed_since.drain(..).map(|owed| owed.message);
+        sent.filter(|sent| !matches!(sent.kind, MessageKind::Changed | MessageKind::Joined))
+            .collect()
+    }
+
+    fn silence(&mut self, rule: RuleId) {
+        self.chat.fold(AlertStep::Silenced(Silence {
+            id: 1,
+            rule: Some(Pattern::new(rule.name).unwrap()),
+            subject: None,
+            incident: None,
+            from_unix_ms: 0,
+            until_unix_ms: i64::MAX / 2,
+            by: "anna".to_owned(),
+            reason: "known".to_owned(),
+            ended_by: None,
+        }));
+    }
+
+    fn acknowledge_all(&mut self) {
+        let open = self.chat.incidents.open();
+        for (incident, severity) in Vec::from_iter(open.map(|one| (one.number, one.said.severity)))
+        {
+            self.chat.fold(AlertStep::Acknowledged(Acknowledgement {
+                incident,
+                severity,
+                at_unix_ms: self.chat.now,
+                by: "anna".to_owned(),
+                reason: "known".to_owned(),
+            }));
+        }
+    }
+}
+
+/// A cause on pve-02, and its effect on pve-01, which stays.
+fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [Finding; 2] {
+    let (going, staying) = (Thing::Node(node("pve-02")), Thing::Node(node("pve-01")));
+    let link = Thing::Knet {
+        from: node("pve-01"),
+        to: node("pve-02"),
+        link: 0,
+    };
+    [
+        finding_of(cause.0, cause.1, going.clone(), CAUSE).takes([going, link.clone()]),
+        finding_of(effect.0, effect.1, staying, EFFECT).is_loss_of([link]),
+    ]
+}
+
+fn rules_with_findings() -> impl Iterator<Item = RuleId> {
+    let rules = rule::ALL.iter().copied();
+    rules.filter(|rule| rule.input != RuleInput::LateEvents)
+}
+
+const SEVERITIES: [Severity; 3] = [Severity::Info, Severity::Warning, Severity::Critical];
+
+#[test]
+fn urgent_finding_is_sent_under_any_cause() {
+    let cluster = testing::World::with_nodes(2);
+    let mut random = Rng::with_seed(40);
+    for effect in rules_with_findings().filter(|rule| rule.urgency == Urgency::AtOnce) {
+        for cause in rules_with_findings().filter(|cause| *cause != effect) {
+            for severity in SEVERITIES {
+                let mut both = cause_and_effect((cause, severity), (effect, Severity::Critical));
+                let mut pipeline = AlertPipeline::new(&cluster, route(&["chat"]));
+                let history = random.u8(0..5);
+                if history < 3 {
+                    pipeline.run(&both[..1], &[0, 4, 61]);
+                }
+                match history {
+                    1 => pipeline.silence(cause),
+                    2 => pipeline.acknowledge_all(),
+                    3 => both[0].settles_ms = 90_000,
+                    _ => {}
+                }
+                let sent = pipeline.run(&both, &[0, 3, 2]);
+                let has_effect = |sent: &Message| {
+                    sent.severity == Severity::Critical && sent.text().contains(EFFECT)
+                };
+                assert!(
+                    sent.iter().any(has_effect),
+                    "{effect} under {severity} {cause}, history {history}: {sent:#?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn critical_effect_leads_the_message_under_any_milder_fault() {
+    let cluster = testing::World::with_nodes(2);
+    let mut random = Rng::with_seed(41);
+    let faults = rules_with_findings().filter(|rule| rule.maintenance != InMaintenance::Plan);
+    let faults: Vec<RuleId> = faults.collect();
+    let effects: Vec<&RuleId> = faults
+        .iter()
+        .filter(|rule| rule.urgency > Urgency::WeakPoint)
+        .collect();
+    let pairs = faults
+        .iter()
+        .map(|cause| (*cause, **random.choice(&effects).unwrap()));
+    let mut pairs: Vec<_> = pairs.collect();
+    pairs.extend(
+        effects
+            .iter()
+            .map(|effect| (*random.choice(&faults).unwrap(), **effect)),
+    );
+    for (cause, effect) in pairs.into_iter().filter(|(cause, effect)| cause != effect) {
+        for route_severity in [Severity::Warning, Severity::Critical] {
+            let severity = *random.choice(&SEVERITIES[..2]).unwrap();
+            let both = cause_and_effect((cause, severity), (effect, Severity::Critical));
+            let route = Route {
+                severity: route_severity,
+                ..route(&["chat"])
+            };
+            let mut pipeline = AlertPipeline::new(&cluster, route);
+            if random.bool() {
+                pipeline.run(&both[..1], &[0, 4, 61]);
+            }
+            let sent = pipeline.run(&both, &[0, 3, 15]);
+            let last = sent
+                .last()
+                .unwrap_or_else(|| panic!("{effect} under {cause} is not sent"));
+            assert_eq!(
+                (last.severity, last.rule.as_str()),
+                (Severity::Critical, effect.name),
+                "under {cause}"
+            );
+            assert!(last.text().contains(CAUSE), "{effect} under {cause}");
+        }
+    }
+}
+
+#[test]
+fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
+    let cause = (rule::corosync_captured_ring::RULE, Severity::Warning);
+    let both = cause_and_effect(
+        cause,
+        (rule::corosync_quorum_lost::RULE, Severity::Critical),
+    );
+    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    let mut run = |findings: &[Finding]| -> Vec<(MessageKind, Severity)> {
+        let sent = pipeline.run(findings, &[0, 4, 61, 301]);
+        sent.iter().map(|sent| (sent.kind, sent.severity)).collect()
+    };
+    assert_eq!(run(&both[..1]), [(MessageKind::Opened, Severity::Warning)]);
+    for _ in 0..2 {
+        assert_eq!(run(&both), [(MessageKind::Worse, Severity::Critical)]);
+        let remains = [
+            (MessageKind::Over, Severity::Critical),
+            (MessageKind::Again, Severity::Warning),
+        ];
+        assert_eq!(run(&both[..1]), remains);
+    }
+    assert_eq!(run(&[]), [(MessageKind::Over, Severity::Warning)]);
+}
+
+#[test]
+fn silence_of_a_cause_includes_its_minor_effects() {
+    let cause = rule::switch_down::RULE;
+    let effect = (rule::corosync_network_down::RULE, Severity::Critical);
+    let both = cause_and_effect((cause, Severity::Critical), effect);
+    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    pipeline.silence(cause);
+    assert_eq!(pipeline.run(&both, &[0, 4, 61]), []);
+}
+
+#[test]
+fn silenced_effect_does_not_escalate_its_cause() {
+    let effect = rule::corosync_quorum_lost::RULE;
+    let cause = (rule::corosync_captured_ring::RULE, Severity::Warning);
+    let both = cause_and_effect(cause, (effect, Severity::Critical));
+    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    pipeline.silence(effect);
+    let sent = pipeline.run(&both, &[0, 4, 61]);
+    assert_eq!(
+        Vec::from_iter(sent.iter().map(|sent| sent.severity)),
+        [Severity::Warning]
+    );
+}

@@ -1,0 +1,304 @@
+//! The effect of findings on a verdict, for every rule in the registry.
+
+use fastrand::Rng;
+
+use super::*;
+use crate::cluster::testing::{finding_of, iface, node_name};
+use crate::finding::Severity;
+use crate::lease::{LeaseStep, LeaseTransition};
+use crate::rule::{GateEffect, RuleId, Urgency};
+
+const TARGET: &str = "pve-03";
+
+fn node(of: &str) -> Thing {
+    Thing::Node(name(of))
+}
+
+fn bond(of: &str) -> Thing {
+    Thing::Iface(name(of), iface("bond0"))
+}
+
+fn answer(world: &World, found: &[Finding], request: &Request) -> Answer {
+    check(&world.scene(), found, request).answer
+}
+
+/// One request of each kind: reboot, shutdown, upgrade, network change, corosync network down.
+fn requests() -> Vec<Request> {
+    let actions = [
+        Action::Reboot,
+        Action::Shutdown,
+        Action::Upgrade,
+        Action::Network,
+    ];
+    let mut requests: Vec<Request> = actions.map(|action| request(&[TARGET], action)).into();
+    requests.push(Request {
+        things: BTreeSet::from([Part::Network(0)]),
+        ..request(&[], Action::Reboot)
+    });
+    requests
+}
+
+fn random_thing(random: &mut Rng) -> Thing {
+    let (one, other) = (node_name(random.u32(2..=4)), node_name(random.u32(4..=5)));
+    match random.u8(0..6) {
+        0 => Thing::Cluster,
+        1 => Thing::Switch("sw-a".to_owned()),
+        2 => Thing::Network(1),
+        3 => Thing::Node(one),
+        4 => Thing::Iface(one, iface("bond0")),
+        _ => Thing::Knet {
+            from: one,
+            to: other,
+            link: 1,
+        },
+    }
+}
+
+/// A finding that often explains one of `others`.
+fn random_finding(random: &mut Rng, rule: RuleId, others: &[Finding]) -> Finding {
+    let severity = random.choice([Severity::Info, Severity::Warning, Severity::Critical]);
+    let found = finding_of(rule, severity.unwrap(), random_thing(random), "a fault");
+    match random.choice(others).filter(|_| random.u8(0..4) > 0) {
+        Some(effect) => found.takes(effect.symptoms.clone()),
+        None => found,
+    }
+}
+
+fn try_to_accept(world: &mut World, found: &[Finding], kind: ReasonKind, subject: &Thing) -> bool {
+    let asked = AcceptRequest {
+        kind: kind.name().to_owned(),
+        subject: subject.to_string(),
+        until_unix_ms: world.now.unix_ms + 86_400_000,
+        reason: "known".to_owned(),
+        by: "operator anna".to_owned(),
+    };
+    let leases = world.leases.as_ref().unwrap();
+    let Ok(acceptance) = accept(&world.scene(), found, leases, &asked) else {
+        return false;
+    };
+    let transition = LeaseTransition {
+        number: 0,
+        at_unix_ms: world.now.unix_ms,
+        step: LeaseStep::Accepted(Box::new(acceptance)),
+    };
+    world.leases.as_mut().unwrap().fold(&transition);
+    true
+}
+
+#[test]
+fn adding_a_finding_never_improves_a_verdict() {
+    let mut random = Rng::with_seed(40);
+    let (requests, mut explained) = (requests(), 0);
+    for rule in rule::ALL {
+        let mut world = ordinary(5);
+        for _ in 0..12 {
+            let mut found = Vec::new();
+            for _ in 0..random.usize(1..=3) {
+                let other = *random.choice(rule::ALL).unwrap();
+                found.push(random_finding(&mut random, other, &found));
+            }
+            let added = random_finding(&mut random, *rule, &found);
+            let all = [found.as_slice(), std::slice::from_ref(&added)].concat();
+            if random.u8(0..4) == 0 {
+                try_to_accept(&mut world, &all, ReasonKind::Redundancy, &added.subject);
+            }
+            let request = random.choice(&requests).unwrap();
+            let (before, after) = (
+                answer(&world, &found, request),
+                answer(&world, &all, request),
+            );
+            assert!(
+                after >= before,
+                "{rule} turns {before} into {after}: {all:#?}"
+            );
+            let is_cause = found.iter().any(|effect| added.explains(effect));
+            explained += u32::from(is_cause && before > Answer::Go);
+        }
+    }
+    assert!(
+        explained > 50,
+        "only {explained} cases add the cause of a fault"
+    );
+}
+
+#[test]
+fn known_cause_keeps_the_warning_for_a_dead_link() {
+    let world = ordinary(3);
+    let link = Thing::Knet {
+        from: name("pve-01"),
+        to: name("pve-02"),
+        link: 1,
+    };
+    let of = |rule| finding_of(rule, Severity::Warning, node("pve-01"), "a fault");
+    let down = of(rule::corosync_link_down::RULE).is_loss_of([link.clone()]);
+    let cause = of(rule::corosync_captured_ring::RULE).takes([link]);
+    let verdict = check(
+        &world.scene(),
+        &[cause, down],
+        &request(&[TARGET], Action::Reboot),
+    );
+    assert_eq!(verdict.answer, Answer::Warn);
+    let rules: Vec<_> = verdict
+        .reasons
+        .iter()
+        .filter_map(|reason| reason.rule)
+        .collect();
+    assert_eq!(
+        rules,
+        [rule::corosync_captured_ring::RULE],
+        "one reason for one cause"
+    );
+}
+
+#[test]
+fn rewording_keeps_acceptances() {
+    let mut accepted = 0;
+    for rule in rule::ALL {
+        let GateEffect::Counts { kind, .. } = rule.gate else {
+            continue;
+        };
+        let mut world = ordinary(5);
+        let worded = |headline| {
+            [finding_of(
+                *rule,
+                Severity::Warning,
+                bond("pve-02"),
+                headline,
+            )]
+        };
+        let is_accepted = try_to_accept(&mut world, &worded("old words"), kind, &bond("pve-02"));
+        assert_eq!(is_accepted, rule.acceptable, "{rule}");
+        for request in requests().iter().filter(|_| is_accepted) {
+            let without = answer(&world, &[], request);
+            assert_eq!(
+                answer(&world, &worded("new words"), request),
+                without,
+                "{rule}"
+            );
+            accepted += 1;
+        }
+    }
+    assert!(accepted > 0);
+}
+
+#[test]
+fn accepting_a_cause_covers_only_its_present_effects() {
+    let mut world = ordinary(5);
+    let switch = Thing::Switch("sw-a".to_owned());
+    let cause = finding_of(
+        rule::switch_down::RULE,
+        Severity::Critical,
+        switch.clone(),
+        "down",
+    );
+    let cause = cause.takes([bond("pve-01"), bond("pve-02")]);
+    let degraded = |of| {
+        finding_of(
+            rule::bond_degraded::RULE,
+            Severity::Warning,
+            bond(of),
+            "degraded",
+        )
+    };
+    let mut found = vec![cause, degraded("pve-01")];
+    assert!(try_to_accept(
+        &mut world,
+        &found,
+        ReasonKind::Redundancy,
+        &switch
+    ));
+    let reboot = request(&[TARGET], Action::Reboot);
+    assert_eq!(answer(&world, &found, &reboot), Answer::Go);
+    found.push(degraded("pve-02"));
+    assert_eq!(answer(&world, &found, &reboot), Answer::Warn);
+}
+
+#[test]
+fn weak_points_never_prevent_a_reboot() {
+    let world = ordinary(5);
+    for rule in rule::ALL
+        .iter()
+        .filter(|rule| rule.urgency == Urgency::WeakPoint)
+    {
+        for subject in [Thing::Cluster, bond(TARGET), bond("pve-02")] {
+            let found = [finding_of(
+                *rule,
+                Severity::Warning,
+                subject,
+                "a weak point",
+            )];
+            let verdict = check(&world.scene(), &found, &request(&[TARGET], Action::Reboot));
+            assert_eq!(verdict.answer, Answer::Go, "{rule}");
+            assert!(
+                verdict
+                    .reasons
+                    .iter()
+                    .any(|reason| reason.rule == Some(*rule)),
+                "{rule}"
+            );
+        }
+    }
+}
+
+#[test]
+fn settling_measurement_does_not_warn() {
+    let world = ordinary(5);
+    let mut slow = finding_of(
+        rule::corosync_latency::RULE,
+        Severity::Warning,
+        Thing::Network(0),
+        "slow",
+    );
+    let reboot = request(&[TARGET], Action::Reboot);
+    assert_eq!(
+        answer(&world, std::slice::from_ref(&slow), &reboot),
+        Answer::Warn
+    );
+    slow.is_settling = true;
+    assert_eq!(answer(&world, &[slow], &reboot), Answer::Go);
+}
+
+#[test]
+fn missing_vlan_counts_only_if_guests_can_move() {
+    let mut world = ordinary(5);
+    let found = [finding_of(
+        rule::vlan_missing_on_bridge::RULE,
+        Severity::Warning,
+        bond("pve-02"),
+        "no VLAN 30",
+    )];
+    let reboot = request(&[TARGET], Action::Reboot);
+    assert_eq!(answer(&world, &found, &reboot), Answer::Warn);
+    world.edit(TARGET, |report| value(&mut report.guests).here.clear());
+    assert_eq!(answer(&world, &found, &reboot), Answer::Go);
+}
+
+/// The policy in one table, so that a changed declaration shows up in review.
+#[test]
+fn effect_of_every_rule() {
+    let world = ordinary(5);
+    let mut table = "# A critical finding on the target | on another node. Columns: reboot, network change, corosync network down.\n".to_owned();
+    let requests = requests();
+    for rule in rule::ALL {
+        let cells = |of: &str, columns: &[usize]| -> String {
+            let found = [finding_of(*rule, Severity::Critical, node(of), "a fault")];
+            let cell = |column: &usize| {
+                let reasons = check(&world.scene(), &found, &requests[*column]).reasons;
+                let own = reasons.iter().find(|reason| reason.rule == Some(*rule));
+                format!(
+                    "{:8}",
+                    own.map_or("-".to_owned(), |reason| format!("{:?}", reason.weight))
+                )
+            };
+            columns.iter().map(cell).collect()
+        };
+        let row = format!(
+            "{rule:30}{}| {}",
+            cells(TARGET, &[0, 3]),
+            cells("pve-02", &[0, 3, 4])
+        );
+        table.push_str(row.trim_end());
+        table.push('\n');
+    }
+    expect_test::expect_file!["../../../testdata/gate-effects.txt"].assert_eq(&table);
+}

@@ -1,0 +1,128 @@
+//! Open incidents, grouped under their root cause.
+//!
+//! Grouping is presentation. A group is as severe and as urgent as its worst unplanned member.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::{Incident, Incidents, Number};
+use crate::finding::{Finding, Severity};
+use crate::rule::{InMaintenance, Urgency};
+use crate::text::Text;
+
+/// A root cause with all incidents below it.
+#[derive(Debug, Clone)]
+pub struct IncidentGroup<'a> {
+    pub cause: &'a Incident,
+    /// The effects that no planned work predicts.
+    pub effects: Vec<&'a Incident>,
+    /// The predicted effects of the cause, if that is planned work.
+    pub planned: Vec<&'a Incident>,
+}
+
+impl Incidents {
+    /// Groups the open incidents, in the order of the causes' numbers.
+    pub fn groups(&self, findings: &[Finding]) -> Vec<IncidentGroup<'_>> {
+        let mut groups: BTreeMap<Number, IncidentGroup<'_>> = BTreeMap::new();
+        for incident in self.open() {
+            let cause = self.root_of(incident);
+            let group = groups.entry(cause.number).or_insert_with(|| IncidentGroup {
+                cause,
+                effects: Vec::new(),
+                planned: Vec::new(),
+            });
+            if incident.number == cause.number {
+                continue;
+            }
+            if is_predicted(cause, incident, findings) {
+                group.planned.push(incident);
+            } else {
+                group.effects.push(incident);
+            }
+        }
+        groups.into_values().collect()
+    }
+
+    /// An incident in a cycle of causes is its own root, so that nothing hides it.
+    fn root_of<'a>(&'a self, incident: &'a Incident) -> &'a Incident {
+        let cause_of = |one: &&Incident| self.open.get(&one.under?);
+        let mut chain = std::iter::successors(Some(incident), cause_of).take(self.open.len());
+        chain
+            .find(|one| cause_of(one).is_none())
+            .unwrap_or(incident)
+    }
+}
+
+impl<'a> IncidentGroup<'a> {
+    /// The cause and its unplanned effects.
+    pub fn members(&self) -> impl Iterator<Item = &'a Incident> {
+        std::iter::once(self.cause).chain(self.effects.iter().copied())
+    }
+
+    /// The member that the group is presented by.
+    pub fn worst(&self) -> &'a Incident {
+        let faults = self
+            .members()
+            .filter(|one| one.rule.urgency > Urgency::WeakPoint);
+        self.worst_of(faults).unwrap_or(self.cause)
+    }
+
+    /// The most severe, then the most urgent. Among equals the cause wins, then the oldest.
+    pub fn worst_of(&self, members: impl Iterator<Item = &'a Incident>) -> Option<&'a Incident> {
+        members.max_by_key(|one| {
+            (
+                one.rank(),
+                one.number == self.cause.number,
+                Reverse(one.number),
+            )
+        })
+    }
+}
+
+impl Incident {
+    pub(crate) fn rank(&self) -> (Severity, Urgency) {
+        (self.said.severity, self.rule.urgency)
+    }
+
+    /// The current finding of an open incident.
+    pub fn finding<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
+        let key = (self.rule, &self.subject);
+        findings
+            .iter()
+            .find(|found| self.is_open() && found.key() == key)
+    }
+
+    /// The current text, which can be newer than the stored one.
+    pub fn text<'a>(&'a self, findings: &'a [Finding]) -> &'a Text {
+        self.finding(findings)
+            .map_or(&self.said.text, |found| &found.text)
+    }
+
+    /// The steps of the current remedy. None if the rule does not find it now.
+    pub fn remedy<'a>(&self, findings: &'a [Finding]) -> &'a [String] {
+        self.finding(findings).map_or(&[], |found| &found.remedy)
+    }
+
+    /// Text and remedy of an effect that is worse than its cause: the news is the effect, the first step repairs the cause.
+    pub fn described_with(&self, cause: &Self, findings: &[Finding]) -> (Text, Vec<String>) {
+        let (text, cause_text) = (self.text(findings).clone(), cause.text(findings));
+        let text = text
+            .and(&format!("cause: {cause_text}"))
+            .by(cause_text.people.clone());
+        (
+            text,
+            [cause.remedy(findings), self.remedy(findings)].concat(),
+        )
+    }
+}
+
+fn is_predicted(cause: &Incident, effect: &Incident, findings: &[Finding]) -> bool {
+    if cause.rule.maintenance != InMaintenance::Plan
+        || effect.rule.maintenance == InMaintenance::NeverExpected
+    {
+        return false;
+    }
+    // While either one is ending, the stored grouping stands.
+    let both = cause.finding(findings).zip(effect.finding(findings));
+    both.is_none_or(|(plan, effect)| plan.explains(effect))
+}
