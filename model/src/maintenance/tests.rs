@@ -82,7 +82,7 @@ fn a_lease_whose_ground_falls_away_before_the_node_has_left_is_withdrawn() {
     world.advance_s(6);
     assert_eq!(look(&mut world, &mut watch), ["withdrawn"]);
     let lease = world.leases.as_ref().unwrap().current().unwrap();
-    expect!["pve-04 is already down or cut off; this would be the second node down"]
+    expect!["pve-04 is already down or cut off: this would be the second node down"]
         .assert_eq(&lease.words);
     // It leaves all the same: then it is waited for.
     world.leave(2);

@@ -83,7 +83,7 @@ mod tests {
             bond.slaves[1].aggregator_id = Some(2);
             bond.lacp.as_mut().unwrap().active_aggregator = Some(2);
         });
-        expect!["warning pve-03/bond0: eno1 of bond0 of pve-03 is not in the aggregator that carries the traffic, though up and answered by the same switch"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: eno1 of bond0 of pve-03 is not in the active aggregator: up and answered by the same switch, but without traffic"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -132,7 +132,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac(NOBODY));
         });
-        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03, though its link is up; other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03: its link is up, and other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

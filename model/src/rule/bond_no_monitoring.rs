@@ -68,7 +68,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].mii_polling_ms = Some(0)
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 does not monitor its 2 ports (miimon 0, no ARP targets): a dead port stays in use"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 does not monitor its 2 ports: a dead port stays in use (miimon 0, no ARP targets)"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

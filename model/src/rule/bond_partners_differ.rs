@@ -86,7 +86,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac("02:99:00:00:00:01"));
         });
-        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 hear 2 different LACP systems (eno1 02:1c:73:aa:01:00; eno2 02:99:00:00:00:01): only one of them carries traffic"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: the ports of bond0 of pve-03 hear 2 different LACP systems: only one of them carries traffic (eno1 02:1c:73:aa:01:00; eno2 02:99:00:00:00:01)"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -219,7 +219,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves.pop();
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port; it had 2 before"]
+        expect!["warning pve-03/bond0: bond0 of pve-03 has 1 port: it had 2 before"]
             .assert_eq(&world.sentences(RULE));
     }
 }

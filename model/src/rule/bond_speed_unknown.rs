@@ -105,7 +105,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| forget_speed(report, "ixgbe"));
-        expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 is up at unknown speed; it ran at 10000 Mbps before"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 is up at unknown speed: it ran at 10000 Mbps before"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

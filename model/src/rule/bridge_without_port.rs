@@ -219,7 +219,7 @@ mod tests {
         world.edit_all(|_, report| configure(report, &["bond0"]));
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", rename);
-        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port, eno3 is not there: the bridge has no uplink"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port: eno3 is not there, so the bridge has no uplink"].assert_eq(&world.sentences(RULE));
         let found = crate::rule::findings_of(RULE, &world.scene());
         expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
         assert!(

@@ -107,7 +107,7 @@ mod tests {
                 peer.connected = Some(false);
             }
         });
-        expect!["critical corosync network 1: corosync link 1 is down between all nodes; one link is left"].assert_eq(&world.sentences(RULE));
+        expect!["critical corosync network 1: corosync link 1 is down between all nodes: one link is left"].assert_eq(&world.sentences(RULE));
         assert!(
             world
                 .found(crate::rule::corosync_link_down::RULE)

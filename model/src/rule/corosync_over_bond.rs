@@ -186,7 +186,7 @@ mod tests {
         world.edit("pve-01", |report| {
             value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate = Some(LacpRate::Slow);
         });
-        expect!["info corosync network 0: corosync network 0 runs over bonds with LACP at the slow rate (pve-01/bond0): a hung switch is noticed only after 90 s, and HA resets nodes after 60 s; another network of corosync does not"].assert_eq(&world.sentences(RULE));
+        expect!["info corosync network 0: corosync network 0 runs over bonds with LACP at the slow rate: a hung switch is noticed only after 90 s, and HA resets nodes after 60 s (pve-01/bond0); another network of corosync does not"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -200,6 +200,6 @@ mod tests {
                 .unwrap()
                 .truncate(1);
         });
-        expect!["warning corosync network 0: corosync network 0 runs over bonds in a balance mode (pve-01/bond0, pve-02/bond0): when a switch hangs, links can work in one direction only; all corosync networks have this risk"].assert_eq(&world.sentences(RULE));
+        expect!["warning corosync network 0: corosync network 0 runs over bonds in a balance mode: when a switch hangs, links can work in one direction only (pve-01/bond0, pve-02/bond0); all corosync networks have this risk"].assert_eq(&world.sentences(RULE));
     }
 }

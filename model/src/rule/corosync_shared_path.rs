@@ -215,7 +215,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         give_storage(&mut world, "10.0.0.200");
-        expect!["info the cluster: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has dedicated ports"].assert_eq(&world.sentences(RULE));
+        expect!["info the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has dedicated ports"].assert_eq(&world.sentences(RULE));
         give_storage(&mut world, "192.0.2.1");
         assert!(world.found(RULE).is_empty());
     }
@@ -228,7 +228,7 @@ mod tests {
             let corosync = value(&mut report.corosync);
             corosync.links.as_mut().unwrap().truncate(1);
         });
-        expect!["warning the cluster: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has dedicated ports"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 3 nodes; no corosync link has dedicated ports"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

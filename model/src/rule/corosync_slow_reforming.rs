@@ -77,6 +77,6 @@ mod tests {
         runs_with(&mut world, 6_900, 8_280);
         assert!(world.found(RULE).is_empty());
         runs_with(&mut world, 22_500, 27_000);
-        expect!["warning the cluster: the cluster needs 49.5 s to regroup after a crash (token 22500 ms, consensus 27000 ms): two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the cluster needs 49.5 s to regroup after a crash: two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum (token 22500 ms, consensus 27000 ms)"].assert_eq(&world.sentences(RULE));
     }
 }

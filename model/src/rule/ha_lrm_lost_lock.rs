@@ -59,6 +59,6 @@ mod tests {
             let lrm = value(&mut report.ha).lrm.get_mut(&name("pve-03")).unwrap();
             lrm.state = Some(LrmState::LostAgentLock);
         });
-        expect!["critical pve-03: pve-03 resets itself at about 08:01:00 UTC, unless its HA manager gets its lock back"].assert_eq(&world.sentences(RULE));
+        expect!["critical pve-03: pve-03 resets itself at about 08:01:00 UTC: its HA manager must get its lock back before that"].assert_eq(&world.sentences(RULE));
     }
 }

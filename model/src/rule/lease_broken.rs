@@ -56,7 +56,7 @@ mod tests {
         take(&mut world, "pve-02");
         let (by, reason) = ("anna".to_owned(), "ben went home".to_owned());
         step(&mut world, LeaseStep::Broken { by, reason });
-        expect!["warning the cluster: the maintenance of pve-02 was ended by force by anna: ben went home; reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the maintenance of pve-02 was ended by force: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel); ended by force by anna (ben went home)"].assert_eq(&world.sentences(RULE));
         world.advance_s(600);
         assert!(world.found(RULE).is_empty());
     }

@@ -61,6 +61,6 @@ mod tests {
         take(&mut world, "pve-02");
         assert!(world.found(RULE).is_empty());
         step(&mut world, LeaseStep::Overdue);
-        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned, and blocks other maintenance: reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned: it blocks other maintenance; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
     }
 }

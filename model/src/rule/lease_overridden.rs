@@ -62,6 +62,6 @@ mod tests {
         let mut leases = Leases::default();
         leases.fold(&taken);
         world.leases = Some(leases);
-        expect!["warning the cluster: maintenance of pve-02 was forced against the verdict (NO-GO - do not reboot pve-02: 1 of 3 votes): reserved for a reboot by root@pve-02 (new kernel) despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: maintenance of pve-02 was forced against the verdict: NO-GO - do not reboot pve-02: 1 of 3 votes; reserved for a reboot despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -53,6 +53,6 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         let why = "pve-03 is already down or cut off; this would be the second node".to_owned();
         step(&mut world, LeaseStep::Withdrawn { why });
-        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
     }
 }

@@ -177,7 +177,7 @@ mod tests {
         ];
         tell(&mut world, events);
         expect![
-            "warning pve-03/eno3: eno3 of pve-03 hung once within 30 minutes; it was reset since"
+            "warning pve-03/eno3: eno3 of pve-03 hung once within 30 minutes: it was reset since"
         ]
         .assert_eq(&world.sentences(RULE));
     }

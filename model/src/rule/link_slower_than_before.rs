@@ -71,7 +71,7 @@ mod tests {
             value(&mut report.links)[0].speed_mbps = Some(100);
         });
         expect![
-            "warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps; it ran at 10000 Mbps before"
+            "warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps: it ran at 10000 Mbps before"
         ]
         .assert_eq(&world.sentences(RULE));
     }

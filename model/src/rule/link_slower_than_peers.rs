@@ -123,7 +123,7 @@ mod tests {
         slow(&mut world, "pve-03");
         assert!(world.found(RULE).is_empty(), "its own past tells it");
         forget(&mut world);
-        expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps; on 7 of 7 other nodes eno3 runs at 10000 Mbps"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps: on 7 of 7 other nodes eno3 runs at 10000 Mbps"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

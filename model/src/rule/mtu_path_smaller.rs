@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_network_of_jumbo_frames_that_passes_none_is_told_once() {
-        expect!["warning corosync network 1: corosync network 1: 56 of 56 paths pass at most 1397 bytes, though the interfaces at both ends are set to 9000: something between them does not pass large frames"].assert_eq(&world(9_000, 1_397, 0).sentences(RULE));
+        expect!["warning corosync network 1: corosync network 1 does not pass large frames: 56 of 56 paths pass at most 1397 bytes, though the interfaces at both ends are set to 9000"].assert_eq(&world(9_000, 1_397, 0).sentences(RULE));
     }
 
     #[test]
@@ -208,7 +208,7 @@ mod tests {
                 }
             }
         });
-        expect!["warning corosync network 1: corosync network 1: 14 of 56 paths, all from or to pve-03, pass at most 1397 bytes, though the interfaces at both ends are set to 9000: something between them does not pass large frames"].assert_eq(&world.sentences(RULE));
+        expect!["warning corosync network 1: corosync network 1 does not pass large frames: 14 of 56 paths, all from or to pve-03, pass at most 1397 bytes, though the interfaces at both ends are set to 9000"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -168,7 +168,7 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.links)[2].mtu_bytes = Some(1_500)
         });
-        expect!["warning pve-03/eno3: eno3 of pve-03 has an MTU of 1500 in 10.1.0.0/24, where 7 of 7 other nodes have 9000: large packets between them are lost"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno3: eno3 of pve-03 has an MTU of 1500 in 10.1.0.0/24: 7 of 7 other nodes have 9000, so large packets between them are lost"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -90,13 +90,13 @@ mod tests {
         world.edit("pve-03", |report| {
             value(&mut report.links)[4].mtu_bytes = Some(9_000)
         });
-        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 has an MTU of 9000, more than the interfaces below it (bond0 1500): larger frames are silently dropped"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 has a larger MTU than the interfaces below it: 9000 against bond0 1500, so larger frames are silently dropped"].assert_eq(&world.sentences(RULE));
         world.edit("pve-03", |report| {
             let links = value(&mut report.links);
             links[0].mtu_bytes = Some(9_000);
             links[3].mtu_bytes = Some(9_000);
         });
-        expect!["warning pve-03/bond0: bond0 of pve-03 has an MTU of 9000, more than the interfaces below it (eno2 1500): larger frames are silently dropped"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: bond0 of pve-03 has a larger MTU than the interfaces below it: 9000 against eno2 1500, so larger frames are silently dropped"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

@@ -109,6 +109,6 @@ mod tests {
 
     #[test]
     fn where_all_nodes_agree_it_is_the_collector() {
-        expect!["warning the cluster: the collector's clock is 30.0 s behind the clocks of its 3 nodes, which agree among themselves"].assert_eq(&skewed(&[30_000, 30_010, 29_990]).sentences(RULE));
+        expect!["warning the cluster: the collector's clock is 30.0 s behind the clocks of its 3 nodes: they agree among themselves"].assert_eq(&skewed(&[30_000, 30_010, 29_990]).sentences(RULE));
     }
 }

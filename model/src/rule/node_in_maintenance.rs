@@ -58,7 +58,7 @@ mod tests {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         take(&mut world, "pve-02");
-        expect!["info pve-02: pve-02 is in maintenance: reserved for a reboot by root@pve-02 (new kernel), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is in maintenance: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
         step(&mut world, LeaseStep::Departed);
         assert_eq!(world.found(RULE), ["info pve-02"]);
     }

@@ -210,7 +210,7 @@ mod tests {
         power(&mut world, PowerState::Running);
         assert!(world.found(RULE).is_empty());
         power(&mut world, PowerState::ShuttingDown);
-        expect!["info pve-02: pve-02 is shutting down; its vote still counts"]
+        expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
             .assert_eq(&world.sentences(RULE));
         power(&mut world, PowerState::ShutdownScheduled);
         expect!["info pve-02: a shutdown of pve-02 is scheduled"].assert_eq(&world.sentences(RULE));
@@ -220,9 +220,9 @@ mod tests {
     fn who_announced_it_and_has_no_lease_is_told_so() {
         let mut world = World::with_nodes(3);
         announce(&mut world, ShutdownMode::Reboot);
-        expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC); its vote still counts"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
         world.hearing("pve-02", Hearing::Silent);
-        expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC), and is not back yet"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): it is not back yet"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]
@@ -230,11 +230,11 @@ mod tests {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         announce(&mut world, ShutdownMode::Reboot);
-        expect!["info pve-02: pve-02 is shutting down; its vote still counts"]
+        expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
             .assert_eq(&world.sentences(RULE));
         // A lease of a reboot is none for staying away.
         announce(&mut world, ShutdownMode::PowerOff);
-        expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC); its vote still counts"].assert_eq(&world.sentences(RULE));
+        expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
     }
 
     /// What the list of maintenance shows, once all that was found is written down.

@@ -111,7 +111,7 @@ mod tests {
         world.hearing("pve-04", Hearing::Silent);
         assert!(world.found(RULE).is_empty());
         world.advance_s(15);
-        expect!["warning pve-04: the agent on pve-04 stopped reporting; the node itself runs"]
+        expect!["warning pve-04: the agent on pve-04 stopped reporting: the node itself runs"]
             .assert_eq(&world.sentences(RULE));
         world.leave(4);
         assert!(world.found(RULE).is_empty());

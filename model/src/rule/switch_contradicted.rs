@@ -82,6 +82,6 @@ mod tests {
     fn a_declaration_that_lldp_contradicts_is_one_finding_of_the_switch() {
         let mut world = World::healthy();
         declare(&mut world, &[("left", "*/eno[12]"), ("right", "*/eno3")]);
-        expect!["warning switch left: switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&world.sentences(RULE));
+        expect!["warning switch left: the cabling of switch left contradicts collector.toml: switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&world.sentences(RULE));
     }
 }

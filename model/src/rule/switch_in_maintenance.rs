@@ -86,7 +86,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         take_switch(&mut world, "sw-b");
-        expect!["info switch sw-b: switch sw-b is in maintenance: reserved by operator anna (new firmware), planned 2027-01-15 08:00 to 08:10 UTC"].assert_eq(&world.sentences(RULE));
+        expect!["info switch sw-b: switch sw-b is in maintenance: reserved, planned 2027-01-15 08:00 to 08:10 UTC; begun by operator anna (new firmware)"].assert_eq(&world.sentences(RULE));
         goes_dark(&mut world);
         assert!(is_planned(&world, crate::rule::switch_down::RULE));
     }

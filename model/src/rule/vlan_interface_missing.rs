@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn a_vlan_in_which_one_node_takes_no_part_is_told() {
         let mut world = all_but_the_third();
-        expect!["warning pve-03/bond0.30 VLAN 30: pve-03 has no interface in VLAN 30, but 7 of 8 nodes have one (such as bond0.30)"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0.30 VLAN 30: pve-03 has no interface in VLAN 30: 7 of 8 nodes have one (such as bond0.30)"].assert_eq(&world.sentences(RULE));
         world.edit("pve-03", |report| configure(report, &[30]));
         expect!["warning pve-03/bond0.30: bond0.30 is configured on pve-03 but missing: whatever uses it has no network"].assert_eq(&world.sentences(RULE));
     }

@@ -126,7 +126,7 @@ mod tests {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         carry_up_to(&mut world, "pve-03", 100);
-        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 does not carry VLANs 101-4094 on bond0, unlike 7 of 8 nodes: a guest that needs it has no network there"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/vmbr0: vmbr0 of pve-03 does not carry VLANs 101-4094 on bond0: 7 of 8 nodes do; a guest that needs it has no network there"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

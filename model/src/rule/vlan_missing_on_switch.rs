@@ -121,7 +121,7 @@ mod tests {
         world.edit_all(|_, report| announce(report, &[1, 30, 40]));
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| announce(report, &[1, 40]));
-        expect!["warning pve-03/eno1: sw-a does not announce VLAN 30 to eno1 of pve-03; 7 of 8 nodes hear it on eno1: the switch port might not carry it"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/eno1: sw-a does not announce VLAN 30 to eno1 of pve-03: 7 of 8 nodes hear it on eno1, so the switch port might not carry it"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

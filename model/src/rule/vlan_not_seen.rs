@@ -174,7 +174,7 @@ mod tests {
         world.edit_all(|_, report| hear(report, &[(1, 20), (30, 12)]));
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| hear(report, &[(1, 20)]));
-        expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0, and all 7 other nodes hear 3 systems or more: the switch port might not carry it"].assert_eq(&world.sentences(RULE));
+        expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0: all 7 other nodes hear 3 systems or more, so the switch port might not carry it"].assert_eq(&world.sentences(RULE));
     }
 
     #[test]

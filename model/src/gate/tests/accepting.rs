@@ -62,7 +62,7 @@ fn a_node_that_is_off_for_good_keeps_nobody_back_once_that_is_accepted() {
     expect(&verdict, Answer::Go, ReasonKind::NodeDown);
     let note = verdict.of_weight(Weight::Note);
     let mut of_kind = note.filter(|note| note.kind == ReasonKind::NodeDown);
-    expect!["pve-08 is already down or cut off; this would be the second node down; accepted until 2027-02-14 08:00 UTC by operator anna: a spare, switched off"].assert_eq(&of_kind.next().unwrap().text.attributed());
+    expect!["pve-08 is already down or cut off: this would be the second node down; accepted until 2027-02-14 08:00 UTC; accepted by operator anna (a spare, switched off)"].assert_eq(&of_kind.next().unwrap().text.attributed());
     // Another one that is away is news, and votes are votes.
     world.leave(7);
     expect(

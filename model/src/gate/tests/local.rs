@@ -40,7 +40,7 @@ fn alone(world: &World) -> Verdict {
 fn by_its_own_word_alone_a_healthy_node_is_a_warn() {
     let verdict = alone(&ordinary(8));
     expect(&verdict, Answer::Warn, ReasonKind::OwnWordAlone);
-    expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked, and it does not know if somebody works on another node"].assert_eq(&verdict.sentence);
+    expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked: it does not know if somebody works on another node"].assert_eq(&verdict.sentence);
 }
 
 #[test]
