@@ -132,7 +132,7 @@ pub enum Weigh {
     Warn(When),
     /// Warns once the finding has settled. For measurements that spike on a healthy cluster.
     WarnIfItLasts(When),
-    /// Blocks if the finding is critical, and warns otherwise.
+    /// Blocks if the finding is critical, and otherwise warns as a [`ReasonKind::Fault`].
     BlockIfCritical(When),
     Block(When),
 }

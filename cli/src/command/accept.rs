@@ -11,9 +11,9 @@ use crate::{answer, exit, terminal, verdict_output};
 
 /// Accept a known warning until a date, so that `check` says GO
 ///
-/// Without arguments, lists what is accepted. You can accept three kinds of current problem: a node that stays
-/// off (node-down), a lost network path (redundancy), a guest without a backup (no-backup-seen). You cannot
-/// accept missing votes, another maintenance, a node that would not boot, or missing data.
+/// Without arguments, lists what is accepted. You can accept four kinds of current problem: a node that stays
+/// off (node-down), a lost network path (redundancy), a wrong MTU, VLAN or speed (fault), a guest without a backup
+/// (no-backup-seen). You cannot accept missing votes, another maintenance, a node that would not boot, or missing data.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

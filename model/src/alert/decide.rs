@@ -11,7 +11,7 @@ use super::message::{
 use super::policy::{Policy, Route};
 use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, MAX_OWED, Owed, Thread};
-use crate::finding::Finding;
+use crate::finding::{Finding, Thing};
 use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
 use crate::rule::RuleInput;
 use crate::text::Text;
@@ -328,12 +328,24 @@ impl ReceiverPlanner<'_> {
             let mut others = self.threads.iter().filter(|(other, _)| **other != head);
             others.any(|(_, other)| !other.is_over && other.members.contains(number))
         };
+        // One event reaches several nodes within seconds. The first one calls, and an edit lists the rest.
+        let is_same_event = |alarm: &Incident| {
+            let mut sent = sent
+                .iter()
+                .filter_map(|number| self.input.incidents.get(*number));
+            matches!(alarm.subject, Thing::Node(_))
+                && sent.any(|sent| {
+                    sent.rule == alarm.rule
+                        && (alarm.since_unix_ms() - sent.since_unix_ms()).abs() < CHANGES_EVERY_MS
+                })
+        };
         lead.alarms.iter().any(|alarm| {
             // Finding the cause of an alarm is not worse news.
             let explains_sent = alarm.under.is_none() && !sent.is_empty();
             let acknowledged = self.alerts.acknowledged(alarm.number);
             !sent.contains(&alarm.number)
                 && !explains_sent
+                && !is_same_event(alarm)
                 && !is_in_other_thread(&alarm.number)
                 && acknowledged.is_none_or(|known| alarm.said.severity > known.severity)
         })

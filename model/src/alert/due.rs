@@ -19,9 +19,7 @@ pub(super) fn lasts(open: &Incident, now: i64) -> bool {
         (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
         (Urgency::WeakPoint, _) => return false,
     };
-    let returned = open.returns_unix_ms.back();
-    let since = returned.copied().unwrap_or(open.opened_unix_ms);
-    now >= since.saturating_add(waits_ms)
+    now >= open.since_unix_ms().saturating_add(waits_ms)
 }
 
 /// What nobody took for so long is not worth a word any more, also where the receiver is not there any more.

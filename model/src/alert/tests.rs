@@ -102,9 +102,14 @@ impl World {
         let of = |open: &incident::Incident| {
             let said = &open.said;
             let found = Finding::new(said.severity, open.subject.clone(), said.text.clone());
-            Finding {
+            let found = Finding {
                 rule: open.rule,
                 ..found
+            };
+            if found.is_plan() {
+                found.is_loss_of([]).takes([open.subject.clone()])
+            } else {
+                found
             }
         };
         self.incidents.open().map(of).collect()

@@ -73,16 +73,14 @@ fn weigh<'a>(case: &Case<'a>, finding: &'a Finding) -> Option<WeighedFinding<'a>
             (kind, if is_on_target { on_target } else { elsewhere })
         }
     };
-    let (weight, when) = match weigh {
-        Weigh::Block(when) => (Weight::Blocker, when),
-        Weigh::BlockIfCritical(when) if finding.severity == Severity::Critical => {
-            (Weight::Blocker, when)
+    let (kind, weight, when) = match weigh {
+        Weigh::BlockIfCritical(when) if finding.severity < Severity::Critical => {
+            (ReasonKind::Fault, Weight::Warning, when)
         }
+        Weigh::Block(when) | Weigh::BlockIfCritical(when) => (kind, Weight::Blocker, when),
         Weigh::WarnIfItLasts(_) if finding.is_settling => return None,
-        Weigh::Warn(when) | Weigh::WarnIfItLasts(when) | Weigh::BlockIfCritical(when) => {
-            (Weight::Warning, when)
-        }
-        Weigh::Note => (Weight::Note, When::Always),
+        Weigh::Warn(when) | Weigh::WarnIfItLasts(when) => (kind, Weight::Warning, when),
+        Weigh::Note => (kind, Weight::Note, When::Always),
     };
     let counts = weight > Weight::Note && applies(case, when);
     let accepted = case

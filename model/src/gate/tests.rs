@@ -120,6 +120,7 @@ fn each_of_eight_healthy_ordinary_nodes_may_be_rebooted() {
                 "votes",
                 "one-more",
                 "collector-place-unknown",
+                "weak-point",
                 "guests-stop"
             ]
         );

@@ -145,6 +145,14 @@ impl Incident {
         self.closed_unix_ms.is_none()
     }
 
+    /// When it opened, or last came back.
+    pub fn since_unix_ms(&self) -> i64 {
+        self.returns_unix_ms
+            .back()
+            .copied()
+            .unwrap_or(self.opened_unix_ms)
+    }
+
     /// How often it came back within this time before `unix_ms`.
     pub fn returns_within(&self, window_ms: i64, unix_ms: i64) -> usize {
         let since = unix_ms.saturating_sub(window_ms);

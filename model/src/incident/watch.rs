@@ -95,12 +95,7 @@ impl IncidentWatch {
             let open = incidents
                 .about(found.rule, &found.subject)
                 .filter(|one| one.is_open());
-            open.map_or(i64::MAX, |one| {
-                one.returns_unix_ms
-                    .iter()
-                    .copied()
-                    .fold(one.opened_unix_ms, i64::max)
-            })
+            open.map_or(i64::MAX, Incident::since_unix_ms)
         };
         let faults = findings
             .iter()

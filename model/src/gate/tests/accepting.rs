@@ -127,7 +127,7 @@ fn only_what_is_there_now_can_be_accepted() {
         &world,
         &asked,
         &expect![[r#"
-            NO-GO - "votes-short" cannot be accepted; choose from node-down, redundancy, no-backup-seen
+            NO-GO - "votes-short" cannot be accepted; choose from node-down, redundancy, fault, no-backup-seen
         "#]],
     );
     for until_unix_ms in [0, world.now.unix_ms, i64::MAX] {

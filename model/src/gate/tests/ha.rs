@@ -168,11 +168,7 @@ fn nobody_goes_down_while_pmxcfs_of_another_node_hangs() {
         ReasonKind::NodeGoing,
     );
     let world = hangs("etc/pve/.members: Transport endpoint is not connected");
-    expect(
-        &reboot(&world, "pve-04"),
-        Answer::Warn,
-        ReasonKind::Redundancy,
-    );
+    expect(&reboot(&world, "pve-04"), Answer::Warn, ReasonKind::Fault);
 }
 
 #[test]
