@@ -114,7 +114,7 @@ fn join_by_file(args: &Args) -> anyhow::Result<Vec<String>> {
     let say =
         |enrolled: &NodeEnrolment, member: &ClusterMembership| started(&place, enrolled, member);
     let node = args.node.clone();
-    by_invitation(&place.host(), &place.state_dir, node, None, say)
+    by_invitation(&place.host(), &place.state_dir, node, false, say)
 }
 
 /// By a token that somebody has typed.
@@ -170,35 +170,25 @@ fn invited(args: &Args, address: &str, token: &str) -> anyhow::Result<Vec<String
     Ok(lines)
 }
 
-/// By the invitation that lies in `/etc/pve`, with the collectors of these ids, or with each of which this node has no good
-/// certificate. Nothing is said where there is nothing to do.
+/// Joins with the invitation in `/etc/pve`, if this node has no valid certificate
+/// or `force` is set. Returns no lines if there is nothing to do.
 pub(crate) fn by_invitation(
     host: &Host,
     state_dir: &Path,
     node: Option<NodeName>,
-    wanted: Option<&[String]>,
+    force: bool,
     say: impl Fn(&NodeEnrolment, &ClusterMembership) -> Vec<String>,
 ) -> anyhow::Result<Vec<String>> {
     let Some(file) = JoinFile::read(host)? else {
         return Ok(Vec::new());
     };
-    let known = NodeEnrolment::all(state_dir)?;
+    let known = NodeEnrolment::load(state_dir)?;
     let now = Timestamp::now();
-    let mut open = Vec::new();
-    for standing in file.collectors {
-        let token = standing.token()?;
-        let is_good = |known: &NodeEnrolment| {
-            known.trusts(token.ca()) && known.is_good_in(&file.cluster, now)
-        };
-        let is_wanted = match wanted {
-            Some(wanted) => wanted.contains(&standing.collector),
-            None => !known.iter().any(is_good),
-        };
-        if is_wanted {
-            open.push((standing, token));
-        }
-    }
-    if open.is_empty() {
+    let standing = file.invitation;
+    let token = standing.token()?;
+    let is_good =
+        |known: NodeEnrolment| known.trusts(token.ca()) && known.is_good_in(&file.cluster, now);
+    if !force && known.is_some_and(is_good) {
         return Ok(Vec::new());
     }
     let said = NodeClaim {
@@ -206,30 +196,18 @@ pub(crate) fn by_invitation(
         cluster: Some(file.cluster),
     };
     let member = ClusterMembership::read(host, state_dir, &said)?;
+    if !standing.invites(&member.node) {
+        return Ok(vec![format!(
+            "{} is not invited yet. An enrolled agent invites it within a minute; then it joins automatically.",
+            member.node
+        )]);
+    }
     let runtime = runtime().context("the runtime cannot start")?;
-    let mut lines = Vec::new();
-    let mut failed = None;
-    for (standing, token) in open {
-        if !standing.invites(&member.node) {
-            lines.push(format!(
-                "{} is not invited yet. An enrolled agent invites it within a minute; then it joins automatically.",
-                member.node
-            ));
-            continue;
-        }
-        match runtime.block_on(by_standing(
-            host, state_dir, &member, &standing, &token, now,
-        )) {
-            Ok(JoinOutcome::Now(enrolled)) => lines.extend(say(&enrolled, &member)),
-            Ok(JoinOutcome::Already(_)) => {}
-            // Another collector's invitation may still be good.
-            Err(error) => failed = Some(error),
-        }
-    }
-    match failed {
-        Some(error) if lines.is_empty() => Err(error),
-        _ => Ok(lines),
-    }
+    let joined = by_standing(host, state_dir, &member, &standing, &token, now);
+    Ok(match runtime.block_on(joined)? {
+        JoinOutcome::Now(enrolled) => say(&enrolled, &member),
+        JoinOutcome::Already(_) => Vec::new(),
+    })
 }
 
 async fn by_standing(
@@ -280,12 +258,6 @@ fn started(place: &NodePaths, enrolled: &NodeEnrolment, member: &ClusterMembersh
         first_address(enrolled),
         day(enrolled.not_after())
     )];
-    if enrolled.authority.is_none() {
-        lines.push(
-            "That collector is an observer: it gets all reports, but another collector decides for the cluster."
-                .to_owned(),
-        );
-    }
     if !member.is_pve && member.nodelist.len() > 1 {
         lines.push(format!(
             "On the other nodes of {cluster_name}, add --cluster-id {} to the command: without Proxmox VE a cluster has \

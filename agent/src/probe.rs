@@ -78,7 +78,7 @@ impl ProbeKind {
     }
 }
 
-/// Answers for all collectors together; shared by its clones.
+/// Answers the collector's questions; shared by its clones.
 #[derive(Debug, Clone)]
 pub(crate) struct Prober {
     timeouts: Timeouts,

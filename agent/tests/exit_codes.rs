@@ -152,11 +152,7 @@ fn where_there_is_nothing_to_join_or_leave_it_is_so_already() {
     expect!["Nothing to do: this node is not enrolled."].assert_eq(said.trim_end());
     let left = check(&["leave", "--cluster", "--root", path(root.path())], 0);
     let said = String::from_utf8(left.stdout).unwrap();
-    expect!["Nothing to do: there is no such invitation."].assert_eq(said.trim_end());
-    check_refusal(
-        &["leave", "3f0e", "--root", path(root.path())],
-        &expect!["error: this node is not enrolled with any collector"],
-    );
+    expect!["Nothing to do: there is no invitation."].assert_eq(said.trim_end());
     assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
 }
 

@@ -1,34 +1,24 @@
-//! Which collector decides for a cluster: exactly one, known by its id and epoch. Any other is an observer.
+//! Protection against a restored twin: two collectors that claim one cluster.
+//!
+//! A restore raises the collector's epoch. Agents remember the highest epoch that they have seen
+//! and report it in their Hello, so a collector that was restored elsewhere finds out.
 
 use proto::v1;
 
-/// The role of this collector for those that report to it; chosen when it is made.
+/// A collector's claim to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Duty {
-    /// It decides.
-    Authority,
-    /// It looks on: it gives no leases, and knows which collector decides only from the agents.
-    Observer,
+pub enum Claim {
+    /// No other collector claims the cluster.
+    Held,
+    /// An agent knows another collector. Verdicts and leases stop. Alerts continue: the other
+    /// collector may be dead or invented, and a duplicate alert is better than none.
+    Contested,
+    /// Another member has taken over the ledger, and with it the alerts.
+    Superseded,
 }
 
-impl Duty {
-    const ALL: [Self; 2] = [Self::Authority, Self::Observer];
-
-    /// As it stands in identity.db.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Authority => "authority",
-            Self::Observer => "observer",
-        }
-    }
-
-    pub(crate) fn from_word(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|known| known.as_str() == word)
-    }
-}
-
-/// Whether `told` takes the decision from `own`: a higher epoch does, and the same one of another collector.
-pub(crate) fn contests(own: &v1::Authority, told: &v1::Authority) -> bool {
-    let is_other = told.collector != own.collector;
-    told.epoch > own.epoch || (is_other && told.epoch == own.epoch)
+/// Whether `reported` has a higher epoch than `own`, or is another collector with the same epoch.
+pub(crate) fn contests(own: &v1::Authority, reported: &v1::Authority) -> bool {
+    let is_other = reported.collector != own.collector;
+    reported.epoch > own.epoch || (is_other && reported.epoch == own.epoch)
 }

@@ -33,7 +33,6 @@ impl Declarations {
             found: Arc::default(),
             request,
             is_holder: false,
-            is_observer: false,
         }
     }
 }

@@ -15,7 +15,6 @@ use tonic::service::Routes;
 use crate::access::auth_layer::AuthLayer;
 use crate::access::refusal::Refusals;
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
-use crate::authority::Duty;
 use crate::clusters::keepers::Keepers;
 use crate::identity::{Identities, IdentityError};
 use crate::identity_watch::IdentityWatch;
@@ -181,12 +180,8 @@ impl Collector {
             changes: self.changes,
         };
         tracing::info!(
-            "quorate-collector {}, the {} {}",
+            "quorate-collector {}, the collector {}",
             env!("CARGO_PKG_VERSION"),
-            match self.identities.duty() {
-                Duty::Authority => "collector",
-                Duty::Observer => "observer",
-            },
             self.identities.id()
         );
         tracing::info!("{LISTENING_ON} {}", self.fleet);

@@ -86,7 +86,6 @@ async fn serve() -> Channel {
         collector: COLLECTOR.to_owned(),
         epoch: 1,
         member_epoch: None,
-        is_authority: true,
     };
     let keepers = Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own);
     let keepers = Arc::new(keepers);
@@ -257,7 +256,7 @@ async fn what_an_agent_tells_is_what_a_viewer_sees() {
     let Ok(FromCollector::Welcome(welcome)) = line.hear().await else {
         panic!("no welcome");
     };
-    assert_eq!((welcome.heartbeat_ms, welcome.is_authority), (2_000, true));
+    assert_eq!(welcome.heartbeat_ms, 2_000);
     let facts = vec![corosync()];
     line.say(FromAgent::Report(v1::Report { revision: 1, facts }))
         .await;

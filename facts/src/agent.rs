@@ -17,8 +17,6 @@ pub struct Agent {
     pub cost: AgentCost,
     /// `None`: nothing is kept on disk, as in `watch` and `snapshot`.
     pub spool: Option<SpoolState>,
-    /// For how many seconds the collector that decides for the cluster was not reached; `None`: it is, or none is known.
-    pub collector_lost_s: Option<u64>,
 }
 
 /// What the agent and the tools that it ran cost so far. `None` is not readable.

@@ -13,7 +13,7 @@ install -m 755 "$here/quorate-agent" /usr/bin/quorate-agent
 install -m 644 "$here/quorate-agent.service" /etc/systemd/system/quorate-agent.service
 # It is enrolled with nobody here, which the unit waits for otherwise.
 mkdir -p /etc/systemd/system/quorate-agent.service.d
-printf '[Unit]\nConditionPathExistsGlob=\n' > /etc/systemd/system/quorate-agent.service.d/lab.conf
+printf '[Unit]\nConditionPathExists=\n' > /etc/systemd/system/quorate-agent.service.d/lab.conf
 systemctl daemon-reload
 systemctl start dbus.service systemd-logind.service quorate-agent.service
 

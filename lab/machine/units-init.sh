@@ -42,7 +42,7 @@ install_all() {
   echo '[alerts]' > /etc/quorate/collector.toml
   systemd-tmpfiles --create /usr/lib/tmpfiles.d/quorate.conf
   # It is enrolled with nobody yet, which the unit waits for otherwise.
-  add_to_agent lab '[Unit]\nConditionPathExistsGlob=\n'
+  add_to_agent lab '[Unit]\nConditionPathExists=\n'
 }
 
 add_to_agent() { # NAME TEXT

@@ -25,7 +25,6 @@ macro_rules! kinds {
 }
 
 kinds! {
-    Observer = "observer",
     AuthorityUnsettled = "authority",
     NothingKnown = "nothing-known",
     LeasesUnknown = "leases-unknown",

@@ -82,9 +82,9 @@ impl IncidentPage<'_> {
         receivers
     }
 
-    /// Of an effect only its cause is told, and another collector may have told of it.
+    /// An effect does not count: the message is about its cause.
     fn is_told_to_nobody(&self) -> bool {
-        self.incident.told.is_empty() && self.incident.cause.is_none() && self.status.is_authority
+        self.incident.told.is_empty() && self.incident.cause.is_none()
     }
 
     /// Steps of other incidents are left out, but for those that this one hides.

@@ -144,7 +144,7 @@ def stream(args, pb, address, key, chain, trust, ask):
             if kind == "welcome":
                 seen["welcome"] = {
                     "heartbeat_ms": answer.welcome.heartbeat_ms,
-                    "is_authority": answer.welcome.is_authority,
+                    "epoch": answer.welcome.authority.epoch,
                 }
                 outgoing.put(message(pb, report=pb.fleet.Report(revision=1, facts=[fact])))
                 heartbeat = pb.fleet.Heartbeat(number=1, unix_ms=time.time_ns() // 1_000_000, revision=1)

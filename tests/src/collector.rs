@@ -27,7 +27,6 @@ use crate::program::Program;
 use crate::rack::Rack;
 
 const STATION: &str = "collector";
-const OBSERVER: &str = "observer";
 const FLEET_PORT: u16 = 7460;
 const ENROLMENT_PORT: u16 = 7461;
 /// The operator's file, in the collector's container.
@@ -64,13 +63,7 @@ impl Collector {
         Ok((Self::begin(STATION, rack, links, &["init"])?, disk))
     }
 
-    /// The same of one that only looks on, in another container.
-    pub fn start_observer(rack: &mut Rack, links: usize) -> Result<Self> {
-        rack.add_station(OBSERVER)?;
-        Self::begin(OBSERVER, rack, links, &["init", "--observer"])
-    }
-
-    /// The same of one more that decides, in a container of this name.
+    /// An independent second collector, in a container of this name.
     pub fn start_second(rack: &mut Rack, links: usize, station: &'static str) -> Result<Self> {
         rack.add_station(station)?;
         Self::begin(station, rack, links, &["init"])

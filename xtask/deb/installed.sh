@@ -29,7 +29,7 @@ listing() {
 said_at_install=/tmp/installed
 agent_toml=/etc/quorate/agent.toml
 collector=/var/lib/quorate/collector
-enrolment=/var/lib/quorate/agent/collectors/c1
+enrolment=/var/lib/quorate/agent/enrolment/current
 
 listing >/tmp/before
 cp /etc/passwd /tmp/passwd

@@ -41,14 +41,6 @@ pub(super) struct LockedDir<'a> {
     _lock: File,
 }
 
-/// The names that have a state, in order.
-pub(super) fn names(dir: &Path) -> Result<Vec<String>, StoreError> {
-    let mut names = entries(dir)?;
-    names.retain(|name| !name.starts_with('.'));
-    names.sort();
-    Ok(names)
-}
-
 /// Where the state of now lies; `None` if there is none. A directory that a person has put there is one, too.
 pub(super) fn current(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreError> {
     let path = dir.join(name);
@@ -231,12 +223,11 @@ mod tests {
     #[test]
     fn a_state_replaces_the_one_before_and_nothing_is_left_of_that() {
         let dir = tempfile::tempdir().unwrap();
-        let dir = &dir.path().join("collectors");
-        assert_eq!(names(dir).unwrap(), [""; 0]);
+        let dir = &dir.path().join("enrolment");
+        assert_eq!(current(dir, NAME).unwrap(), None);
         for text in ["one", "two", "three"] {
             store(dir, text);
             assert_eq!(texts(dir), both(text));
-            assert_eq!(names(dir).unwrap(), [NAME]);
             assert_eq!(entries(dir).unwrap().len(), 3, "lock, link, state");
         }
         assert!(LockedDir::open(dir).unwrap().forget(NAME).unwrap());
@@ -251,17 +242,15 @@ mod tests {
         // Before the first state was complete.
         fs::create_dir(dir.join(".a.1")).unwrap();
         fs::write(dir.join(".a.1/key"), "half").unwrap();
-        assert_eq!(names(dir).unwrap(), [""; 0]);
         assert_eq!(current(dir, NAME).unwrap(), None);
         store(dir, "one");
         // While the second one was written, and before its link took the place of the other.
         fs::create_dir(dir.join(".a.9")).unwrap();
         fs::write(dir.join(".a.9/key"), "two").unwrap();
         symlink(".a.9", dir.join(NEW_LINK)).unwrap();
-        // Of another collector, which was never joined.
+        // A state of another name that was never linked.
         fs::create_dir(dir.join(".b.1")).unwrap();
         assert_eq!(texts(dir), both("one"));
-        assert_eq!(names(dir).unwrap(), [NAME]);
         store(dir, "three");
         assert_eq!(texts(dir), both("three"));
         assert_eq!(entries(dir).unwrap().len(), 3, "lock, link, state");

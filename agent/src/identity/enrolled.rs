@@ -1,4 +1,4 @@
-//! What this node keeps of one enrolment, below `collectors/COLLECTOR-ID` in the agent's state directory:
+//! This node's enrolment with its collector, in `enrolment/current` below the agent's state directory:
 //!
 //! ```text
 //! key.pem           the key of the node's certificate, 0600; made here, and sent to nobody
@@ -7,7 +7,7 @@
 //! collector.json    where the collector is, and as whom it knows this node
 //! ```
 //!
-//! One such directory is one collector. All four change together or not at all (`atomic_dir.rs`).
+//! All four change together or not at all (`atomic_dir.rs`).
 
 mod addresses;
 mod trust;
@@ -17,7 +17,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use facts::identity::{ClusterId, is_uuid};
+use facts::identity::ClusterId;
 use facts::name::NodeName;
 use jiff::{SignedDuration, Timestamp};
 use proto::tls::{self, PeerCertificates, TlsError};
@@ -32,7 +32,8 @@ use super::atomic_dir::{self, Content, LockedDir, StoreError};
 use super::certificate::{LeafCertificate, NoCertificate};
 pub(super) use trust::{MAX_CAS, check_trust};
 
-pub(super) const COLLECTORS: &str = "collectors";
+pub(super) const ENROLMENT: &str = "enrolment";
+const CURRENT: &str = "current";
 const KEY: &str = "key.pem";
 const CHAIN: &str = "chain.pem";
 const TRUST: &str = "trust.pem";
@@ -76,12 +77,12 @@ pub(crate) enum EnrolledError {
     OtherTrust,
 }
 
-/// The collector that decides for the cluster, as this node was told last.
+/// This node's collector.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Authority {
     /// The collector's id, a UUID.
     pub(crate) collector: String,
-    /// Goes up by one whenever the authority moves.
+    /// The highest epoch that it has reported. A restore increases it.
     pub(crate) epoch: u64,
 }
 
@@ -99,29 +100,20 @@ impl From<Authority> for v1::Authority {
     }
 }
 
-/// One enrolment of this node. The values are those of the moment it was read; what changes is read or handed out anew.
+/// The enrolment of this node. The values are those of the moment it was read; what changes is read or handed out anew.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NodeEnrolment {
-    /// A UUID; also the name of the directory.
-    pub(crate) collector_id: String,
     /// Where its Fleet listener is: HOST:PORT, to be tried in this order. At least one.
     pub(crate) addresses: Vec<String>,
     pub(crate) cluster: ClusterId,
     pub(crate) cluster_name: String,
     pub(crate) node: NodeName,
-    /// Whether it decides for the cluster, as it said last.
-    pub(crate) is_authority: bool,
-    /// As it said last; `None`: it is an observer.
-    pub(crate) authority: Option<Authority>,
-    /// Who decides for the cluster, by what all collectors of this node said: handed on in Hello.
-    pub(crate) told: Option<Authority>,
+    /// Sent in Hello, so that a collector learns of its restored twin.
+    pub(crate) authority: Authority,
     pub(crate) dir: PathBuf,
     leaf: LeafCertificate,
     trust: Vec<Fingerprint>,
 }
-
-/// A collector's id, and the enrolment with it, or why that cannot be used.
-pub(crate) type Found = (String, Result<NodeEnrolment, EnrolledError>);
 
 /// The file `collector.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,8 +122,7 @@ pub(super) struct EnrolmentJson {
     pub(super) cluster: ClusterId,
     pub(super) cluster_name: String,
     pub(super) node: NodeName,
-    pub(super) is_authority: bool,
-    pub(super) authority: Option<Authority>,
+    pub(super) authority: Authority,
 }
 
 /// The files of one enrolment. It holds the key, and is not to be printed.
@@ -144,40 +135,14 @@ pub(super) struct EnrolmentFiles {
 }
 
 impl NodeEnrolment {
-    /// All enrolments of this node, by collector id. One that cannot be used makes the answer useless.
-    pub(crate) fn all(state_dir: &Path) -> Result<Vec<Self>, EnrolledError> {
-        let each = Self::each(state_dir)?;
-        each.into_iter().map(|(_, one)| one).collect()
-    }
-
-    /// Each enrolment of this node by itself, by collector id.
-    pub(crate) fn each(state_dir: &Path) -> Result<Vec<Found>, EnrolledError> {
-        let dir = state_dir.join(COLLECTORS);
-        let mut each = Vec::new();
-        for name in atomic_dir::names(&dir)? {
-            // Whatever else lies there is not ours.
-            if is_uuid(&name)
-                && let Some(one) = Self::read(&dir, &name).transpose()
-            {
-                each.push((name, one));
-            }
-        }
-        let known: Vec<Self> = each
-            .iter()
-            .filter_map(|(_, one)| one.as_ref().ok().cloned())
-            .collect();
-        for (_, one) in &mut each {
-            if let Ok(one) = one {
-                one.told = reported_authority(&known, &one.cluster, &one.collector_id);
-            }
-        }
-        Ok(each)
+    /// Reads the enrolment from the agent's state directory; `None` if this node is not enrolled.
+    pub(crate) fn load(state_dir: &Path) -> Result<Option<Self>, EnrolledError> {
+        Self::read(&state_dir.join(ENROLMENT))
     }
 
     /// Whether a stream that was opened with `before` is to make way for a new one.
     pub(crate) fn needs_new_stream(&self, before: &Self) -> bool {
         let before = Self {
-            is_authority: self.is_authority,
             // A stream that is open was verified; the next one is by the CAs of then.
             trust: self.trust.clone(),
             addresses: self.addresses.clone(),
@@ -186,12 +151,12 @@ impl NodeEnrolment {
         *self != before
     }
 
-    /// `None`: this node is not enrolled with that collector.
-    fn read(collectors: &Path, collector_id: &str) -> Result<Option<Self>, EnrolledError> {
-        let Some(kept) = EnrolmentFiles::read(collectors, collector_id)? else {
+    /// `None`: this node is not enrolled.
+    fn read(parent: &Path) -> Result<Option<Self>, EnrolledError> {
+        let Some(kept) = EnrolmentFiles::read(parent)? else {
             return Ok(None);
         };
-        let dir = collectors.join(collector_id);
+        let dir = parent.join(CURRENT);
         let damaged = |source| damaged(&dir.join(CHAIN), source);
         let leaf = kept.leaf().map_err(damaged)?;
         let trust = kept.trust.iter().map(|der| fingerprint(der)).collect();
@@ -200,17 +165,13 @@ impl NodeEnrolment {
             cluster,
             cluster_name,
             node,
-            is_authority,
             authority,
         } = kept.about;
         Ok(Some(Self {
-            collector_id: collector_id.to_owned(),
             addresses,
             cluster,
             cluster_name,
             node,
-            is_authority,
-            told: authority.clone(),
             authority,
             dir,
             leaf,
@@ -218,21 +179,17 @@ impl NodeEnrolment {
         }))
     }
 
-    /// Keeps a new enrolment, or replaces the one with the same collector.
-    pub(super) fn store(
-        state_dir: &Path,
-        collector_id: &str,
-        kept: &EnrolmentFiles,
-    ) -> Result<Self, EnrolledError> {
-        let dir = state_dir.join(COLLECTORS);
+    /// Stores a new enrolment in place of the previous one.
+    pub(super) fn store(state_dir: &Path, kept: &EnrolmentFiles) -> Result<Self, EnrolledError> {
+        let dir = state_dir.join(ENROLMENT);
         let locked = LockedDir::open(&dir)?;
-        locked.store(collector_id, &kept.files()?)?;
-        Self::read(&dir, collector_id)?.ok_or_else(|| gone(collector_id))
+        locked.store(CURRENT, &kept.files()?)?;
+        Self::read(&dir)?.ok_or_else(|| gone(&kept.about.authority))
     }
 
-    /// Removes all that is kept of it; false if nothing is any more.
-    pub(crate) fn forget(&self) -> Result<bool, EnrolledError> {
-        Ok(LockedDir::open(self.collectors())?.forget(&self.collector_id)?)
+    /// Removes the enrolment, even a damaged one; false if there was none.
+    pub(crate) fn remove(state_dir: &Path) -> Result<bool, EnrolledError> {
+        Ok(LockedDir::open(&state_dir.join(ENROLMENT))?.forget(CURRENT)?)
     }
 
     /// How this node speaks to the collector: read anew at each call, so that whoever connects has the newest.
@@ -308,36 +265,35 @@ impl NodeEnrolment {
         })
     }
 
-    /// Keeps whether the collector decides, as it said it (`Welcome`).
-    pub(crate) fn store_authority(
-        &self,
-        authority: Option<Authority>,
-        is_authority: bool,
-    ) -> Result<Self, EnrolledError> {
-        if self.authority == authority && self.is_authority == is_authority {
+    /// Stores the epoch from a `Welcome` if it is higher. A lower one comes from a collector that
+    /// was restored elsewhere, and every later Hello must keep telling it so.
+    pub(crate) fn store_epoch(&self, epoch: u64) -> Result<Self, EnrolledError> {
+        if epoch <= self.authority.epoch {
             return Ok(self.clone());
         }
-        self.change(|kept| {
-            kept.about.authority = authority;
-            kept.about.is_authority = is_authority;
-        })
+        self.change(|kept| kept.about.authority.epoch = epoch.max(kept.about.authority.epoch))
     }
 
     fn change(&self, change: impl FnOnce(&mut EnrolmentFiles)) -> Result<Self, EnrolledError> {
-        let dir = self.collectors();
-        let locked = LockedDir::open(dir)?;
+        let locked = LockedDir::open(self.parent())?;
         let mut kept = self.load_files()?;
         change(&mut kept);
-        locked.store(&self.collector_id, &kept.files()?)?;
-        Self::read(dir, &self.collector_id)?.ok_or_else(|| gone(&self.collector_id))
+        locked.store(CURRENT, &kept.files()?)?;
+        self.reload()
     }
 
+    fn reload(&self) -> Result<Self, EnrolledError> {
+        Self::read(self.parent())?.ok_or_else(|| gone(&self.authority))
+    }
+
+    /// Fails if the node has left this collector since, or has joined another one.
     pub(super) fn load_files(&self) -> Result<EnrolmentFiles, EnrolledError> {
-        let kept = EnrolmentFiles::read(self.collectors(), &self.collector_id)?;
-        kept.ok_or_else(|| gone(&self.collector_id))
+        let kept = EnrolmentFiles::read(self.parent())?;
+        kept.filter(|kept| kept.about.authority.collector == self.authority.collector)
+            .ok_or_else(|| gone(&self.authority))
     }
 
-    fn collectors(&self) -> &Path {
+    fn parent(&self) -> &Path {
         self.dir.parent().unwrap_or(&self.dir)
     }
 }
@@ -370,10 +326,10 @@ impl EnrolmentFiles {
         ])
     }
 
-    fn read(collectors: &Path, name: &str) -> Result<Option<Self>, EnrolledError> {
+    fn read(parent: &Path) -> Result<Option<Self>, EnrolledError> {
         let mut reads = 0;
         loop {
-            let Some(state) = atomic_dir::current(collectors, name)? else {
+            let Some(state) = atomic_dir::current(parent, CURRENT)? else {
                 return Ok(None);
             };
             reads += 1;
@@ -382,7 +338,7 @@ impl EnrolmentFiles {
                 return read.map(Some);
             }
             // What was replaced in the meantime is read where it is now.
-            if atomic_dir::current(collectors, name)?.is_some_and(|now| now == state) {
+            if atomic_dir::current(parent, CURRENT)?.is_some_and(|now| now == state) {
                 return read.map(Some);
             }
         }
@@ -402,18 +358,6 @@ impl EnrolmentFiles {
             about,
         })
     }
-}
-
-/// Who decides for a cluster, by what these collectors said. Of two with the same epoch the one that is not `to`: who
-/// hears of another like himself knows that it is not settled.
-pub(super) fn reported_authority(
-    known: &[NodeEnrolment],
-    cluster: &ClusterId,
-    to: &str,
-) -> Option<Authority> {
-    let said = known.iter().filter(|one| one.cluster == *cluster);
-    said.filter_map(|one| one.authority.clone())
-        .max_by_key(|authority| (authority.epoch, authority.collector != to))
 }
 
 /// As they come over the wire.
@@ -466,8 +410,8 @@ fn damaged(
     }
 }
 
-fn gone(collector_id: &str) -> EnrolledError {
+fn gone(authority: &Authority) -> EnrolledError {
     EnrolledError::Gone {
-        collector: collector_id.to_owned(),
+        collector: authority.collector.clone(),
     }
 }

@@ -65,11 +65,6 @@ pub(crate) enum ExchangeError {
         "cannot write this node's join request to /etc/pve: join again once the cluster has quorum. The collector says: {why}"
     )]
     NotAnnounced { why: String, source: HostError },
-    #[error(
-        "collector {known} already decides for this cluster, so {second} cannot. Make the new one an observer \
-         (`quorate-collector init --observer`), or first run `quorate-agent leave {known}` on every node"
-    )]
-    SecondAuthority { second: String, known: String },
     #[error("the collector could not answer")]
     Failed { source: Status },
     #[error("cannot create the key")]
@@ -145,7 +140,7 @@ pub(super) struct MachineProofs {
     pub(super) former: Option<v1::FormerCertificate>,
 }
 
-/// Trades the token for a certificate; hands out the collector's id and all that is to be kept.
+/// Trades the token for a certificate; returns the files to store. `known` is this node's collector so far.
 pub(super) async fn enrol(
     invitation: &Invitation,
     member: &ClusterMembership,
@@ -153,7 +148,7 @@ pub(super) async fn enrol(
     proofs: MachineProofs,
     known: Option<&Authority>,
     now: Timestamp,
-) -> Result<(String, EnrolmentFiles), ExchangeError> {
+) -> Result<EnrolmentFiles, ExchangeError> {
     let tls = tls::stranger(invitation.token.ca())?;
     let CertificateRequest { key_pem, der } = request;
     let request = EnrolRequest {
@@ -184,9 +179,9 @@ pub(super) async fn enrol(
         }
     }
     let answer = answer?.map_err(refused)?;
-    let (collector_id, kept) = check_answer(answer.into_inner(), key_pem, member, known)?;
+    let kept = check_answer(answer.into_inner(), key_pem, member)?;
     check(&kept, now)?;
-    Ok((collector_id, kept))
+    Ok(kept)
 }
 
 /// Asks for a certificate of a new key, over a connection with the one of now; hands out what is to be kept.
@@ -282,54 +277,29 @@ async fn in_time<T>(address: &str, answer: impl Future<Output = T>) -> Result<T,
     })
 }
 
-/// `known` decides for the cluster already.
 fn check_answer(
     answer: v1::EnrolResponse,
     key_pem: String,
     member: &ClusterMembership,
-    known: Option<&Authority>,
-) -> Result<(String, EnrolmentFiles), ExchangeError> {
+) -> Result<EnrolmentFiles, ExchangeError> {
     let v1::EnrolResponse {
         credentials,
         addresses: told,
         authority,
-        is_authority,
-        collector,
     } = answer;
-    let authority = authority.map(Authority::from);
-    let decides = authority.as_ref().filter(|_| is_authority);
-    let collector = match (collector.as_str(), decides) {
-        // Whoever decides has said already who he is.
-        ("", Some(authority)) => authority.collector.clone(),
-        _ => collector,
-    };
-    if is_authority && authority.is_none() {
-        return Err(BadAnswer::Missing("the authority").into());
-    }
-    let ids = authority.iter().map(|authority| &authority.collector);
-    if let Some(word) = ids.chain([&collector]).find(|id| !is_uuid(id)) {
-        let (what, word) = ("the collector's id", word.clone());
+    let authority = Authority::from(authority.ok_or(BadAnswer::Missing("the authority"))?);
+    if !is_uuid(&authority.collector) {
+        let (what, word) = ("the collector's id", authority.collector);
         return Err(BadAnswer::Word { what, word }.into());
-    }
-    if let Some(known) = known
-        && let Some(second) = &authority
-        && second.collector != known.collector
-        && second.epoch <= known.epoch
-    {
-        return Err(ExchangeError::SecondAuthority {
-            second: second.collector.clone(),
-            known: known.collector.clone(),
-        });
     }
     let about = EnrolmentJson {
         addresses: addresses(told)?,
         cluster: member.cluster.clone(),
         cluster_name: member.cluster_name.clone(),
         node: member.node.clone(),
-        is_authority,
         authority,
     };
-    Ok((collector, of_credentials(credentials, key_pem, about)?))
+    of_credentials(credentials, key_pem, about)
 }
 
 fn of_credentials(

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use jiff::Timestamp;
 
-use super::enrolled::{COLLECTORS, EnrolledError, NodeEnrolment, reported_authority};
+use super::enrolled::{ENROLMENT, EnrolledError, NodeEnrolment};
 use super::enrolment_client::{ExchangeError, Invitation, MachineProofs, enrol};
 use super::membership::ClusterMembership;
 use super::{machine, request};
@@ -27,45 +27,45 @@ pub(crate) async fn join(
     replace: bool,
     now: Timestamp,
 ) -> Result<JoinOutcome, ExchangeError> {
-    let is_this = |known: &NodeEnrolment| known.trusts(invitation.token.ca());
-    if !replace {
-        let known = NodeEnrolment::all(state_dir)?;
-        let known = known
-            .into_iter()
-            .find(|known| is_this(known) && known.is_good_in(&member.cluster, now));
-        if let Some(known) = known {
-            return Ok(JoinOutcome::Already(known));
-        }
+    let known = match NodeEnrolment::load(state_dir) {
+        // `--replace` repairs a damaged enrolment.
+        Err(_) if replace => None,
+        known => known?,
+    };
+    let former = known
+        .as_ref()
+        .filter(|known| known.trusts(invitation.token.ca()));
+    let is_valid = |known: &&NodeEnrolment| known.is_good_in(&member.cluster, now);
+    if let Some(known) = former.filter(is_valid).filter(|_| !replace) {
+        return Ok(JoinOutcome::Already(known.clone()));
     }
-    // One that is damaged says nothing, and is no reason not to join another.
-    let known = NodeEnrolment::each(state_dir)?.into_iter();
-    let known = known.filter_map(|(_, one)| one.ok());
-    let (former, others): (Vec<_>, Vec<_>) = known.partition(is_this);
-    let decides = reported_authority(&others, &member.cluster, "");
-    let dir = state_dir.join(COLLECTORS);
+    // While the enrolment is valid, any other collector refuses this node.
+    let collector = known
+        .as_ref()
+        .filter(is_valid)
+        .map(|known| &known.authority);
+    let dir = state_dir.join(ENROLMENT);
     let request = request::pending_key(&dir, &invitation.token).map_err(EnrolledError::from)?;
     let request = request.map_err(|source| ExchangeError::Key { source })?;
     let ca = invitation.token.ca();
     let proofs = MachineProofs {
         machine: machine::prove(host, member, &ca, &request.der),
-        former: former
-            .first()
-            .and_then(|known| machine::prove_former(known, member, &ca, &request.der)),
+        former: former.and_then(|known| machine::prove_former(known, member, &ca, &request.der)),
     };
     let announced = proofs.machine.as_ref();
     let announced = announced.map(|_| machine::announce(host, &member.node, &request.der));
-    let answer = enrol(invitation, member, request, proofs, decides.as_ref(), now).await;
+    let answer = enrol(invitation, member, request, proofs, collector, now).await;
     if let Some(Ok(())) = announced {
         // One that stays is of no use to anybody, and is written over the next time.
         let _ = machine::withdraw(host, &member.node);
     }
-    let (collector_id, kept) = match (answer, announced) {
+    let kept = match (answer, announced) {
         (Err(ExchangeError::NotNow { why }), Some(Err(source))) => {
             return Err(ExchangeError::NotAnnounced { why, source });
         }
         (answer, _) => answer?,
     };
-    let enrolled = NodeEnrolment::store(state_dir, &collector_id, &kept)?;
+    let enrolled = NodeEnrolment::store(state_dir, &kept)?;
     request::answered(&dir).map_err(EnrolledError::from)?;
     Ok(JoinOutcome::Now(enrolled))
 }

@@ -20,8 +20,6 @@ use super::enrolment_client::{ClusterToken, ExchangeError, cluster_token, connec
 use crate::host::{Edit, Host, HostError};
 
 const PATH: &str = "etc/pve/priv/quorate/join.json";
-/// More collectors than that no cluster has.
-const MAX_COLLECTORS: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JoinFileError {
@@ -33,8 +31,6 @@ pub(crate) enum JoinFileError {
         "the join file /{PATH} is damaged; recreate it with `quorate-agent join ... --cluster`"
     )]
     Damaged(#[source] serde_json::Error),
-    #[error("the join file is full: it has invitations of {MAX_COLLECTORS} collectors")]
-    Full,
     #[error(transparent)]
     Exchange(#[from] ExchangeError),
     #[error("its worker thread crashed")]
@@ -45,10 +41,10 @@ pub(crate) enum JoinFileError {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinFile {
     pub(crate) cluster: ClusterId,
-    pub(crate) collectors: Vec<StandingInvitation>,
+    pub(crate) invitation: StandingInvitation,
 }
 
-/// A standing invitation of one collector. The fingerprint of its CA is in the token.
+/// A standing invitation of the collector. The fingerprint of its CA is in the token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StandingInvitation {
     /// The collector's id.
@@ -61,8 +57,7 @@ pub(crate) struct StandingInvitation {
     made_unix_s: i64,
     not_after_unix_s: i64,
     /// The epoch of the collector that made the token: a restored one has a higher one.
-    #[serde(default)]
-    epoch: Option<u64>,
+    epoch: u64,
 }
 
 /// Hides the token.
@@ -95,7 +90,8 @@ impl StandingInvitation {
         now: Timestamp,
     ) -> bool {
         let is_of = |token: &JoinToken| ca.is_none_or(|ca| token.ca() == ca);
-        if !self.token().is_ok_and(|token| is_of(&token)) || self.epoch != epoch_of(enrolled) {
+        if !self.token().is_ok_and(|token| is_of(&token)) || self.epoch != enrolled.authority.epoch
+        {
             return true;
         }
         let life_s = self.not_after_unix_s.saturating_sub(self.made_unix_s);
@@ -109,11 +105,6 @@ impl JoinFile {
         let text = host.read(PATH).map_err(JoinFileError::Read)?;
         let parsed = text.map(|text| serde_json::from_str(&text.text));
         parsed.transpose().map_err(JoinFileError::Damaged)
-    }
-
-    fn standing(&self, collector_id: &str) -> Option<&StandingInvitation> {
-        let mut all = self.collectors.iter();
-        all.find(|standing| standing.collector == collector_id)
     }
 
     fn to_edit(&self) -> Edit {
@@ -145,56 +136,28 @@ pub(crate) async fn ask(
     Ok(standing(enrolled, token, nodelist, now))
 }
 
-/// Writes it; invitations of other collectors to the same cluster stay.
+/// Writes the join file; returns when the invitation ends.
 pub(crate) fn put(
     host: &Host,
     cluster: &ClusterId,
-    standing: StandingInvitation,
+    invitation: StandingInvitation,
 ) -> Result<Timestamp, JoinFileError> {
-    let cluster = cluster.clone();
-    let until = Timestamp::from_second(standing.not_after_unix_s).unwrap_or(Timestamp::MAX);
-    let put = host.edit(PATH, move |text| {
-        // What makes no sense, or is of a cluster that this one was made from, is written over.
-        let file = text.and_then(|text| serde_json::from_str::<JoinFile>(text).ok());
-        let file = file.filter(|file| file.cluster == cluster);
-        let mut collectors = file.map(|file| file.collectors).unwrap_or_default();
-        collectors.retain(|other| other.collector != standing.collector);
-        if collectors.len() >= MAX_COLLECTORS {
-            return (Edit::Leave, Err(JoinFileError::Full));
-        }
-        collectors.push(standing);
-        let file = JoinFile {
-            cluster,
-            collectors,
-        };
-        (file.to_edit(), Ok(until))
-    });
-    put.map_err(JoinFileError::Write)?
+    let until = Timestamp::from_second(invitation.not_after_unix_s).unwrap_or(Timestamp::MAX);
+    let file = JoinFile {
+        cluster: cluster.clone(),
+        invitation,
+    };
+    let put = host.edit(PATH, move |_| (file.to_edit(), until));
+    put.map_err(JoinFileError::Write)
 }
 
-/// Removes the file, or of several invitations that of one collector; false if there was nothing to remove.
-pub(crate) fn remove(host: &Host, collector_id: Option<&str>) -> Result<bool, JoinFileError> {
-    let wanted = collector_id.map(str::to_owned);
-    let removed = host.edit(PATH, move |text| {
-        let Some(text) = text else {
-            return (Edit::Leave, Ok(false));
-        };
-        let Some(wanted) = wanted else {
-            return (Edit::Remove, Ok(true));
-        };
-        let mut file: JoinFile = match serde_json::from_str(text) {
-            Ok(file) => file,
-            Err(error) => return (Edit::Leave, Err(JoinFileError::Damaged(error))),
-        };
-        let before = file.collectors.len();
-        file.collectors.retain(|one| one.collector != wanted);
-        match file.collectors.len() {
-            0 => (Edit::Remove, Ok(true)),
-            left if left == before => (Edit::Leave, Ok(false)),
-            _ => (file.to_edit(), Ok(true)),
-        }
+/// Removes the join file; false if there was none.
+pub(crate) fn remove(host: &Host) -> Result<bool, JoinFileError> {
+    let removed = host.edit(PATH, |text| match text {
+        Some(_) => (Edit::Remove, true),
+        None => (Edit::Leave, false),
     });
-    removed.map_err(JoinFileError::Write)?
+    removed.map_err(JoinFileError::Write)
 }
 
 /// Renews the invitation of this collector if it is time. To be called now and then by the running
@@ -214,10 +177,8 @@ pub(crate) async fn renew_join_file(
     let read = move || (JoinFile::read(&host), host);
     let (file, host) = tokio::task::spawn_blocking(read).await?;
     let file = file?.filter(|file| file.cluster == enrolled.cluster);
-    match file
-        .as_ref()
-        .and_then(|file| file.standing(&enrolled.collector_id))
-    {
+    let invitation = file.map(|file| file.invitation);
+    match invitation.filter(|invitation| invitation.collector == enrolled.authority.collector) {
         None => return Ok(RenewalOutcome::NoInvitation),
         Some(standing) if !standing.wants_renewal(enrolled, nodelist, ca, now) => {
             return Ok(RenewalOutcome::NotYet);
@@ -235,14 +196,10 @@ fn swap(host: &Host, new: StandingInvitation) -> Result<RenewalOutcome, JoinFile
     let until = Timestamp::from_second(new.not_after_unix_s).unwrap_or(Timestamp::MAX);
     let done = host.edit(PATH, move |text| {
         let file = text.and_then(|text| serde_json::from_str::<JoinFile>(text).ok());
-        let Some(mut file) = file else {
+        let Some(mut file) = file.filter(|file| file.invitation.collector == new.collector) else {
             return (Edit::Leave, RenewalOutcome::NoInvitation);
         };
-        let mut all = file.collectors.iter_mut();
-        let Some(old) = all.find(|old| old.collector == new.collector) else {
-            return (Edit::Leave, RenewalOutcome::NoInvitation);
-        };
-        *old = new;
+        file.invitation = new;
         (file.to_edit(), RenewalOutcome::Until(until))
     });
     done.map_err(JoinFileError::Write)
@@ -260,19 +217,14 @@ fn standing(
         enrolment_addresses,
     } = token;
     StandingInvitation {
-        collector: enrolled.collector_id.clone(),
+        collector: enrolled.authority.collector.clone(),
         enrolment_addresses,
         token,
         nodelist: nodelist.to_vec(),
         made_unix_s: now.as_second(),
         not_after_unix_s: not_after.as_second(),
-        epoch: epoch_of(enrolled),
+        epoch: enrolled.authority.epoch,
     }
-}
-
-/// An observer has none.
-fn epoch_of(enrolled: &NodeEnrolment) -> Option<u64> {
-    enrolled.authority.as_ref().map(|authority| authority.epoch)
 }
 
 /// One node is enough to see to the file, and each leaves it to those with lower ids for a while: the number of them that are

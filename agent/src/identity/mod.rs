@@ -1,4 +1,4 @@
-//! Who this node is, and the collectors that it belongs to: its name and its cluster's, what is kept of each enrolment,
+//! Who this node is, and the collector that it belongs to: its name and its cluster's, its enrolment,
 //! how it gets a certificate, renews it, and gives it up.
 //!
 //! The key of a certificate is made here and never leaves the node. What a collector answers is looked at before

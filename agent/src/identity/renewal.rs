@@ -32,7 +32,6 @@ pub(crate) async fn renew(
         cluster: enrolled.cluster.clone(),
         cluster_name: enrolled.cluster_name.clone(),
         node: enrolled.node.clone(),
-        is_authority: enrolled.is_authority,
         authority: enrolled.authority.clone(),
     };
     let kept = enrolment_client::renew(channel, enrolled, about, shown, now).await?;

@@ -226,8 +226,6 @@ impl Enrolment for Shared {
                 collector: answers.collector.clone(),
                 epoch: 1,
             }),
-            is_authority: true,
-            collector: answers.collector.clone(),
         };
         (answers.spoil)(&mut answer);
         Ok(Response::new(answer))

@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use tonic::Status;
 
 use super::*;
-use crate::identity::testing::{CLUSTER, COLLECTOR, FakeCollector, masked, node};
+use crate::identity::testing::{CLUSTER, FakeCollector, masked, node};
 use crate::leave;
 
 #[derive(Debug, clap::Parser)]
@@ -64,9 +64,9 @@ impl Cluster {
         said_of(leave::leave(&args))
     }
 
-    fn enrolled(&self, name: &str) -> Vec<NodeEnrolment> {
+    fn enrolled(&self, name: &str) -> Option<NodeEnrolment> {
         let state_dir = Path::new(&self.root(name)).join("var/lib/quorate/agent");
-        NodeEnrolment::all(&state_dir).unwrap()
+        NodeEnrolment::load(&state_dir).unwrap()
     }
 
     fn join_file(&self) -> std::path::PathBuf {
@@ -98,10 +98,9 @@ fn one_node_joins_by_hand_and_the_others_by_what_it_left_for_them() {
         assert_eq!(masked(&said), enrolled.replace("pve-01", name));
         assert_eq!(said.lines().count(), 1);
         assert_eq!(cluster.found(name).unwrap(), "");
-        let all = cluster.enrolled(name);
-        assert_eq!(all.len(), 1);
-        assert_eq!(all[0].cluster.as_str(), CLUSTER);
-        assert_eq!(all[0].node.as_str(), name);
+        let stored = cluster.enrolled(name).unwrap();
+        assert_eq!(stored.cluster.as_str(), CLUSTER);
+        assert_eq!(stored.node.as_str(), name);
     }
     assert_eq!(cluster.found("pve-01").unwrap(), "");
     let names = |asked: &crate::identity::testing::Asked| {
@@ -127,9 +126,9 @@ fn the_token_can_come_from_a_file() {
     expect!["cannot read the token in FILE: No such file or directory (os error 2)"]
         .assert_eq(&why.replace(place, "FILE"));
     fs::write(&file, format!("{}\n", collector.token().to_text())).unwrap();
-    assert_eq!(cluster.enrolled("pve-01"), []);
+    assert_eq!(cluster.enrolled("pve-01"), None);
     cluster.join("pve-01", &by_file).unwrap();
-    assert_eq!(cluster.enrolled("pve-01").len(), 1);
+    assert!(cluster.enrolled("pve-01").is_some());
     assert_eq!(first_line(&b" T \nmore"[..]).unwrap(), "T");
 }
 
@@ -140,18 +139,17 @@ fn leaving_is_said_and_an_invitation_that_stands_takes_the_node_back() {
     let token = collector.token().to_text();
     let by_hand = [&collector.address(), "--token", &token, "--cluster"];
     cluster.join("pve-01", &by_hand).unwrap();
-    assert!(cluster.leave("pve-01", &["ffff"]).is_err());
-    let said = cluster.leave("pve-01", &[&COLLECTOR[..6]]).unwrap();
+    let said = cluster.leave("pve-01", &[]).unwrap();
     let left = masked(&said);
     expect![[r#"
         pve-01 left the collector at ADDRESS. If the agent runs, restart it: `systemctl restart quorate-agent`. The certificate stays valid until DATE TIME; to revoke it: `quorate-collector node revoke pve-01`.
         This node will join again, because /etc/pve still has the invitation. To prevent that, run `quorate-agent leave --cluster` or `systemctl disable --now quorate-agent-join.timer`."#]].assert_eq(&left);
-    assert_eq!(cluster.enrolled("pve-01"), []);
+    assert_eq!(cluster.enrolled("pve-01"), None);
     assert!(!cluster.found("pve-01").unwrap().is_empty());
     let said = cluster.leave("pve-01", &["--cluster"]).unwrap();
     expect!["The invitation is removed. Nodes that joined stay enrolled. A copy of its token works until it expires; to stop that, run `quorate-collector token revoke`."].assert_eq(&said);
     assert!(!cluster.join_file().exists());
-    assert_eq!(cluster.enrolled("pve-01").len(), 1, "it stays enrolled");
+    assert!(cluster.enrolled("pve-01").is_some(), "it stays enrolled");
     let said = cluster.leave("pve-01", &[]).unwrap();
     assert_eq!(masked(&said), left.lines().next().unwrap());
     assert_eq!(cluster.found("pve-01").unwrap(), "");
@@ -180,7 +178,7 @@ fn an_invitation_that_is_no_good_is_an_error_and_enrols_nobody() {
     fs::write(cluster.join_file(), "{").unwrap();
     let why = cluster.found("pve-02").unwrap_err();
     expect!["the join file /etc/pve/priv/quorate/join.json is damaged; recreate it with `quorate-agent join ... --cluster`: EOF while parsing an object at line 1 column 1"].assert_eq(&why);
-    assert_eq!(cluster.enrolled("pve-02"), []);
+    assert_eq!(cluster.enrolled("pve-02"), None);
 }
 
 #[test]
@@ -195,7 +193,7 @@ fn an_invitation_of_another_cluster_is_refused() {
     fs::write(cluster.join_file(), text.replace(CLUSTER, other)).unwrap();
     let why = cluster.found("pve-02").unwrap_err();
     assert!(why.contains(CLUSTER), "{why}");
-    assert_eq!(cluster.enrolled("pve-02"), []);
+    assert_eq!(cluster.enrolled("pve-02"), None);
 }
 
 #[test]

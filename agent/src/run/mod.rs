@@ -41,7 +41,7 @@ use crate::runtime::runtime;
 use crate::source;
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{Spool, SpoolError};
-use crate::uplink::{self, Uplinks};
+use crate::uplink::{self, Uplink};
 use change_writer::ChangeWriter;
 use guard::RebootGuard;
 use hub::HubEvent;
@@ -118,7 +118,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
             limits: own.limits.clone(),
             looks: looks.clone(),
         })?;
-        let uplinks = Uplinks::begin(uplink::UplinkOptions {
+        let uplink = Uplink::begin(uplink::UplinkOptions {
             state_dir: config.state_dir.clone(),
             root: PathBuf::from("/"),
             timeouts: timeouts.clone(),
@@ -129,7 +129,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
         let asked = SocketAnswerer {
             waiting: questions,
             timeouts,
-            uplinks,
+            uplink,
             guard: own.guard.clone(),
         };
         let guard = own.guard.clone();
@@ -161,7 +161,7 @@ async fn attend(
         tokio::select! {
             news = sources.next() => {
                 let Some(mut news) = news else { break };
-                own.complete(&mut news, &questions.uplinks);
+                own.complete(&mut news);
                 own.publish(news, &mut hub, transitions.as_mut());
                 if !is_ready && hub.missing().next().is_none() {
                     is_ready = true;
@@ -171,11 +171,11 @@ async fn attend(
             }
             Some(heard) = of_logind.recv() => {
                 if let Some(urgent) = own.shutdown.take(heard, hub.report()) {
-                    own.tell_at_once(urgent, &mut hub, transitions.as_mut(), &questions.uplinks);
+                    own.tell_at_once(urgent, &mut hub, transitions.as_mut(), &questions.uplink);
                 }
             }
             Some(asked) = questions.waiting.recv() => questions.answer(asked, hub.report()),
-            () = supervised.is_due() => supervised.goes_on(&hub, &questions.uplinks),
+            () = supervised.is_due() => supervised.goes_on(&hub, &questions.uplink),
             _ = end.recv() => break,
             _ = interrupt.recv() => break,
         }
@@ -191,7 +191,7 @@ async fn attend(
 struct SocketAnswerer {
     waiting: mpsc::Receiver<SocketRequest>,
     timeouts: Timeouts,
-    uplinks: Uplinks,
+    uplink: Uplink,
     guard: RebootGuard,
 }
 
@@ -212,14 +212,14 @@ impl AgentStatus {
         urgent: UrgentEvent,
         hub: &mut Hub,
         mut transitions: Option<&mut ChangeWriter>,
-        uplinks: &Uplinks,
+        uplink: &Uplink,
     ) {
         self.publish(urgent.news, hub, transitions.as_deref_mut());
         let Some(told) = urgent.told else {
             return;
         };
         let written = transitions.map(|transitions| transitions.written());
-        let handed_over = uplinks.handed_over();
+        let handed_over = uplink.handed_over();
         tokio::spawn(async move {
             if let Some(written) = written {
                 // Without an answer there is nothing to wait for.
@@ -230,7 +230,7 @@ impl AgentStatus {
         });
     }
 
-    /// Hands a piece of news to the hub, what changed by it to the spool, and the family to the collectors.
+    /// Hands a piece of news to the hub, what changed by it to the spool, and the family to the collector.
     fn publish(&self, news: HubEvent, hub: &mut Hub, mut transitions: Option<&mut ChangeWriter>) {
         let read = match &news {
             HubEvent::Fact {
@@ -264,7 +264,7 @@ impl AgentStatus {
     }
 
     /// While the spool is being written its state is not known.
-    fn complete(&self, news: &mut HubEvent, uplinks: &Uplinks) {
+    fn complete(&self, news: &mut HubEvent) {
         let HubEvent::Fact { fact, .. } = news else {
             return;
         };
@@ -273,7 +273,6 @@ impl AgentStatus {
             return;
         };
         value.limits_hit = self.limits.all();
-        value.collector_lost_s = uplinks.collector_lost().map(|lost| lost.as_secs());
         match &self.spool {
             Ok(spool) => value.spool = spool.try_lock().ok().map(|spool| spool.state()),
             Err(why) => value.blind_spots.push(why.clone()),
@@ -305,8 +304,8 @@ impl SocketAnswerer {
             SocketQuestion::Report => {
                 let _ = answer.send(json_of(report));
             }
-            SocketQuestion::Uplinks => {
-                let _ = answer.send(self.uplinks.to_json());
+            SocketQuestion::Uplink => {
+                let _ = answer.send(self.uplink.to_json());
             }
             SocketQuestion::GuardReboot => {
                 let _ = answer.send(self.guard.to_json());

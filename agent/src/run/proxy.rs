@@ -1,52 +1,47 @@
-//! What root on this node says to a collector, passed on with the node's certificate. Nothing of it is read here: it is
+//! What root on this node says to the collector, passed on with the node's certificate. Nothing of it is read here: it is
 //! plain HTTP/2, and the collector decides what root of a node may ask (its table of roles).
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use facts::text::error_chain;
 use proto::dial::connect;
+use rustls::ClientConfig;
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::UnixStream;
 use tokio::task::spawn_blocking;
 
 use crate::identity::enrolled::NodeEnrolment;
 
-/// The first of them that lets itself be reached is spoken to, who decides for the cluster before all others.
+/// Connects root to the first address of the collector that answers.
 pub(super) async fn pass_on(mut root: UnixStream, state_dir: PathBuf) -> io::Result<()> {
-    let mut failed = Vec::new();
-    for enrolled in enrolments(state_dir).await? {
-        let tls = match enrolled.tls() {
-            Ok(tls) => tls,
-            Err(error) => {
-                failed.push(error_chain(&error));
-                continue;
-            }
-        };
-        for address in &enrolled.addresses {
-            match connect(address, tls.clone()).await {
-                Ok(mut collector) => {
-                    let told = serde_json::json!({ "connected_to": address });
-                    root.write_all(format!("{told}\n").as_bytes()).await?;
-                    copy_bidirectional(&mut root, &mut collector).await?;
-                    return Ok(());
+    let failed = match spawn_blocking(move || collector(&state_dir)).await? {
+        Ok((addresses, tls)) => {
+            let mut failed = Vec::new();
+            for address in &addresses {
+                match connect(address, tls.clone()).await {
+                    Ok(mut collector) => {
+                        let answer = serde_json::json!({ "connected_to": address });
+                        root.write_all(format!("{answer}\n").as_bytes()).await?;
+                        copy_bidirectional(&mut root, &mut collector).await?;
+                        return Ok(());
+                    }
+                    Err(error) => failed.push(format!("no connection to {address}: {error}")),
                 }
-                Err(error) => failed.push(format!("no connection to {address}: {error}")),
             }
+            failed.join("; ")
         }
-    }
-    if failed.is_empty() {
-        failed.push("this node is not enrolled: run `quorate-agent join`".to_owned());
-    }
-    let told = super::socket::error(&failed.join("; "));
-    root.write_all(format!("{told}\n").as_bytes()).await
+        Err(why) => why,
+    };
+    let answer = super::socket::error(&failed);
+    root.write_all(format!("{answer}\n").as_bytes()).await
 }
 
-/// Read anew at each asking, so that nothing that changed is missed.
-async fn enrolments(state_dir: PathBuf) -> io::Result<Vec<NodeEnrolment>> {
-    let each = spawn_blocking(move || NodeEnrolment::each(&state_dir)).await;
-    let each = each.map_err(io::Error::other)?.map_err(io::Error::other)?;
-    let mut usable: Vec<NodeEnrolment> = each.into_iter().filter_map(|(_, one)| one.ok()).collect();
-    usable.sort_by_key(|enrolled| !enrolled.is_authority);
-    Ok(usable)
+/// The collector's addresses and this node's credentials, read again for each request.
+fn collector(state_dir: &Path) -> Result<(Vec<String>, Arc<ClientConfig>), String> {
+    let enrolled = NodeEnrolment::load(state_dir).map_err(|error| error_chain(&error))?;
+    let enrolled = enrolled.ok_or("this node is not enrolled: run `quorate-agent join`")?;
+    let tls = enrolled.tls().map_err(|error| error_chain(&error))?;
+    Ok((enrolled.addresses, tls))
 }

@@ -1,4 +1,4 @@
-//! That the node is about to go down, from logind to the hub, the spool and the collectors: while there is still a
+//! That the node is about to go down, from logind to the hub, the spool and the collector: while there is still a
 //! network, and before the agent itself is ended.
 
 use facts::power::{AnnouncedShutdown, Power};

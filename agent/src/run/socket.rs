@@ -4,7 +4,7 @@
 //! report            everything it knows now, as `snapshot --json`
 //! pvecm status      what `pvecm status` says, run now
 //! guard-reboot      whether a reboot is blocked, and why (`quorate-agent guard-reboot`)
-//! uplinks           how the link to each collector stands
+//! uplink            the state of the connection to the collector
 //! collector         from then on it is a line to the collector itself
 //! ```
 //!
@@ -28,7 +28,8 @@ use crate::guard_reboot::QUESTION;
 
 /// How many may ask at the same time; more wait.
 const AT_ONCE: usize = 32;
-const WHAT_MAY_BE_ASKED: &str = "unknown request; known are `report`, `pvecm status`, `uplinks`, `guard-reboot` and `collector`";
+const WHAT_MAY_BE_ASKED: &str =
+    "unknown request; known are `report`, `pvecm status`, `uplink`, `guard-reboot` and `collector`";
 const COLLECTOR: &str = "collector";
 const MAX_QUESTION_BYTES: u64 = 256;
 /// Until the question has come, and until the answer is taken.
@@ -55,7 +56,7 @@ pub(crate) enum SocketError {
 pub(crate) enum SocketQuestion {
     Report,
     PvecmStatus,
-    Uplinks,
+    Uplink,
     GuardReboot,
 }
 
@@ -64,7 +65,7 @@ impl SocketQuestion {
         match line.trim() {
             "report" => Some(Self::Report),
             "pvecm status" => Some(Self::PvecmStatus),
-            "uplinks" => Some(Self::Uplinks),
+            "uplink" => Some(Self::Uplink),
             QUESTION => Some(Self::GuardReboot),
             _ => None,
         }
@@ -228,7 +229,7 @@ mod tests {
         });
         assert_eq!(ask(&path, "report\n").await, "Report\n");
         assert_eq!(ask(&path, "pvecm status\n").await, "PvecmStatus\n");
-        assert_eq!(ask(&path, "uplinks\n").await, "Uplinks\n");
+        assert_eq!(ask(&path, "uplink\n").await, "Uplink\n");
         assert!(ask(&path, "reboot\n").await.starts_with("{\"error\""));
         let nobody = ask(&path, "collector\n").await;
         expect![[r#"{"error":"this node is not enrolled: run `quorate-agent join`"}"#]]

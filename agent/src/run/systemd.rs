@@ -11,7 +11,7 @@ use settings::systemd::Systemd;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::hub::Hub;
-use crate::uplink::Uplinks;
+use crate::uplink::{Uplink, UplinkState};
 
 /// How often it is said how the agent is, where systemd does not wait for signs of life.
 const PACE: Duration = Duration::from_secs(10);
@@ -52,9 +52,9 @@ impl SystemdNotifier {
         }
     }
 
-    pub(super) fn goes_on(&mut self, hub: &Hub, uplinks: &Uplinks) {
+    pub(super) fn goes_on(&mut self, hub: &Hub, uplink: &Uplink) {
         self.systemd.alive();
-        let now = sentence(&hub.missing().collect::<Vec<_>>(), uplinks.connected());
+        let now = sentence(&hub.missing().collect::<Vec<_>>(), uplink.state());
         if now != self.said {
             self.systemd.status(&now);
             self.said = now;
@@ -66,8 +66,7 @@ impl SystemdNotifier {
     }
 }
 
-/// `collectors`: how many are connected, of how many.
-fn sentence(missing: &[Family], collectors: (usize, usize)) -> String {
+fn sentence(missing: &[Family], state: UplinkState) -> String {
     let reads = match missing {
         [] => "Watching this node".to_owned(),
         missing => {
@@ -75,13 +74,10 @@ fn sentence(missing: &[Family], collectors: (usize, usize)) -> String {
             format!("Waiting for the first reading of {}", names.join(", "))
         }
     };
-    match collectors {
-        (_, 0) => format!("{reads}; not enrolled with any collector"),
-        (connected, 1) => {
-            let is = if connected == 1 { "is" } else { "is not" };
-            format!("{reads}; its collector {is} connected")
-        }
-        (connected, all) => format!("{reads}; {connected} of {all} collectors are connected"),
+    match state {
+        UplinkState::NotEnrolled => format!("{reads}; not enrolled with any collector"),
+        UplinkState::Disconnected => format!("{reads}; its collector is not connected"),
+        UplinkState::Connected => format!("{reads}; its collector is connected"),
     }
 }
 
@@ -92,18 +88,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sentence_names_what_is_missing_and_how_many_collectors_hear() {
+    fn status_names_missing_families_and_the_connection() {
         let said = [
-            sentence(&[], (0, 0)),
-            sentence(&[], (1, 1)),
-            sentence(&[], (0, 1)),
-            sentence(&[Family::Bonds, Family::Ceph], (1, 2)),
+            sentence(&[], UplinkState::NotEnrolled),
+            sentence(&[], UplinkState::Connected),
+            sentence(&[], UplinkState::Disconnected),
+            sentence(&[Family::Bonds, Family::Ceph], UplinkState::Connected),
         ];
         expect![[r#"
             Watching this node; not enrolled with any collector
             Watching this node; its collector is connected
             Watching this node; its collector is not connected
-            Waiting for the first reading of bonds, ceph; 1 of 2 collectors are connected"#]]
+            Waiting for the first reading of bonds, ceph; its collector is connected"#]]
         .assert_eq(&said.join("\n"));
     }
 }

@@ -14,7 +14,7 @@ use super::{Segment, SpoolItem};
 const MAX_HANDED_OUT_BYTES: usize = 1 << 20;
 /// How much is read at once: more than the longest record.
 const PIECE_BYTES: u64 = 128 << 10;
-/// How many ends of readings are kept: more than there are collectors that catch up at a time.
+/// How many ends of readings are kept: a reading is repeated after a lost acknowledgement.
 const MAX_PLACES: usize = 8;
 
 /// The place of a record in its segment.

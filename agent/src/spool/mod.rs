@@ -1,4 +1,4 @@
-//! What the agent keeps on disk until a collector has it: numbered records in a few files of bounded size.
+//! What the agent keeps on disk until the collector has it: numbered records in a few files of bounded size.
 //!
 //! A record of the journal holds the place in the journal behind it, in the same write. The place where the journal
 //! is to be read on is therefore that of the last intact record, and every line is in the spool exactly once, whenever
@@ -8,7 +8,7 @@
 
 mod batch;
 mod directory;
-mod readers;
+mod position;
 mod record;
 mod segment;
 #[cfg(test)]
@@ -27,7 +27,7 @@ use tokio::sync::watch;
 
 use batch::{RecordBatch, RecordPlace, RecordPlaces};
 use directory::SpoolDirectory;
-use readers::Readers;
+use position::AckPosition;
 pub(crate) use record::{JournalGap, MAX_CURSOR_BYTES};
 use record::{MAX_JSON_BYTES, encode, encoded_bytes};
 pub use record::{NewRecord, Record, RecordKind};
@@ -84,9 +84,7 @@ pub struct Spool {
     id: [u8; 16],
     next: u64,
     cursor: Option<String>,
-    /// All readers have everything up to this number.
-    acknowledged: u64,
-    readers: Readers,
+    position: AckPosition,
     places: RecordPlaces,
     /// Tells the number of the next record whenever there are new ones.
     grown: watch::Sender<u64>,
@@ -153,8 +151,7 @@ impl Spool {
                 .scan
                 .as_ref()
                 .map_or(header.cursor, |scan| scan.cursor.clone()),
-            acknowledged: 0,
-            readers: Readers::new(dir, &header.id),
+            position: AckPosition::load(dir, &header.id),
             places: RecordPlaces::default(),
             grown: watch::Sender::new(next),
             needs_cut: false,
@@ -290,7 +287,7 @@ impl Spool {
                 .segments
                 .get(index + 1)
                 .map_or(self.next, |next| next.first);
-            lost += behind.saturating_sub(segment.first.max(self.acknowledged + 1));
+            lost += behind.saturating_sub(segment.first.max(self.acknowledged() + 1));
             bytes = bytes.saturating_sub(segment.bytes);
             (goes, oldest) = (index + 1, behind);
         }
@@ -348,40 +345,21 @@ impl Spool {
         self.grown.subscribe()
     }
 
-    /// The records are for these readers, and nobody else; each is known by a name that can be a file's. Without any,
-    /// all is kept until the spool is full.
-    pub fn read_by(&mut self, names: &[String]) -> Result<(), SpoolError> {
-        self.readers.set(names);
-        self.free_acknowledged()
+    /// The number up to which the collector has all records.
+    pub fn acknowledged(&self) -> u64 {
+        self.position.up_to().min(self.next.saturating_sub(1))
     }
 
-    /// Up to which number this reader has everything, as far as it is remembered.
-    pub fn acknowledged_by(&self, reader: &str) -> u64 {
-        self.readers.has(reader)
-    }
-
-    /// The reader has all up to this number. Whole segments that all readers have are freed; the last one stays, and
-    /// with it the place in the journal.
-    pub fn acknowledge(
-        &mut self,
-        reader: &str,
-        up_to: u64,
-        now: Instant,
-    ) -> Result<(), SpoolError> {
+    /// Notes that the collector has all records up to this number, and frees their segments. The
+    /// last segment stays, and with it the journal cursor.
+    pub fn acknowledge(&mut self, up_to: u64, now: Instant) -> Result<(), SpoolError> {
         let last = self.next.saturating_sub(1);
-        let remembered = self.readers.advance(reader, up_to.min(last), now);
-        self.free_acknowledged()?;
-        remembered.map_err(|source| self.not_writable(source))
-    }
-
-    fn free_acknowledged(&mut self) -> Result<(), SpoolError> {
-        let last = self.next.saturating_sub(1);
-        self.acknowledged = self.readers.all_have().unwrap_or(0).min(last);
-        while self.segments.len() > 1 && self.second() <= self.acknowledged + 1 {
+        let saved = self.position.advance(up_to.min(last), now);
+        while self.segments.len() > 1 && self.second() <= self.acknowledged() + 1 {
             self.remove_oldest()
                 .map_err(|source| self.not_writable(source))?;
         }
-        Ok(())
+        saved.map_err(|source| self.not_writable(source))
     }
 
     fn not_writable(&self, source: io::Error) -> SpoolError {
@@ -446,7 +424,8 @@ impl Spool {
 
 impl Drop for Spool {
     fn drop(&mut self) {
-        self.readers.write();
+        // After an older number, records are only sent again.
+        let _ = self.position.write();
     }
 }
 

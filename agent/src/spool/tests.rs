@@ -263,14 +263,13 @@ fn what_is_acknowledged_is_freed_and_the_place_in_the_journal_stays() {
     spool.append(&lines(1..=1500)).unwrap();
     let before = spool.bytes();
     let now = Instant::now();
-    spool.read_by(&["c".to_owned()]).unwrap();
-    spool.acknowledge("c", 750, now).unwrap();
+    spool.acknowledge(750, now).unwrap();
     assert!(spool.bytes() < before);
     assert!(spool.state().first.unwrap() <= 751);
     assert_eq!(spool.read_from(751, 1).unwrap().len(), 1);
-    spool.acknowledge("c", u64::MAX, now).unwrap();
+    spool.acknowledge(u64::MAX, now).unwrap();
     spool.begin_segment().unwrap();
-    spool.acknowledge("c", 1500, now).unwrap();
+    spool.acknowledge(1500, now).unwrap();
     assert_eq!((spool.state().first, spool.segments.len()), (None, 1));
     drop(spool);
     let mut spool = open(dir.path());
@@ -360,30 +359,18 @@ mod as_root {
 }
 
 #[test]
-fn a_segment_is_freed_when_the_slowest_reader_has_it_and_each_place_is_remembered() {
+fn acknowledged_position_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let names = ["a".to_owned(), "b".to_owned()];
     let mut spool = open(dir.path());
     spool.append(&lines(1..=1000)).unwrap();
-    spool.read_by(&names).unwrap();
     let now = Instant::now();
-    spool.acknowledge("a", 1000, now).unwrap();
-    assert_eq!(spool.first_number(), 1, "b has nothing yet");
-    spool.acknowledge("b", 500, now).unwrap();
+    spool.acknowledge(500, now).unwrap();
     let first = spool.first_number();
     assert!(first > 1 && first <= 501, "{first}");
-    // The file is not written at every word, but at the end.
-    spool.acknowledge("b", 600, now).unwrap();
+    // Too soon for another write; it is saved on drop.
+    spool.acknowledge(600, now).unwrap();
     drop(spool);
-    let mut spool = open(dir.path());
-    spool.read_by(&names).unwrap();
-    assert_eq!(spool.acknowledged_by("a"), 1000);
-    assert_eq!(spool.acknowledged_by("b"), 600);
-    // Who left does not hold anything up any more.
-    spool.read_by(&names[..1]).unwrap();
-    assert!(spool.first_number() > 800);
-    spool.read_by(&names).unwrap();
-    assert_eq!(spool.acknowledged_by("b"), 0);
+    assert_eq!(open(dir.path()).acknowledged(), 600);
 }
 
 /// What this thread has read from files so far.

@@ -1,9 +1,8 @@
-//! What the links to all collectors share: the board, the spool, who the agent is, and how each link stands.
+//! State that the uplink's tasks share: the latest facts, the spool, and the connection's status.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use facts::text::error_chain;
 use jiff::Timestamp;
@@ -23,22 +22,19 @@ use crate::latest_facts::LatestFacts;
 use crate::probe::Prober;
 use crate::spool::{SpoolError, SpoolItem};
 
-/// The state of one link, for whoever asks the agent's socket.
+/// The state of the connection, as the agent's socket shows it.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct UplinkStatus {
+    /// Also true if the enrolment cannot be read.
+    pub(crate) is_enrolled: bool,
     /// The address that answers; `null`: not connected.
     pub(crate) connected_to: Option<String>,
     pub(crate) since: Option<Timestamp>,
-    /// Whether it decides for the cluster; `null`: it has not said so yet.
-    pub(crate) is_authority: Option<bool>,
     pub(crate) last_error: Option<String>,
     pub(crate) last_error_at: Option<Timestamp>,
     /// The collector has all events up to this number on its disk.
     pub(crate) acknowledged: u64,
     pub(crate) events_dropped: u64,
-    /// When it was not reached any more.
-    #[serde(skip)]
-    lost: Option<Instant>,
     /// It does not accept this node's certificate.
     #[serde(skip)]
     is_refused: bool,
@@ -54,10 +50,10 @@ pub(super) struct UplinkContext {
     /// Nothing where nothing can be kept.
     pub(super) spool: Option<SharedSpool>,
     pub(super) prober: Prober,
-    /// An enrolment may have changed: its files are to be looked at now.
+    /// The enrolment may have changed: its files are to be looked at now.
     pub(super) look_again: Arc<Notify>,
-    pub(super) standings: Arc<Mutex<BTreeMap<String, UplinkStatus>>>,
-    /// Tells whenever a collector was handed something, or is not connected any more.
+    pub(super) status: Arc<Mutex<UplinkStatus>>,
+    /// Tells whenever the collector was handed something, or is not connected any more.
     handed: watch::Sender<()>,
     root: PathBuf,
     timeouts: Timeouts,
@@ -81,7 +77,7 @@ impl UplinkContext {
             latest_facts,
             spool,
             look_again: Arc::default(),
-            standings: Arc::default(),
+            status: Arc::default(),
             handed: watch::Sender::new(()),
             root,
             timeouts,
@@ -111,7 +107,7 @@ impl UplinkContext {
             spool_id: self.instance.to_vec(),
             spool_first: 1,
             spool_next: 1,
-            authority: enrolled.told.clone().map(v1::Authority::from),
+            authority: Some(enrolled.authority.clone().into()),
             instance: self.instance.to_vec(),
             trust: enrolled.trust(),
         };
@@ -159,125 +155,78 @@ impl UplinkContext {
         })
     }
 
-    /// The collector has all up to this number: what nobody needs any more is freed.
-    pub(super) fn acknowledge(&self, collector: String, up_to: u64) {
-        self.change(&collector, |standing| standing.acknowledged = up_to);
+    /// The collector has all events up to this number: the spool can free them.
+    pub(super) fn acknowledge(&self, up_to: u64) {
+        locked(&self.status).acknowledged = up_to;
         let (Some(spool), shared) = (self.spool.clone(), self.clone()) else {
             return;
         };
         spawn_blocking(move || {
-            let freed = locked(&spool).acknowledge(&collector, up_to, Instant::now());
-            shared.note_failure(&collector, freed.err());
+            let freed = locked(&spool).acknowledge(up_to, Instant::now());
+            shared.note_failure(freed.err());
         });
     }
 
-    pub(super) fn note_welcome(&self, collector: &str, address: &str, dropped: v1::Dropped) {
-        self.note_dropped(collector, dropped);
-        self.change(collector, |standing| {
-            standing.connected_to = Some(address.to_owned());
-            standing.since = Some(Timestamp::now());
-            standing.handed = 0;
-            standing.lost = None;
-            standing.is_refused = false;
-        });
+    pub(super) fn note_welcome(&self, address: &str, dropped: v1::Dropped) {
+        let mut status = locked(&self.status);
+        status.events_dropped = dropped.events;
+        status.connected_to = Some(address.to_owned());
+        status.since = Some(Timestamp::now());
+        status.handed = 0;
+        status.is_refused = false;
     }
 
-    /// A link begins; `is_authority` is what the collector said last.
-    pub(super) fn note_begin(&self, collector: &str, is_authority: bool) {
-        self.change(collector, |standing| {
-            standing.is_authority.get_or_insert(is_authority);
-            standing.lost.get_or_insert_with(Instant::now);
-        });
+    pub(super) fn note_refused(&self) {
+        locked(&self.status).is_refused = true;
     }
 
-    /// For how long the collector that decides was not reached.
-    pub(super) fn collector_lost(&self) -> Option<Duration> {
-        let standings = locked(&self.standings);
-        let mut deciding = standings
-            .values()
-            .filter(|standing| standing.is_authority == Some(true));
-        deciding.find_map(|standing| standing.lost.map(|lost| lost.elapsed()))
+    /// Whether the collector has refused the certificate since the last call.
+    pub(super) fn was_refused(&self) -> bool {
+        std::mem::take(&mut locked(&self.status).is_refused)
     }
 
-    pub(super) fn note_refused(&self, collector: &str) {
-        self.change(collector, |standing| standing.is_refused = true);
-    }
-
-    /// Since this was asked last.
-    pub(super) fn was_refused(&self, collector: &str) -> bool {
-        let mut standings = locked(&self.standings);
-        let standing = standings.get_mut(collector);
-        standing.is_some_and(|standing| std::mem::take(&mut standing.is_refused))
-    }
-
-    pub(super) fn note_handed(&self, collector: &str, count: u64) {
-        self.change(collector, |standing| standing.handed = count);
+    pub(super) fn note_handed(&self, count: u64) {
+        locked(&self.status).handed = count;
         self.handed.send_replace(());
     }
 
-    /// Waits until all that are connected have been handed what was posted up to this count.
+    /// Waits until the facts posted up to this count are sent, or the connection is gone.
     pub(super) async fn handed_over(&self, count: u64) {
         let mut handed = self.handed.subscribe();
-        let lacks =
-            |standing: &UplinkStatus| standing.connected_to.is_some() && standing.handed < count;
-        while locked(&self.standings).values().any(lacks) {
-            // It lives as long as this does.
+        let lacks = |status: &UplinkStatus| status.connected_to.is_some() && status.handed < count;
+        while lacks(&locked(&self.status)) {
+            // The sender lives as long as `self`.
             let _ = handed.changed().await;
         }
     }
 
-    /// A change is said; at first it is only noted.
-    pub(super) fn note_authority(&self, collector: &str, is_authority: bool) {
-        self.change(collector, |standing| {
-            let before = standing.is_authority.replace(is_authority);
-            if before.is_some_and(|before| before != is_authority) {
-                let now = if is_authority {
-                    "decides for the cluster"
-                } else {
-                    "does not decide for the cluster any more"
-                };
-                tracing::info!("collector {collector}: it {now}");
-            }
-        });
+    pub(super) fn note_dropped(&self, dropped: v1::Dropped) {
+        locked(&self.status).events_dropped = dropped.events;
     }
 
-    pub(super) fn note_dropped(&self, collector: &str, dropped: v1::Dropped) {
-        self.change(collector, |standing| {
-            standing.events_dropped = dropped.events;
-        });
-    }
-
-    pub(super) fn note_end(&self, collector: &str) {
-        self.change(collector, |standing| {
-            (standing.connected_to, standing.since) = (None, None);
-            standing.lost.get_or_insert_with(Instant::now);
-        });
+    pub(super) fn note_end(&self) {
+        {
+            let mut status = locked(&self.status);
+            (status.connected_to, status.since) = (None, None);
+        }
         self.handed.send_replace(());
     }
 
-    pub(super) fn note_failure<E: std::error::Error>(&self, collector: &str, why: Option<E>) {
+    pub(super) fn note_failure<E: std::error::Error>(&self, why: Option<E>) {
         if let Some(why) = why {
-            self.note(collector, &why);
+            self.note(&why);
         }
     }
 
-    /// An error is said once, and not again while it stays the same.
-    pub(super) fn note(&self, collector: &str, why: &dyn std::error::Error) {
+    /// Records an error, and logs it unless it repeats the previous one.
+    pub(super) fn note(&self, why: &dyn std::error::Error) {
         let why = error_chain(why);
-        self.change(collector, |standing| {
-            if standing.last_error.as_ref() != Some(&why) {
-                tracing::warn!("collector {collector}: {why}");
-            }
-            standing.last_error = Some(why);
-            standing.last_error_at = Some(Timestamp::now());
-        });
-    }
-
-    fn change(&self, collector: &str, change: impl FnOnce(&mut UplinkStatus)) {
-        // One that was left meanwhile has no standing.
-        if let Some(standing) = locked(&self.standings).get_mut(collector) {
-            change(standing);
+        let mut status = locked(&self.status);
+        if status.last_error.as_ref() != Some(&why) {
+            tracing::warn!("collector: {why}");
         }
+        status.last_error = Some(why);
+        status.last_error_at = Some(Timestamp::now());
     }
 
     pub(super) fn random(&self) -> u32 {
@@ -311,7 +260,7 @@ mod tests {
     use crate::source::pve_version::CounterChecks;
 
     #[tokio::test]
-    async fn what_was_posted_is_handed_over_once_all_who_are_connected_have_it() {
+    async fn hand_over_waits_only_while_connected() {
         let latest_facts = LatestFacts::default();
         let shared = UplinkContext::new(UplinkOptions {
             state_dir: PathBuf::new(),
@@ -321,13 +270,7 @@ mod tests {
             spool: None,
             looks: CounterChecks::default(),
         });
-        for collector in ["one", "other", "away"] {
-            let standing = UplinkStatus::default();
-            locked(&shared.standings).insert(collector.to_owned(), standing);
-        }
-        for collector in ["one", "other"] {
-            shared.note_welcome(collector, "c:7460", v1::Dropped::default());
-        }
+        shared.note_welcome("c:7460", v1::Dropped::default());
         latest_facts.post(ReadFact {
             fact: Arc::new(Fact::Power(Reading::Absent)),
             read_at_boottime_ms: 0,
@@ -337,10 +280,11 @@ mod tests {
             waiting.await.is_ok()
         };
         assert!(!is_done().await);
-        shared.note_handed("one", 1);
+        shared.note_handed(1);
+        assert!(is_done().await);
+        shared.note_welcome("c:7460", v1::Dropped::default());
         assert!(!is_done().await);
-        // Whoever is gone is not waited for.
-        shared.note_end("other");
+        shared.note_end();
         assert!(is_done().await);
     }
 }

@@ -1,4 +1,4 @@
-//! The link to one collector: dials, drives a [`Session`] over `Fleet.Stream` for as long as it lives, and tries again.
+//! The link to the collector: dials, drives a [`Session`] over `Fleet.Stream` for as long as it lives, and tries again.
 //! Messages wait nowhere: the transport takes one at a time, and the next is only made when it has room.
 
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use super::session::{Effect, ProtocolError, Session};
 use super::trust_updates::TrustUpdates;
 use super::who_decides;
 use crate::clock::ClockReading;
-use crate::identity::enrolled::{Authority, EnrolledError, NodeEnrolment};
+use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
 use crate::identity::enrolment_client::ExchangeError;
 use crate::identity::join_file::renew_join_file;
 use crate::identity::renewal::{Renewal, renew};
@@ -72,7 +72,7 @@ impl StreamEnd {
     }
 }
 
-/// One collector, until the task is ended.
+/// The connection to the collector, until the task is ended.
 pub(super) struct CollectorLink {
     pub(super) shared: UplinkContext,
     pub(super) enrolled: watch::Receiver<Arc<NodeEnrolment>>,
@@ -101,12 +101,12 @@ impl CollectorLink {
                     continue;
                 }
                 let is_change = matches!(ended, StreamEnd::Changed);
-                self.shared.note_end(&self.id());
+                self.shared.note_end();
                 if matches!(ended, StreamEnd::Dial(DialError::Refused { .. })) {
-                    self.shared.note_refused(&self.id());
+                    self.shared.note_refused();
                 }
                 if !is_change {
-                    self.shared.note(&self.id(), &ended);
+                    self.shared.note(&ended);
                 }
                 if is_change {
                     lived = Some(Duration::MAX);
@@ -127,10 +127,6 @@ impl CollectorLink {
                 _ = self.enrolled.changed() => {}
             }
         }
-    }
-
-    fn id(&self) -> String {
-        self.enrolled.borrow().collector_id.clone()
     }
 
     /// One stream, from dialling to its end; and when it was welcomed, if it was.
@@ -241,8 +237,7 @@ impl CollectorLink {
 
     fn handed(&self, open: &mut CollectorStream) {
         open.handed = open.seen;
-        self.shared
-            .note_handed(&open.enrolled.collector_id, open.handed);
+        self.shared.note_handed(open.handed);
     }
 
     /// Reads the spool, and renews the certificate and the join file, if it is time for it.
@@ -272,7 +267,7 @@ impl CollectorLink {
         }
     }
 
-    /// Every collector that the other nodes were invited to, also one that only looks on.
+    /// Renews the join file if that is due.
     fn invite(&self, open: &CollectorStream, background: &mut BackgroundTasks) {
         let Some((corosync, nodelist)) = background
             .invited
@@ -290,7 +285,7 @@ impl CollectorLink {
             let ca = ca.ok().and_then(Result::ok).flatten();
             let of = (&corosync, nodelist.as_slice());
             let renewed = renew_join_file(host, channel, &enrolled, of, ca, now).await;
-            shared.note_failure(&enrolled.collector_id, renewed.err());
+            shared.note_failure(renewed.err());
         });
     }
 
@@ -333,7 +328,7 @@ impl CollectorLink {
             }
             Err(error) => {
                 self.renewal.failed(&open.enrolled, Timestamp::now());
-                self.shared.note(&open.enrolled.collector_id, &error);
+                self.shared.note(&error);
             }
         }
     }
@@ -342,36 +337,29 @@ impl CollectorLink {
     fn effect(&self, open: &mut CollectorStream, effect: Effect, address: &str) {
         let enrolled = Arc::clone(&open.enrolled);
         let shared = self.shared.clone();
-        let id = enrolled.collector_id.clone();
         match effect {
             Effect::Welcomed(welcome) => {
                 open.welcomed = Some(Instant::now());
-                self.shared
-                    .note_welcome(&id, address, open.session.dropped());
+                self.shared.note_welcome(address, open.session.dropped());
                 if welcome.events_kept_up_to > 0 {
-                    self.shared
-                        .acknowledge(id.clone(), welcome.events_kept_up_to);
+                    self.shared.acknowledge(welcome.events_kept_up_to);
                 }
-                let is_authority = welcome.is_authority;
-                self.shared.note_authority(&id, is_authority);
-                let authority = welcome.authority.map(Authority::from);
                 let address = address.to_owned();
                 let store = move || {
                     match enrolled.store_addresses(welcome.addresses, address) {
                         Ok(true) => shared.look_again.notify_one(),
-                        stored => shared.note_failure(&id, stored.err()),
+                        stored => shared.note_failure(stored.err()),
                     }
-                    let stored = enrolled.store_authority(authority, is_authority);
-                    shared.note_failure(&id, stored.err());
+                    let epoch = welcome.authority.map_or(0, |authority| authority.epoch);
+                    let stored = enrolled.store_epoch(epoch);
+                    shared.note_failure(stored.err());
                 };
                 spawn_blocking(store);
             }
             Effect::Kept { up_to } => {
-                self.shared.note_dropped(&id, open.session.dropped());
-                self.shared.acknowledge(id, up_to);
+                self.shared.note_dropped(open.session.dropped());
+                self.shared.acknowledge(up_to);
             }
-            // Not kept: an agent that lies to the collector must not make all others write.
-            Effect::Authority { is_authority } => self.shared.note_authority(&id, is_authority),
             Effect::Trust(_) | Effect::Probe(_) => {}
         }
     }

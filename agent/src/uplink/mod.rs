@@ -1,5 +1,5 @@
-//! The way to the collectors: for each that the node is enrolled with, one stream that tells it everything and loses
-//! nothing. What is to be sent is decided in [`Session`], which touches nothing; the other files here drive it.
+//! The connection to the collector: one stream that reports everything and loses nothing.
+//! [`Session`] decides what to send and does no I/O; the other files here drive it.
 
 mod backoff;
 mod context;
@@ -17,7 +17,6 @@ mod trust_updates;
 mod who_decides;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use crate::host::Timeouts;
 use crate::journal::SharedSpool;
@@ -27,7 +26,7 @@ use crate::source::pve_version::CounterChecks;
 pub use crate::clock::ClockReading;
 pub use session::{Effect, MAX_PROBES, ProtocolError, Session};
 
-/// The parts of the agent that the links need.
+/// The parts of the agent that the uplink needs.
 #[derive(Debug)]
 pub(crate) struct UplinkOptions {
     pub(crate) state_dir: PathBuf,
@@ -40,14 +39,21 @@ pub(crate) struct UplinkOptions {
     pub(crate) spool: Option<SharedSpool>,
 }
 
-/// All links; they end with the runtime.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UplinkState {
+    NotEnrolled,
+    Disconnected,
+    Connected,
+}
+
+/// The uplink's tasks; they end with the runtime.
 #[derive(Debug)]
-pub(crate) struct Uplinks {
+pub(crate) struct Uplink {
     shared: context::UplinkContext,
 }
 
-impl Uplinks {
-    /// Begins a link to each collector that the node is enrolled with, now or later. Must be called within the runtime.
+impl Uplink {
+    /// Connects to the collector as soon as the node is enrolled. Must be called within the runtime.
     pub(crate) fn begin(opening: UplinkOptions) -> Self {
         let state_dir = opening.state_dir.clone();
         let shared = context::UplinkContext::new(opening);
@@ -60,31 +66,25 @@ impl Uplinks {
         Self { shared }
     }
 
-    /// Waits until every collector that is connected was handed all that was posted until now.
+    /// Waits until everything posted so far is sent, if the collector is connected.
     pub(crate) fn handed_over(&self) -> impl Future<Output = ()> + Send + use<> {
         let shared = self.shared.clone();
         let count = shared.latest_facts.since(u64::MAX).1;
         async move { shared.handed_over(count).await }
     }
 
-    /// For how long the collector that decides for the cluster was not reached.
-    pub(crate) fn collector_lost(&self) -> Option<Duration> {
-        self.shared.collector_lost()
+    pub(crate) fn state(&self) -> UplinkState {
+        let status = context::locked(&self.shared.status);
+        match (status.is_enrolled, &status.connected_to) {
+            (false, _) => UplinkState::NotEnrolled,
+            (true, None) => UplinkState::Disconnected,
+            (true, Some(_)) => UplinkState::Connected,
+        }
     }
 
-    /// How many collectors are connected, of how many.
-    pub(crate) fn connected(&self) -> (usize, usize) {
-        let standings = context::locked(&self.shared.standings);
-        let connected = standings
-            .values()
-            .filter(|link| link.connected_to.is_some());
-        (connected.count(), standings.len())
-    }
-
-    /// How each link stands, by the collector's id, as JSON.
+    /// The connection's status as JSON.
     pub(crate) fn to_json(&self) -> String {
-        let standings = context::locked(&self.shared.standings);
-        serde_json::to_string(&*standings)
+        serde_json::to_string(&*context::locked(&self.shared.status))
             .unwrap_or_else(|error| serde_json::json!({"error": error.to_string()}).to_string())
     }
 }

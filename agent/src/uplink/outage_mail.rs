@@ -30,15 +30,9 @@ pub(super) async fn watch(shared: UplinkContext) {
     let (mut collector, mut is_told) = (None, false);
     loop {
         sleep(LOOK_EVERY).await;
-        let standings: Vec<Option<String>> = {
-            let standings = locked(&shared.standings);
-            standings
-                .values()
-                .map(|link| link.connected_to.clone())
-                .collect()
-        };
-        let connected = standings.iter().flatten().next().cloned();
-        if connected.is_some() || standings.is_empty() {
+        let status = locked(&shared.status).clone();
+        let connected = status.connected_to;
+        if connected.is_some() || !status.is_enrolled {
             if reached.elapsed() >= VOTES_AFTER {
                 let (host, corosync) = (shared.host(), corosync(&shared));
                 spawn_blocking(move || withdraw(&host, &corosync));

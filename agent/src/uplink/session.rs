@@ -65,8 +65,6 @@ pub enum Effect {
     Probe(v1::Probe),
     /// Whom to trust from now on; what is kept is told with [`Session::trust_kept`].
     Trust(v1::NewTrust),
-    /// Whether it decides for the cluster has changed.
-    Authority { is_authority: bool },
 }
 
 #[derive(Debug)]
@@ -211,9 +209,6 @@ impl Session {
             }
             Said::Probe(probe) => Ok(self.handle_probe(probe)),
             Said::NewTrust(new) => Ok(Some(Effect::Trust(new))),
-            Said::AuthorityChanged(changed) => Ok(Some(Effect::Authority {
-                is_authority: changed.is_authority,
-            })),
         }
     }
 

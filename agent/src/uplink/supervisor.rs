@@ -1,28 +1,26 @@
-//! Keeps one link for each enrolment of this node: those that appear while the agent runs are begun, those that go are
-//! ended, those that changed open a new stream.
+//! Follows the enrolment on disk: connects when it appears, reconnects when it changes, and
+//! disconnects when it is removed.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::sync::watch;
-use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
-use super::context::{UplinkContext, UplinkStatus, locked};
+use super::context::{UplinkContext, locked};
 use super::link::CollectorLink;
-use crate::identity::enrolled::{Found, NodeEnrolment};
+use crate::identity::enrolled::NodeEnrolment;
 use crate::identity::join_file::JoinFile;
 use crate::identity::membership::ClusterMembership;
 use crate::identity::renewal::Renewal;
 use crate::join::by_invitation;
 
-/// How often the directory of the enrolments is looked at.
+/// How often the enrolment is read.
 const EVERY: Duration = Duration::from_secs(10);
-/// How often it is looked whether a collector is to be joined anew.
+/// How often to check whether the node must join again.
 const RETURN_EVERY: Duration = Duration::from_secs(60);
 /// A person may have to say yes first.
 const AFTER_REFUSAL: Duration = Duration::from_secs(180);
@@ -34,33 +32,36 @@ pub(super) struct UplinkSupervisor {
 
 struct RunningUplink {
     enrolled: watch::Sender<Arc<NodeEnrolment>>,
-    task: AbortHandle,
+    /// Dropping it ends the link.
+    _task: JoinSet<()>,
 }
 
 impl UplinkSupervisor {
     pub(super) async fn mind(self) {
-        let (mut links, mut uplink) = (JoinSet::new(), BTreeMap::new());
-        let mut complaint = None;
+        if let Some(spool) = self.shared.spool.clone() {
+            let acknowledged = spawn_blocking(move || locked(&spool).acknowledged()).await;
+            locked(&self.shared.status).acknowledged = acknowledged.unwrap_or(0);
+        }
+        let mut running = None;
         let mut returning = JoinSet::new();
         let mut return_at = Instant::now();
         loop {
             let state_dir = self.state_dir.clone();
-            match spawn_blocking(move || NodeEnrolment::each(&state_dir)).await {
-                Ok(Ok(each)) => {
-                    complaint = None;
+            let loaded = spawn_blocking(move || NodeEnrolment::load(&state_dir)).await;
+            locked(&self.shared.status).is_enrolled = !matches!(loaded, Ok(Ok(None)));
+            match loaded {
+                Ok(Ok(Some(enrolled))) => {
                     if return_at <= Instant::now() && returning.is_empty() {
-                        self.come_back(&each, &mut returning);
+                        self.come_back(enrolled.clone(), &mut returning);
                     }
-                    self.take(each, &mut uplink, &mut links).await;
+                    self.follow(enrolled, &mut running);
                 }
-                // That they cannot be listed now is no reason to end the links.
-                Ok(Err(error)) => {
-                    let why = error_chain(&error);
-                    if complaint.as_ref() != Some(&why) {
-                        tracing::warn!("{}", why);
-                    }
-                    complaint = Some(why);
+                Ok(Ok(None)) => {
+                    running = None;
+                    self.shared.note_end();
                 }
+                // An open stream stays open while the files cannot be read.
+                Ok(Err(error)) => self.shared.note(&error),
                 Err(_) => {}
             }
             tokio::select! {
@@ -75,31 +76,24 @@ impl UplinkSupervisor {
         }
     }
 
-    /// A collector that does not let this node in any more is joined anew by the invitation: after months without power, after a restore
-    /// of the collector, or in another cluster. Hands out whether it was in vain.
-    fn come_back(&self, each: &[Found], returning: &mut JoinSet<bool>) {
-        let known = each.iter().filter_map(|(_, one)| one.as_ref().ok());
-        let known: Vec<NodeEnrolment> = known.cloned().collect();
+    /// Joins again with the invitation if the certificate is no longer valid: after months without
+    /// power, after a restore of the collector, or in another cluster. The task returns true on failure.
+    fn come_back(&self, known: NodeEnrolment, returning: &mut JoinSet<bool>) {
         let (state_dir, shared) = (self.state_dir.clone(), self.shared.clone());
         returning.spawn_blocking(move || {
             let host = shared.host();
             // What cannot be read now is looked at again.
             let file = JoinFile::read(&host).ok().flatten();
             let now = Timestamp::now();
-            let is_lost = |known: &&NodeEnrolment| {
-                let cluster = file.as_ref().map_or(&known.cluster, |file| &file.cluster);
-                shared.was_refused(&known.collector_id) || !known.is_good_in(cluster, now)
-            };
-            let lost = known.iter().filter(is_lost);
-            let lost: Vec<String> = lost.map(|known| known.collector_id.clone()).collect();
-            if lost.is_empty() {
+            let cluster = file.as_ref().map_or(&known.cluster, |file| &file.cluster);
+            if !shared.was_refused() && known.is_good_in(cluster, now) {
                 return false;
             }
             let say = |enrolled: &NodeEnrolment, _: &ClusterMembership| {
                 let name = &enrolled.cluster_name;
                 vec![format!("this node is enrolled in {name} again")]
             };
-            let lines = match by_invitation(&host, &state_dir, None, Some(&lost), say) {
+            let lines = match by_invitation(&host, &state_dir, None, true, say) {
                 Ok(lines) if !lines.is_empty() => lines,
                 Ok(_) => {
                     tracing::warn!(
@@ -121,79 +115,16 @@ impl UplinkSupervisor {
         });
     }
 
-    async fn take(
-        &self,
-        each: Vec<Found>,
-        uplink: &mut BTreeMap<String, RunningUplink>,
-        links: &mut JoinSet<()>,
-    ) {
-        let names: Vec<String> = each.iter().map(|(id, _)| id.clone()).collect();
-        let is_other = !locked(&self.shared.standings).keys().eq(names.iter());
-        uplink.retain(|id, link| {
-            let stays = names.contains(id);
-            if !stays {
-                link.task.abort();
-            }
-            stays
-        });
-        if is_other {
-            self.read_by(names).await;
-        }
-        for (id, enrolled) in each {
-            let enrolled = match enrolled {
-                Ok(enrolled) => enrolled,
-                // What is wrong with one is no reason to hold up the others; its link, if it has one, stays.
-                Err(error) => {
-                    self.shared.note(&id, &error);
-                    continue;
-                }
-            };
-            match uplink.get(&id) {
-                Some(link) => {
-                    link.enrolled.send_if_modified(|known| {
-                        let is_new = enrolled.needs_new_stream(known);
-                        *known = Arc::new(enrolled);
-                        is_new
-                    });
-                }
-                None => {
-                    self.shared.note_begin(&id, enrolled.is_authority);
-                    uplink.insert(id, self.begin(enrolled, links));
-                }
-            }
-        }
-        while links.try_join_next().is_some() {}
-    }
-
-    /// The spool keeps what any of these has not got yet.
-    async fn read_by(&self, names: Vec<String>) {
-        let Some(spool) = self.shared.spool.clone() else {
-            let mut standings = locked(&self.shared.standings);
-            *standings = names
-                .into_iter()
-                .map(|id| (id, UplinkStatus::default()))
-                .collect();
+    /// Starts the link, or hands it the current enrolment.
+    fn follow(&self, enrolled: NodeEnrolment, running: &mut Option<RunningUplink>) {
+        if let Some(link) = running {
+            link.enrolled.send_if_modified(|known| {
+                let is_new = enrolled.needs_new_stream(known);
+                *known = Arc::new(enrolled);
+                is_new
+            });
             return;
-        };
-        let shared = self.shared.clone();
-        let told = spawn_blocking(move || {
-            let mut spool = locked(&spool);
-            let told = spool.read_by(&names);
-            let mut standings = locked(&shared.standings);
-            standings.retain(|id, _| names.contains(id));
-            for id in names {
-                let acknowledged = spool.acknowledged_by(&id);
-                let standing = standings.entry(id).or_default();
-                standing.acknowledged = standing.acknowledged.max(acknowledged);
-            }
-            told
-        });
-        if let Ok(Err(error)) = told.await {
-            tracing::warn!("{}", error_chain(&error));
         }
-    }
-
-    fn begin(&self, enrolled: NodeEnrolment, links: &mut JoinSet<()>) -> RunningUplink {
         let (enrolled, receiver) = watch::channel(Arc::new(enrolled));
         let link = CollectorLink {
             shared: self.shared.clone(),
@@ -201,9 +132,11 @@ impl UplinkSupervisor {
             renewal: Renewal::default(),
             missed: 0,
         };
-        RunningUplink {
+        let mut task = JoinSet::new();
+        task.spawn(link.keep_up());
+        *running = Some(RunningUplink {
             enrolled,
-            task: links.spawn(link.keep_up()),
-        }
+            _task: task,
+        });
     }
 }

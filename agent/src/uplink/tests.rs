@@ -1,6 +1,5 @@
 //! Links over real TLS, against a collector made in the test.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,7 +26,7 @@ use crate::identity::enrolment_client::Invitation;
 use crate::identity::join::{JoinOutcome, join};
 use crate::identity::join_file::{self, JoinFile};
 use crate::identity::membership::{self, ClusterMembership};
-use crate::identity::testing::{Asked, COLLECTOR, FakeCollector, node, node_of};
+use crate::identity::testing::{Asked, FakeCollector, node, node_of};
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{MIN_MAX_BYTES, NewRecord, RecordKind, Spool};
 
@@ -77,8 +76,8 @@ impl Stage {
         }
     }
 
-    fn begin(&self) -> Uplinks {
-        Uplinks::begin(UplinkOptions {
+    fn begin(&self) -> Uplink {
+        Uplink::begin(UplinkOptions {
             state_dir: self.state_dir().to_owned(),
             root: self.root.path().to_owned(),
             timeouts: Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT),
@@ -128,7 +127,6 @@ impl Stage {
             heartbeat_ms: 200,
             events_kept_up_to: kept,
             authority: hello.authority,
-            is_authority: true,
             ..v1::Welcome::default()
         };
         stream.say(Said::Welcome(welcome)).await;
@@ -183,10 +181,12 @@ impl Stream {
     }
 }
 
-fn acknowledged(uplinks: &Uplinks) -> u64 {
-    let json: BTreeMap<String, serde_json::Value> =
-        serde_json::from_str(&uplinks.to_json()).unwrap();
-    json[COLLECTOR]["acknowledged"].as_u64().unwrap()
+fn status(uplink: &Uplink) -> serde_json::Value {
+    serde_json::from_str(&uplink.to_json()).unwrap()
+}
+
+fn acknowledged(uplink: &Uplink) -> u64 {
+    status(uplink)["acknowledged"].as_u64().unwrap()
 }
 
 #[tokio::test]
@@ -195,7 +195,7 @@ async fn all_goes_over_the_stream_and_goes_on_where_it_broke_off() {
     stage.join().await;
     stage.happen(10);
     stage.post("switch-1");
-    let uplinks = stage.begin();
+    let uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     let report = stream.wait(|message| match message {
         Message::Report(report) => Some(report),
@@ -214,7 +214,7 @@ async fn all_goes_over_the_stream_and_goes_on_where_it_broke_off() {
     assert_eq!(delta.await.base, 1);
     // Not kept yet when the stream breaks: sent again behind what is.
     stream.keep(7).await;
-    while acknowledged(&uplinks) < 7 {
+    while acknowledged(&uplink) < 7 {
         stream.next().await;
     }
     drop(stream);
@@ -250,7 +250,7 @@ async fn all_goes_over_the_stream_and_goes_on_where_it_broke_off() {
 async fn a_collector_that_says_nonsense_is_left_and_that_is_said() {
     let mut stage = Stage::set().await;
     stage.join().await;
-    let uplinks = stage.begin();
+    let uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     stream.keep(99).await;
     while timeout(LONG, stream.said.message())
@@ -259,9 +259,9 @@ async fn a_collector_that_says_nonsense_is_left_and_that_is_said() {
         .is_ok_and(|said| said.is_some())
     {}
     stage.stream(0).await;
-    let json: serde_json::Value = serde_json::from_str(&uplinks.to_json()).unwrap();
+    let json: serde_json::Value = serde_json::from_str(&uplink.to_json()).unwrap();
     expect!["the collector acknowledges event 99, which does not exist"]
-        .assert_eq(json[COLLECTOR]["last_error"].as_str().unwrap());
+        .assert_eq(json["last_error"].as_str().unwrap());
 }
 
 #[tokio::test]
@@ -275,12 +275,12 @@ async fn a_certificate_that_is_due_is_renewed_and_a_new_stream_opened_with_it() 
     stage
         .collector
         .answers(|answers| answers.certificate_life = (-day, day * 29));
-    let _uplinks = stage.begin();
+    let _uplink = stage.begin();
     let _first = stage.stream(0).await;
     let _second = stage.stream(0).await;
     assert_eq!(stage.collector.asked(|asked| asked.renewed), 1);
-    let new = NodeEnrolment::all(stage.state_dir()).unwrap();
-    assert!(new[0].not_after() > old.not_after());
+    let new = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();
+    assert!(new.not_after() > old.not_after());
 }
 
 #[tokio::test]
@@ -300,10 +300,10 @@ async fn a_node_that_was_off_until_its_certificate_ended_comes_back_by_the_invit
     stage
         .collector
         .answers(|answers| answers.certificate_life = (-hour, hour * 720));
-    let _uplinks = stage.begin();
+    let _uplink = stage.begin();
     stage.stream(0).await;
-    let all = NodeEnrolment::all(stage.state_dir()).unwrap();
-    assert!(all[0].not_after() > Timestamp::now());
+    let stored = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();
+    assert!(stored.not_after() > Timestamp::now());
 }
 
 #[tokio::test]
@@ -317,8 +317,13 @@ async fn a_node_that_moved_to_another_cluster_joins_by_the_invitation_there() {
     node_of(other, stage.root.path(), "pve-01\n");
     let cluster = ClusterId::new(other).unwrap();
     join_file::put(&host, &cluster, standing.unwrap()).unwrap();
-    let _uplinks = stage.begin();
-    while NodeEnrolment::all(stage.state_dir()).unwrap()[0].cluster != cluster {
+    let _uplink = stage.begin();
+    while NodeEnrolment::load(stage.state_dir())
+        .unwrap()
+        .unwrap()
+        .cluster
+        != cluster
+    {
         stage.stream(0).await;
     }
     // It shows whom the collector knew it as.
@@ -331,7 +336,7 @@ async fn a_collector_that_takes_nothing_does_not_hold_up_the_agent() {
     let mut stage = Stage::set().await;
     stage.join().await;
     stage.happen(1);
-    let _uplinks = stage.begin();
+    let _uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     // Nobody reads. What waits is the newest, and one message or two on the way.
     for number in 0..2000 {
@@ -353,17 +358,20 @@ async fn a_collector_that_takes_nothing_does_not_hold_up_the_agent() {
 }
 
 #[tokio::test]
-async fn a_damaged_enrolment_is_named_and_does_not_hold_up_the_others() {
-    const OTHER: &str = "00000000-0000-4000-8000-000000000000";
-    let mut stage = Stage::set().await;
-    stage.join().await;
-    let damaged = stage.state_dir().join("collectors").join(OTHER);
-    std::fs::create_dir(&damaged).unwrap();
+async fn damaged_enrolment_is_reported() {
+    let stage = Stage::set().await;
+    let damaged = std::fs::canonicalize(stage.join().await.dir).unwrap();
     std::fs::write(damaged.join("collector.json"), "{").unwrap();
-    let uplinks = stage.begin();
-    stage.stream(0).await;
-    let json: serde_json::Value = serde_json::from_str(&uplinks.to_json()).unwrap();
-    let why = json[OTHER]["last_error"].as_str().unwrap();
+    let uplink = stage.begin();
+    let reported = timeout(LONG, async {
+        while status(&uplink)["last_error"].is_null() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    });
+    reported.await.unwrap();
+    assert_eq!(uplink.state(), UplinkState::Disconnected);
+    let json = status(&uplink);
+    let why = json["last_error"].as_str().unwrap();
     expect!["DIR/collector.json is damaged: join again with `quorate-agent join ... --replace`, or remove the enrolment with `quorate-agent leave`: EOF while parsing an object at line 1 column 1"].assert_eq(&why.replace(damaged.to_str().unwrap(), "DIR"));
 }
 
@@ -378,7 +386,7 @@ async fn an_invitation_for_other_nodes_than_the_clusters_is_replaced_by_the_link
     join_file::put(&host(), &enrolled.cluster, standing.unwrap()).unwrap();
     let before = JoinFile::read(&host()).unwrap().unwrap();
     join_file_watch::tests::lowest_of_two(&stage.latest_facts);
-    let _uplinks = stage.begin();
+    let _uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     while JoinFile::read(&host()).unwrap().unwrap() == before {
         stream.next().await;
@@ -402,8 +410,8 @@ async fn the_cas_that_the_collector_tells_of_are_kept_and_confirmed_and_others_a
         Said::NewTrust(v1::NewTrust { trust, signs })
     };
     let state = stage.state_dir().to_owned();
-    let kept = || NodeEnrolment::all(&state).unwrap()[0].trust();
-    let uplinks = stage.begin();
+    let kept = || NodeEnrolment::load(&state).unwrap().unwrap().trust();
+    let uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     for bad in [vec![], vec![new.clone()], vec![b"nonsense".to_vec()]] {
         stream.say(tell(bad)).await;
@@ -422,7 +430,7 @@ async fn the_cas_that_the_collector_tells_of_are_kept_and_confirmed_and_others_a
     stream.say(tell(vec![new.clone()])).await;
     let json = async |what: &str| {
         let found = timeout(LONG, async {
-            while !uplinks.to_json().contains(what) {
+            while !uplink.to_json().contains(what) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
@@ -447,7 +455,7 @@ async fn a_collector_that_tells_of_other_cas_without_pause_does_not_wear_out_the
     let other = FakeCollector::start().await;
     let (own, new) = (stage.collector.ca(), other.ca());
     let signs = proto::token::fingerprint(&own).to_vec();
-    let _uplinks = stage.begin();
+    let _uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     let mut written = 0;
     let flood = async {
@@ -476,15 +484,15 @@ async fn whoever_is_not_of_a_trusted_ca_is_not_listened_to() {
     let text = std::fs::read_to_string(&about).unwrap();
     let text = text.replace(&enrolled.addresses[0], &stranger.fleet_address());
     std::fs::write(&about, text).unwrap();
-    let uplinks = stage.begin();
+    let uplink = stage.begin();
     let refused = timeout(LONG, async {
-        while !uplinks.to_json().contains("invalid peer certificate") {
+        while !uplink.to_json().contains("invalid peer certificate") {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     });
     refused.await.unwrap();
     let opened = timeout(Duration::from_millis(200), stranger.stream()).await;
     assert!(opened.is_err(), "it was spoken to");
-    let now = NodeEnrolment::all(stage.state_dir()).unwrap();
-    assert_eq!(now[0].trust(), enrolled.trust());
+    let now = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();
+    assert_eq!(now.trust(), enrolled.trust());
 }

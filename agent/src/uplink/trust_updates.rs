@@ -74,15 +74,14 @@ impl CollectorLink {
         open: &mut CollectorStream,
         background: &mut BackgroundTasks,
     ) {
-        let id = &open.enrolled.collector_id;
         let (kept, is_other) = match stored {
             Ok(stored) => stored,
-            Err(error) => return self.shared.note(id, &error),
+            Err(error) => return self.shared.note(&error),
         };
         let trust = kept.trust();
         if trust != open.enrolled.trust() {
             let count = trust.len();
-            tracing::info!("collector {id}: trusting {count} CAs now");
+            tracing::info!("collector: trusting {count} CAs now");
         }
         open.session.trust_kept(trust);
         self.shared.look_again.notify_one();

@@ -9,7 +9,6 @@ use prost::Message as _;
 
 use super::restore::{GAP, RestoreError, open, restore};
 use super::*;
-use crate::authority::Duty;
 use crate::identity::Identities;
 use crate::ledger::decision::{Decision, DecisionId, Revision, SpoolId, TakenEvent};
 use crate::ledger::sql::SqlLedger;
@@ -24,7 +23,7 @@ fn cluster() -> ClusterId {
 }
 
 fn made(dir: &Path) -> Identities {
-    Identities::init(dir, &[], Duty::Authority, now()).unwrap()
+    Identities::init(dir, &[], now()).unwrap()
 }
 
 fn decision(number: u64) -> Arc<Decision> {

@@ -286,7 +286,6 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::authority::Duty;
     use crate::identity::Identities;
 
     /// What is said at each step of a collector that has an operator and no node.
@@ -294,7 +293,7 @@ mod tests {
     fn each_step_names_the_next_one() {
         let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::now();
-        let identities = Identities::init(dir.path(), &[], Duty::Authority, now).unwrap();
+        let identities = Identities::init(dir.path(), &[], now).unwrap();
         let says = |is_waited_for| next(&identities.cas().unwrap(), is_waited_for).unwrap();
         let idle = says(false);
         expect!["nothing; to replace the CA, run `quorate-collector ca rotate`"].assert_eq(idle);

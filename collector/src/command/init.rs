@@ -6,7 +6,6 @@ use jiff::Timestamp;
 use super::move_store::TargetStore;
 use super::{ConfigArg, explain};
 use crate::addresses::HostAddress;
-use crate::authority::Duty;
 use crate::config::Config;
 use crate::exit::print;
 use crate::identity::Identities;
@@ -21,12 +20,9 @@ pub(crate) struct Args {
     /// Where the nodes reach this collector: HOST or HOST:PORT; can be repeated. Default: the host name
     #[arg(long = "address", value_name = "ADDRESS", value_parser = address)]
     addresses: Vec<String>,
-    /// Set up a read-only observer: another collector decides for the clusters and grants maintenance
-    #[arg(long)]
-    observer: bool,
     /// Keep the ledger in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
     /// from standard input
-    #[arg(long, value_name = "URL", conflicts_with = "observer")]
+    #[arg(long, value_name = "URL")]
     store: Option<String>,
 }
 
@@ -42,18 +38,13 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         [] => host_name().into_iter().collect(),
         said => said.to_vec(),
     };
-    let duty = if args.observer {
-        Duty::Observer
-    } else {
-        Duty::Authority
-    };
     let store = args
         .store
         .as_deref()
         .map(TargetStore::connect)
         .transpose()?;
     store.iter().try_for_each(TargetStore::check_empty)?;
-    let made = Identities::init(&config.state_dir, &addresses, duty, now);
+    let made = Identities::init(&config.state_dir, &addresses, now);
     let mut identities = made.map_err(explain)?;
     if let Some(store) = store {
         let moved = store.move_in(&config, identities);
@@ -64,23 +55,15 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     }
     let token = identities.make_token(None, JOIN_USES, JOIN_LIFETIME, now)?;
     print(format!(
-        "Created the {} {}. Its state is in {}: keep that directory and its copies secret.\n\nStart it \
+        "Created the collector {}. Its state is in {}: keep that directory and its copies secret.\n\nStart it \
          (`systemctl start quorate-collector`), then run this on one node of the cluster; the others join \
          automatically:\n\n    {}\n\nThe token is valid until {:.0}, for {JOIN_USES} nodes. Without Proxmox VE, \
          leave out --cluster and run it on every node.",
-        what(duty),
         identities.id(),
         config.state_dir.display(),
         join_command(&config, &identities, &token)?,
         token.not_after
     ))
-}
-
-fn what(duty: Duty) -> &'static str {
-    match duty {
-        Duty::Authority => "collector",
-        Duty::Observer => "observer (a read-only collector)",
-    }
 }
 
 /// The command that a token is for.

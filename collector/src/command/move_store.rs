@@ -6,7 +6,6 @@ use anyhow::{Context as _, Result, ensure};
 use jiff::Timestamp;
 
 use super::ConfigArg;
-use crate::authority::Duty;
 use crate::config::Config;
 use crate::database::postgres::Postgres;
 use crate::database::sql::SqlAccess;
@@ -98,10 +97,6 @@ impl TargetStore {
             "an earlier move was interrupted: drop this database, create it again, and repeat. Nothing is lost"
         );
         self.check_empty()?;
-        ensure!(
-            identities.duty() == Duty::Authority,
-            "an observer cannot have members"
-        );
         let member = CollectorMember {
             name: host_name().context("this machine has no valid host name")?,
             addresses: config.own_addresses(&identities)?,

@@ -20,7 +20,6 @@ use tonic::service::Routes;
 use tonic_health::server::HealthReporter;
 
 use super::ConfigArg;
-use crate::authority::Duty;
 use crate::clusters::keepers::Keepers;
 use crate::clusters::membership::MembershipTracker;
 use crate::clusters::roster::Roster;
@@ -261,7 +260,6 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
         collector: identities.id().to_owned(),
         epoch: identities.epoch(),
         member_epoch: None,
-        is_authority: identities.duty() == Duty::Authority,
     };
     let version = env!("CARGO_PKG_VERSION");
     Keepers::new(ledger, Some(last_heard), version, writer(), own)

@@ -29,7 +29,6 @@ async fn ask(can_write: bool, method: Method, path: &str, accept: &str) -> Answe
         collector: String::new(),
         epoch: 1,
         member_epoch: None,
-        is_authority: true,
     };
     let keepers = Keepers::new(Arc::new(Memory::new()), None, "0.1.0", 7, own);
     let (handler, _looking) = MetricsHandler::new(MetricSources {

@@ -303,12 +303,11 @@ fn entries(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::authority::Duty;
 
     fn identities() -> (tempfile::TempDir, Identities) {
         let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
-        let identities = Identities::init(dir.path(), &[], Duty::Authority, now).unwrap();
+        let identities = Identities::init(dir.path(), &[], now).unwrap();
         for number in 2..=6 {
             let did = format!("did {number}");
             identities

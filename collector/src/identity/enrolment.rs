@@ -24,7 +24,6 @@ use super::quota::{TooOften, check_certificates, forget_certificates};
 use super::rotation::{CaStanding, cas};
 use super::token::{Token, TokenKind, TokenStanding, find};
 use super::{DatabaseContext, Identities, IdentityError};
-use crate::authority::contests;
 
 /// Why a certificate is revoked when its node joins again.
 pub(super) const NEW_MACHINE: &str = "enrolled anew";
@@ -94,15 +93,10 @@ pub enum NotEnrolled {
     )]
     InDoubt { doubt: Doubt, key: String },
     #[error(
-        "collector {known} (epoch {epoch}) already decides for its cluster, so {own} cannot. Make this one an \
-         observer (`quorate-collector init --observer` in another state_dir), or first run `quorate-agent leave \
-         {known}` on every node"
+        "the node is enrolled with collector {known}, and this one is {own}. To change the collector, first run \
+         `quorate-agent leave` on every node"
     )]
-    OtherAuthority {
-        known: String,
-        epoch: u64,
-        own: String,
-    },
+    OtherAuthority { known: String, own: String },
     #[error(
         "a cluster {name:?} with the same node names already has the id {known}, not {said}. If its CA was \
          replaced, or this is another cluster, give it its own token: `quorate-collector token create --cluster \
@@ -172,19 +166,15 @@ impl Identities {
         })
     }
 
-    /// A cluster has one collector that decides. What an observer is told of another is as it should be.
+    /// Refuses a node that is enrolled with another collector.
     fn check_authority(&self, applicant: &Applicant) -> Result<(), NotEnrolled> {
-        let (Some(own), Some(told)) = (self.authority(), &applicant.authority) else {
-            return Ok(());
-        };
-        if told.collector == own.collector || !contests(&own, told) {
-            return Ok(());
+        match &applicant.authority {
+            Some(known) if known.collector != self.id() => Err(NotEnrolled::OtherAuthority {
+                known: known.collector.clone(),
+                own: self.id().to_owned(),
+            }),
+            _ => Ok(()),
         }
-        Err(NotEnrolled::OtherAuthority {
-            known: told.collector.clone(),
-            epoch: told.epoch,
-            own: own.collector,
-        })
     }
 
     fn issue_node(

@@ -212,13 +212,12 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::authority::Duty;
 
     #[test]
     fn what_people_must_renew_is_told_a_month_before_it_ends() {
         let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
-        let identities = Identities::init(dir.path(), &[], Duty::Authority, now).unwrap();
+        let identities = Identities::init(dir.path(), &[], now).unwrap();
         let anna = Identity::parse("quorate://all/operator/anna").unwrap();
         identities.add_person(&anna, now).unwrap();
         let after = |days: i64| {

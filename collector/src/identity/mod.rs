@@ -37,7 +37,6 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior, params};
 
 use crate::access::rate_limit::RateLimit;
-use crate::authority::Duty;
 use crate::database::sql::DatabaseError;
 use crate::database::sqlite::keep_query_plans;
 use audit::AuditActor;
@@ -145,7 +144,6 @@ impl Identities {
     pub fn init(
         state_dir: &Path,
         addresses: &[String],
-        duty: Duty,
         now: Timestamp,
     ) -> Result<Self, IdentityError> {
         make_dir(state_dir)?;
@@ -167,8 +165,8 @@ impl Identities {
         let first = Ca::make(state_dir, 1, &id, now)?;
         rotation::add(&row, 1, first, CaStanding::Signing, now)?;
         row.execute(
-            "INSERT INTO collector (one, id, epoch, duty, made_unix_s) VALUES (1, ?1, 1, ?2, ?3)",
-            params![id, duty.as_str(), now.as_second()],
+            "INSERT INTO collector (one, id, epoch, made_unix_s) VALUES (1, ?1, 1, ?2)",
+            params![id, now.as_second()],
         )
         .doing("saving the collector's id")?;
         for address in addresses {
@@ -245,21 +243,17 @@ impl Identities {
         at.map(certificate::time).transpose()
     }
 
-    /// Goes up whenever the authority moves.
+    /// Increases with each restore.
     pub fn epoch(&self) -> u64 {
         self.own.epoch
     }
 
-    pub fn duty(&self) -> Duty {
-        self.own.duty
-    }
-
-    /// What agents are told of who decides: an observer does not say.
-    pub fn authority(&self) -> Option<proto::v1::Authority> {
-        (self.own.duty == Duty::Authority).then(|| proto::v1::Authority {
+    /// The id and epoch that agents get.
+    pub fn authority(&self) -> proto::v1::Authority {
+        proto::v1::Authority {
             collector: self.own.id.clone(),
             epoch: self.own.epoch,
-        })
+        }
     }
 
     /// Where agents reach it, as `init` was told: HOST or HOST:PORT.

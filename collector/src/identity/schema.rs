@@ -7,7 +7,6 @@ use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehav
 
 use super::rotation::{self, CaStanding};
 use super::{DatabaseContext, IdentityError, audit, ca};
-use crate::authority::Duty;
 
 /// `PRAGMA user_version`.
 const FORMAT: i64 = 5;
@@ -17,7 +16,6 @@ CREATE TABLE IF NOT EXISTS collector (
     one INTEGER PRIMARY KEY CHECK (one = 1),
     id TEXT NOT NULL,
     epoch INTEGER NOT NULL,
-    duty TEXT NOT NULL CHECK (duty IN ('authority', 'observer')),
     made_unix_s INTEGER NOT NULL
 ) STRICT;
 CREATE TABLE IF NOT EXISTS address (
@@ -233,23 +231,17 @@ pub(super) struct CollectorRecord {
     /// A UUID.
     pub(super) id: String,
     pub(super) epoch: u64,
-    pub(super) duty: Duty,
 }
 
 /// Who this collector is, once it is somebody.
 pub(super) fn collector(connection: &Connection) -> Result<Option<CollectorRecord>, IdentityError> {
-    let read = connection
-        .query_row("SELECT id, epoch, duty FROM collector", [], |row| {
-            let word: String = row.get(2)?;
-            Ok((row.get(0)?, u64::from(row.get::<_, u32>(1)?), word))
+    connection
+        .query_row("SELECT id, epoch FROM collector", [], |row| {
+            Ok(CollectorRecord {
+                id: row.get(0)?,
+                epoch: u64::from(row.get::<_, u32>(1)?),
+            })
         })
         .optional()
-        .doing("reading the collector's id")?;
-    let own = read.map(|(id, epoch, text)| {
-        let duty = Duty::from_word(&text);
-        let what = "duty of a collector";
-        let duty = duty.ok_or(IdentityError::Damaged { what, text })?;
-        Ok(CollectorRecord { id, epoch, duty })
-    });
-    own.transpose()
+        .doing("reading the collector's id")
 }

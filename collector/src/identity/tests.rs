@@ -17,7 +17,7 @@ fn at(hours: u64) -> Timestamp {
 
 fn house() -> (tempfile::TempDir, Identities) {
     let dir = tempfile::tempdir().unwrap();
-    let identities = Identities::init(dir.path(), &[], Duty::Authority, at(0)).unwrap();
+    let identities = Identities::init(dir.path(), &[], at(0)).unwrap();
     (dir, identities)
 }
 
@@ -97,7 +97,7 @@ fn what_was_made_is_there_after_a_restart_and_only_for_its_owner() {
     drop(identities);
     let again = Identities::open(dir.path()).unwrap();
     assert_eq!((again.authority(), again.signs().unwrap()), (id, ca));
-    let twice = Identities::init(dir.path(), &[], Duty::Authority, at(1)).unwrap_err();
+    let twice = Identities::init(dir.path(), &[], at(1)).unwrap_err();
     assert!(matches!(twice, IdentityError::MadeAlready { .. }));
 }
 

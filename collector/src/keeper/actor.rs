@@ -450,7 +450,7 @@ impl Actor {
             && !self.alert_news.borrow().0.contains(&view.cluster);
         if is_unlisted
             || !Arc::ptr_eq(&before.alerts, &view.alerts)
-            || before.tells() != view.tells()
+            || before.sends_alerts() != view.sends_alerts()
         {
             self.alert_news.send_modify(|owing| owing.update(&view));
         }

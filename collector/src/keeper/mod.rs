@@ -45,17 +45,15 @@ pub struct CollectorRole {
     pub epoch: u64,
     /// Of one of several members: the epoch at which it took the cluster. It counts in the ledger; agents do not hear of it.
     pub member_epoch: Option<u64>,
-    /// False: it only looks on.
-    pub is_authority: bool,
 }
 
 impl CollectorRole {
-    /// What agents are told of who decides: an observer does not say.
-    pub fn authority(&self) -> Option<proto::v1::Authority> {
-        self.is_authority.then(|| proto::v1::Authority {
+    /// The id and epoch that agents get.
+    pub fn authority(&self) -> proto::v1::Authority {
+        proto::v1::Authority {
             collector: self.collector.clone(),
             epoch: self.epoch,
-        })
+        }
     }
 }
 
@@ -93,9 +91,6 @@ pub const LEDGER_SLOW_MS: u64 = 3_000;
 pub const LEDGER_AGAIN_MS: u64 = 1_000;
 /// How long an answer to a question is waited for.
 pub const ANSWER_WITHIN_MS: u64 = 30_000;
-/// Agents are not told more often that it has become settled or unsettled who decides: one that lies must not make all
-/// others listen without end.
-pub const AUTHORITY_TOLD_EVERY_MS: u64 = 5_000;
 /// The word of one node alone, that another collector decides, holds for so long: by then another node must say the same.
 pub const LONE_WORD_MS: u64 = 600_000;
 /// And is not listened to again for so long.

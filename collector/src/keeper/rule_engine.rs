@@ -47,11 +47,10 @@ pub(super) struct RuleEngine {
     pub(super) schedule: RuleSchedule,
     /// What open incidents were compared with is known again.
     has_recalled: bool,
-    is_observer: bool,
 }
 
 impl RuleEngine {
-    pub(super) fn new(declared: Declarations, is_observer: bool) -> Self {
+    pub(super) fn new(declared: Declarations) -> Self {
         let mut schedule = RuleSchedule::default();
         schedule.has_news = true;
         Self {
@@ -64,7 +63,6 @@ impl RuleEngine {
             seen: Arc::default(),
             schedule,
             has_recalled: false,
-            is_observer,
         }
     }
 
@@ -102,11 +100,7 @@ impl RuleEngine {
             (self.has_recalled, runs_rules) = (true, true);
             self.cluster.recall(incidents.recalls());
         }
-        let scene = self
-            .declared
-            .scene(&self.cluster, now)
-            .with_leases(leases)
-            .seen_by_observer(self.is_observer);
+        let scene = self.declared.scene(&self.cluster, now).with_leases(leases);
         if runs_rules {
             let found = match incidents {
                 Some(incidents) => self.watch.findings(incidents, &scene),

@@ -31,6 +31,7 @@ use super::refusal::StreamRefusal;
 use super::rule_engine::RuleEngine;
 use super::view::{ClusterView, NodeView, TooLarge};
 use super::{CollectorRole, Now, SILENT_STREAM_ENDS_MS, StreamId};
+use crate::authority::Claim;
 use crate::declarations::Declarations;
 use crate::ledger::Snapshot;
 pub use alerts::AlertAnswer;
@@ -104,8 +105,8 @@ impl KeeperState {
             cluster,
             name: String::new(),
             events: Events::new(writer, own.member_epoch.unwrap_or(own.epoch), snapshot),
-            deciding: AuthorityTracker::new(&own),
-            rules: RuleEngine::new(Declarations::default(), !own.is_authority),
+            deciding: AuthorityTracker::default(),
+            rules: RuleEngine::new(Declarations::default()),
             own,
             version: version.to_owned(),
             nodes: BTreeMap::new(),
@@ -128,7 +129,7 @@ impl KeeperState {
 
     /// What the operator declared; said at the start.
     pub fn declare(&mut self, declared: Declarations) {
-        self.rules = RuleEngine::new(declared, !self.own.is_authority);
+        self.rules = RuleEngine::new(declared);
     }
 
     /// A node has a certificate; said at the start and whenever one is given. It ends what `revoked` began.
@@ -148,7 +149,7 @@ impl KeeperState {
         self.left.remove(name);
         let node = self.node(name);
         (node.is_revoked, node.contests) = (true, None);
-        self.deciding.no_longer_told(name);
+        self.deciding.forget(name);
         let stream = self.node(name).stream.as_ref().map(|stream| stream.id);
         if let Some(stream) = stream {
             self.end(stream, StreamRefusal::Revoked { node: name.clone() });
@@ -179,9 +180,9 @@ impl KeeperState {
         if let Some(before) = before {
             self.end(before, StreamRefusal::Newer { node: name.clone() });
         }
-        let told = greeting.authority.clone();
-        self.deciding.record(name, told.clone(), &self.own);
-        let contests = told.filter(|_| self.deciding.is_contested_by(name));
+        self.deciding
+            .record(name, greeting.authority.clone(), &self.own);
+        let contests = self.deciding.rival_of(name).cloned();
         let kept = self.events.kept_row(name, greeting.spool);
         self.events.opened(stream, name, greeting.spool);
         let node = self.node(name);
@@ -283,10 +284,6 @@ impl KeeperState {
         self.hand_out(late);
         self.has_changed |= self.events.notice_trouble(now);
         self.look_who_decides(now);
-        let is_authority = self.is_authority();
-        if self.deciding.take_news(is_authority, now) {
-            self.tell_authority(is_authority);
-        }
         self.understand(now);
         self.ask_ledger(now);
     }
@@ -299,7 +296,6 @@ impl KeeperState {
             self.rules.deadline_ms(),
             self.questions.deadline_ms(),
             self.events.deadline_ms(),
-            self.deciding.deadline_ms(self.is_authority()),
         ];
         all.into_iter().flatten().min()
     }
@@ -329,8 +325,7 @@ impl KeeperState {
             cluster: self.cluster.clone(),
             name: self.name.clone(),
             own: self.own.clone(),
-            is_authority: self.is_authority(),
-            authority: self.authority(),
+            claim: self.claim(),
             nodes: self.views.clone(),
             findings,
             seen: self.rules.cluster(),
@@ -401,17 +396,14 @@ impl KeeperState {
         self.has_changed = true;
     }
 
-    /// Not as long as anybody knows of another that may be.
-    pub fn is_authority(&self) -> bool {
-        self.own.is_authority && self.events.superseded().is_none() && !self.deciding.is_contested()
-    }
-
-    /// Who decides; an observer knows it from the agents.
-    fn authority(&self) -> Option<v1::Authority> {
-        if self.own.is_authority {
-            return self.own.authority().filter(|_| self.is_authority());
+    fn claim(&self) -> Claim {
+        if self.events.superseded().is_some() {
+            Claim::Superseded
+        } else if self.deciding.is_contested() {
+            Claim::Contested
+        } else {
+            Claim::Held
         }
-        self.deciding.agreed()
     }
 
     fn due(&mut self, name: &NodeName, now: Now) {

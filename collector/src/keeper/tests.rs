@@ -2,6 +2,7 @@
 
 pub(crate) mod actor;
 mod alerting;
+mod contested;
 mod late;
 mod leases;
 mod limits;
@@ -144,7 +145,6 @@ fn own() -> CollectorRole {
         collector: COLLECTOR.to_owned(),
         epoch: 3,
         member_epoch: None,
-        is_authority: true,
     }
 }
 
@@ -794,7 +794,7 @@ fn two_agents_that_take_the_stream_from_each_other_are_a_cloned_identity() {
 fn whoever_was_told_of_another_authority_takes_the_decision_from_this_one() {
     let mut world = World::new();
     world.open(hello("pve-01"));
-    assert!(world.view().is_authority);
+    assert!(world.view().is_authority());
     for (collector, epoch, is_authority) in [
         (COLLECTOR, 3, true),
         (OTHER, 2, true),
@@ -810,7 +810,7 @@ fn whoever_was_told_of_another_authority_takes_the_decision_from_this_one() {
         });
         world.open(told);
         assert_eq!(
-            world.view().is_authority,
+            world.view().is_authority(),
             is_authority,
             "{collector} {epoch}"
         );
@@ -826,15 +826,6 @@ fn told_of(node: &str, collector: &str, epoch: u64) -> v1::Hello {
         epoch,
     });
     told
-}
-
-/// What a stream was told of who decides after its Welcome.
-fn told_authority(world: &World, stream: StreamId) -> Vec<bool> {
-    let told = world.sent.iter().filter_map(|(to, message)| match message {
-        ToAgent::AuthorityChanged(changed) if *to == stream => Some(changed.is_authority),
-        _ => None,
-    });
-    told.collect()
 }
 
 /// Which CAs a stream was told to trust, and which of them signs.
@@ -890,60 +881,15 @@ fn the_cas_are_told_to_all_who_are_connected_and_to_whoever_comes_with_others() 
 }
 
 #[test]
-fn whoever_is_connected_is_told_that_it_is_not_settled_who_decides() {
+fn revoking_the_contesting_node_ends_the_contest() {
     let mut world = World::new();
-    let first = world.open(hello("pve-01"));
+    world.open(hello("pve-01"));
     world.open(told_of("pve-02", OTHER, 9));
     world.advance(100);
-    assert_eq!(told_authority(&world, first), [false]);
-    // Settled again: the one who was told of another was sent away.
+    assert!(!world.view().is_authority());
     world.state.revoked(&name("pve-02"));
     world.advance(10_000);
-    assert_eq!(told_authority(&world, first), [false, true]);
-    assert!(world.view().is_authority);
-}
-
-#[test]
-fn one_agent_that_changes_its_word_all_the_time_does_not_make_all_others_listen() {
-    let mut world = World::new();
-    let first = world.open(hello("pve-01"));
-    for _ in 0..500 {
-        world.open(told_of("pve-02", OTHER, 9));
-        world.advance(10);
-        world.open(hello("pve-02"));
-        world.advance(10);
-    }
-    let told = told_authority(&world, first).len();
-    assert!((1..=3).contains(&told), "{told} times in 10 s");
-}
-
-#[test]
-fn an_observer_never_decides_and_knows_from_the_agents_who_does() {
-    let mut world = World::new();
-    let observer = CollectorRole {
-        is_authority: false,
-        ..own()
-    };
-    world.state = KeeperState::new(cluster(), observer, "0.1.0", 1, Default::default());
-    assert_eq!(world.view().authority, None);
-    let stream = world.open(told_of("pve-01", OTHER, 9));
-    let view = world.view();
-    assert!(!view.is_authority && !view.own.is_authority);
-    assert_eq!(view.authority.unwrap().collector, OTHER);
-    assert_eq!(
-        world.finding(|found| matches!(found, FleetFinding::OtherAuthority { .. })),
-        None
-    );
-    let welcome = world.sent.iter().find_map(|(to, message)| match message {
-        ToAgent::Welcome(welcome) if *to == stream => Some(welcome),
-        _ => None,
-    });
-    let welcome = welcome.unwrap();
-    assert_eq!((&welcome.authority, welcome.is_authority), (&None, false));
-    // Two that were told of different ones: it is not known.
-    world.open(told_of("pve-02", COLLECTOR, 9));
-    assert_eq!(world.view().authority, None);
-    assert_eq!(told_authority(&world, stream), [false; 0]);
+    assert!(world.view().is_authority());
 }
 
 #[test]
@@ -1108,7 +1054,8 @@ fn a_ledger_that_another_wrote_with_a_higher_epoch_ends_all_keeping() {
         matches!(found, Some(FleetFinding::Superseded { epoch: 4, .. })),
         "{found:?}"
     );
-    assert!(!world.view().is_authority);
+    assert!(!world.view().is_authority());
+    assert!(!world.view().sends_alerts());
     assert_eq!(world.told_kept(stream), [0]);
 }
 

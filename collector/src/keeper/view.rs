@@ -16,6 +16,7 @@ use model::lease::Leases;
 use proto::v1;
 
 use super::CollectorRole;
+use crate::authority::Claim;
 use crate::ledger::decision::Revision;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -24,10 +25,7 @@ pub struct ClusterView {
     /// As it was called when it joined, whatever its agents say.
     pub name: String,
     pub own: CollectorRole,
-    /// Whether this collector decides for the cluster now.
-    pub is_authority: bool,
-    /// The collector that decides, as far as it is known and settled.
-    pub authority: Option<v1::Authority>,
+    pub claim: Claim,
     pub nodes: BTreeMap<NodeName, Arc<NodeView>>,
     pub findings: Vec<FleetFinding>,
     /// All that is known of the nodes, with their past, as the rules saw it last.
@@ -57,9 +55,14 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
-    /// Whether alerts go out from here. An observer owes some only where it stands in for the collector that decides.
-    pub(crate) fn tells(&self) -> bool {
-        self.is_authority || !self.own.is_authority
+    /// Whether this collector gives verdicts and leases.
+    pub fn is_authority(&self) -> bool {
+        self.claim == Claim::Held
+    }
+
+    /// Whether this collector sends the cluster's alerts.
+    pub(crate) fn sends_alerts(&self) -> bool {
+        self.claim != Claim::Superseded
     }
 }
 

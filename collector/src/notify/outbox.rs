@@ -84,13 +84,17 @@ impl Outbox {
         &'a self,
         views: &'a [Arc<ClusterView>],
     ) -> impl Iterator<Item = (&'a ClusterView, &'a Arc<Owed>)> {
-        views.iter().filter(|view| view.tells()).filter_map(|view| {
-            let is_next = |owed: &&Arc<Owed>| {
-                let thread = (view.cluster.clone(), owed.head);
-                !self.settled.contains(&key(view, owed)) && !self.postponed.contains_key(&thread)
-            };
-            Some((&**view, view.alerts.owed_to(&self.receiver).find(is_next)?))
-        })
+        views
+            .iter()
+            .filter(|view| view.sends_alerts())
+            .filter_map(|view| {
+                let is_next = |owed: &&Arc<Owed>| {
+                    let thread = (view.cluster.clone(), owed.head);
+                    !self.settled.contains(&key(view, owed))
+                        && !self.postponed.contains_key(&thread)
+                };
+                Some((&**view, view.alerts.owed_to(&self.receiver).find(is_next)?))
+            })
     }
 
     /// Those of which it remembers something. [`Self::next`] needs their views.
@@ -107,7 +111,7 @@ impl Outbox {
             new.map(|owed| (view.cluster.clone(), Arc::clone(owed)))
                 .collect::<Vec<_>>()
         };
-        let decided = views.iter().filter(|view| view.tells());
+        let decided = views.iter().filter(|view| view.sends_alerts());
         decided.flat_map(of_view).collect()
     }
 

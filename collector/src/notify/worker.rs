@@ -298,7 +298,7 @@ impl Worker {
     /// Services that forget are told again what is still so.
     async fn repeat(&self, views: &[Arc<ClusterView>]) {
         let now_unix_ms = Timestamp::now().as_millisecond();
-        for view in views.iter().filter(|view| view.tells()) {
+        for view in views.iter().filter(|view| view.sends_alerts()) {
             for (head, thread) in view.alerts.threads_of(&self.receiver.name) {
                 if thread.is_over {
                     continue;

@@ -63,7 +63,7 @@ impl AlertsService {
         ask: SilenceRequest,
     ) -> Result<Response<v1::AlertAnswer>, Status> {
         let named = silence::named(&ask);
-        let answer = match self.judge.deciding_keeper(cluster).await {
+        let answer = match self.judge.serving_keeper(cluster).await {
             Err(unknown) => silence::unknown(why(&unknown).to_owned())?,
             Ok(keeper) => {
                 let told = keeper.alerts(ask).await;
@@ -126,7 +126,7 @@ impl Alerts for AlertsService {
         let asker = asker(&request)?;
         let wanted = request.into_inner().cluster;
         let cluster = self.judge.authorise(&asker, &wanted, &[])?;
-        let keeper = self.judge.deciding_keeper(&cluster).await;
+        let keeper = self.judge.serving_keeper(&cluster).await;
         let keeper = keeper.map_err(|unknown| not_known("silences", &unknown))?;
         let list = self.judge.at_leases(keeper, silence::list).await?;
         Ok(Response::new(list))
@@ -139,7 +139,7 @@ impl Alerts for AlertsService {
         let asker = asker(&request)?;
         let wanted = request.into_inner().cluster;
         let cluster = self.judge.authorise(&asker, &wanted, &[])?;
-        let keeper = self.judge.deciding_keeper(&cluster).await;
+        let keeper = self.judge.serving_keeper(&cluster).await;
         let keeper = keeper.map_err(|unknown| not_known("receivers", &unknown))?;
         let receivers = (self.receivers)();
         Ok(Response::new(list_of(receivers, &keeper.view())))

@@ -162,13 +162,10 @@ impl Enrolment for Enrol {
         let issued = issued.map_err(|refused| self.refuse(stranger, &node, &refused))?;
         let credentials = credentials(&self.identities, issued)
             .map_err(|error| self.refuse(stranger, &node, &NotEnrolled::Identity(error)))?;
-        let authority = self.identities.authority();
         Ok(Response::new(v1::EnrolResponse {
             credentials: Some(credentials),
             addresses: self.identities.with_other_members(&self.told).fleet,
-            collector: self.identities.id().to_owned(),
-            is_authority: authority.is_some(),
-            authority,
+            authority: Some(self.identities.authority()),
         }))
     }
 }

@@ -116,8 +116,8 @@ impl GateService {
         Ok(cluster)
     }
 
-    /// Who can judge the cluster, or why nobody here can. An observer can, and never says GO.
-    pub(crate) async fn judging_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Verdict> {
+    /// The keeper of a cluster that this collector serves, even if its claim is contested.
+    pub(crate) async fn serving_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Verdict> {
         let keeper = match self.keepers.keeper(&cluster.id).await {
             Ok(keeper) => keeper,
             Err(error) => {
@@ -143,7 +143,13 @@ impl GateService {
                 remedy,
             ));
         }
-        if view.is_authority || !view.own.is_authority {
+        Ok(keeper)
+    }
+
+    /// The keeper that gives verdicts and leases for the cluster, or why this collector gives none.
+    pub(crate) async fn judging_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Verdict> {
+        let keeper = self.serving_keeper(cluster).await?;
+        if keeper.view().is_authority() {
             return Ok(keeper);
         }
         let sentence = "it is not settled which collector decides for the cluster";
@@ -156,27 +162,9 @@ impl GateService {
         ))
     }
 
-    /// Who decides for the cluster, or why nobody here does.
-    pub(crate) async fn deciding_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Verdict> {
-        let keeper = self.judging_keeper(cluster).await?;
-        let view = keeper.view();
-        if view.own.is_authority {
-            return Ok(keeper);
-        }
-        let sentence = format!(
-            "seen from an observer: this collector, {}, is read-only",
-            view.own.collector
-        );
-        let remedy = match &view.authority {
-            Some(told) => format!("ask the collector {}, which decides", told.collector),
-            None => "ask the collector that decides".to_owned(),
-        };
-        Err(Verdict::unknown(ReasonKind::Observer, sentence, remedy))
-    }
-
     /// The same, where nothing but a list is asked for.
     async fn keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
-        self.deciding_keeper(cluster).await.map_err(|unknown| {
+        self.judging_keeper(cluster).await.map_err(|unknown| {
             let why = format!("cannot list maintenance here: {}", unknown.sentence);
             Status::failed_precondition(why)
         })
@@ -279,7 +267,7 @@ impl GateService {
         cluster: &KnownCluster,
         mut ask: LeaseRequest,
     ) -> Result<v1::LeaseAnswer, Status> {
-        let keeper = match self.deciding_keeper(cluster).await {
+        let keeper = match self.judging_keeper(cluster).await {
             Ok(keeper) => keeper,
             Err(unknown) => return lease::unknown(unknown),
         };

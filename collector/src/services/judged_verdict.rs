@@ -60,7 +60,6 @@ pub(crate) fn basis(
         leases: view.leases.clone(),
         found: just_said.with_found(Arc::clone(&view.found)),
         ceph_answers: just_said.ceph,
-        is_observer: !view.own.is_authority,
         is_holder: lease.is_some_and(|lease| lease.grant.owner == asker),
         ..declared.basis(request, now)
     }

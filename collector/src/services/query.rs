@@ -351,9 +351,7 @@ pub fn cluster_status(view: &ClusterView, with_closed: bool, now: Now) -> v1::Cl
     };
     v1::ClusterStatus {
         cluster: Some(cluster(&view.cluster, &view.name)),
-        is_authority: view.is_authority,
-        authority: view.authority.clone(),
-        is_observer: !view.own.is_authority,
+        is_authority: view.is_authority(),
         nodes: view.nodes.iter().map(of_node).collect(),
         findings: view.findings.iter().map(FleetFinding::to_string).collect(),
         incidents: incidents(view, with_closed, now),

@@ -13,7 +13,6 @@ use super::connections::Connections;
 use super::listener::{EnrolmentAdmission, bind, open};
 use super::*;
 use crate::access::refusal::Refusals;
-use crate::authority::Duty;
 
 async fn connect(address: SocketAddr, identities: &Identities) -> TlsStream<TcpStream> {
     let config = stranger(identities.signs().unwrap()).unwrap();
@@ -30,7 +29,7 @@ fn shown(stream: &TlsStream<TcpStream>) -> Vec<CertificateDer<'static>> {
 #[tokio::test]
 async fn the_collectors_own_certificate_changes_without_a_gap() {
     let dir = tempfile::tempdir().unwrap();
-    let identities = Identities::init(dir.path(), &[], Duty::Authority, Timestamp::now()).unwrap();
+    let identities = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
     let identities = Arc::new(identities);
     let own = Arc::new(OwnCertificate::new(&identities).unwrap());
     let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();

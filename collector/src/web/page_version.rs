@@ -29,7 +29,7 @@ impl PageVersion {
             found: Arc::clone(&view.found),
             revision: view.revision,
             hearing: view.nodes.values().map(|node| node.hearing).collect(),
-            is_authority: view.is_authority,
+            is_authority: view.is_authority(),
         }
     }
 }

@@ -227,7 +227,7 @@ impl PageMaker {
         let request = v1::ListLeasesRequest {
             cluster: self.cluster_id(),
         };
-        // An observer knows none.
+        // A collector whose claim is contested lists none.
         let leases = self.services.gate().list_leases(request).await;
         let mut leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
         if !shows_people {

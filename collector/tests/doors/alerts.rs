@@ -9,7 +9,6 @@ use proto::v1;
 use proto::v1::agent_message::Message;
 use proto::v1::alerts_client::AlertsClient;
 use proto::v1::query_client::QueryClient;
-use quorate_collector::authority::Duty;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
@@ -67,7 +66,7 @@ fn check_not_allowed<T: std::fmt::Debug>(asked: Result<T, Status>) {
 
 #[tokio::test]
 async fn an_operator_silences_everybody_sees_it_and_an_operator_ends_it() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
     let viewer = house.person(Role::Viewer, "grafana");
@@ -167,7 +166,7 @@ async fn incident(
 
 #[tokio::test]
 async fn an_open_incident_is_acknowledged_and_silenced_and_says_so() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
     let line = Line::open(&house, &agent, hello("pve-01", VERSION)).await;
@@ -200,7 +199,7 @@ async fn an_open_incident_is_acknowledged_and_silenced_and_says_so() {
 
 #[tokio::test]
 async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let viewer = house.person(Role::Viewer, "grafana");
     let expire = v1::ExpireRequest::default;
@@ -231,7 +230,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
 
 #[tokio::test]
 async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
     let mut anna = alerts(&house, &operator).await;
@@ -278,7 +277,7 @@ async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
 
 #[tokio::test]
 async fn receivers_are_listed_with_what_is_owed_to_them() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let mut root = alerts(&house, &agent).await;
     let list = as_root(v1::ListReceiversRequest::default());
@@ -299,15 +298,19 @@ async fn receivers_are_listed_with_what_is_owed_to_them() {
 }
 
 #[tokio::test]
-async fn an_observer_says_that_it_is_one() {
-    let house = House::whole(Duty::Observer).await;
-    house.agent("pve-01").await;
+async fn contested_collector_accepts_silences() {
+    let house = House::whole().await;
+    let badge = house.agent("pve-01").await;
+    let mut contesting = hello("pve-01", VERSION);
+    contesting.authority = Some(v1::Authority {
+        epoch: 7,
+        ..house.identities.authority()
+    });
+    let _open = Line::open(&house, &badge, contesting).await.unwrap();
     let operator = house.person(Role::Operator, "anna");
     let mut anna = alerts(&house, &operator).await;
     let answer = anna.silence(silence("bond-*", "")).await.unwrap();
-    let answer = answer.into_inner();
-    assert_eq!(answer.outcome(), v1::Outcome::Unknown);
-    let list = v1::ListSilencesRequest::default();
-    let error = anna.list_silences(list).await.unwrap_err();
-    assert_eq!(error.code(), Code::FailedPrecondition);
+    assert_eq!(answer.into_inner().outcome(), v1::Outcome::Done);
+    let list = anna.list_silences(v1::ListSilencesRequest::default()).await;
+    assert_eq!(list.unwrap().into_inner().silences.len(), 1);
 }

@@ -3,7 +3,6 @@
 use expect_test::expect;
 use facts::identity::Role;
 use jiff::Timestamp;
-use quorate_collector::authority::Duty;
 use serde_json::Value;
 
 use crate::alerts::{alerts, silence};
@@ -22,7 +21,7 @@ fn masked(word: &str) -> &str {
 
 #[tokio::test]
 async fn who_did_what_is_kept_in_a_chain_that_shows_a_change() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
     let mut anna = alerts(&house, &operator).await;

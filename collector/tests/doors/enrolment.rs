@@ -10,7 +10,6 @@ use proto::token::JoinToken;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use quorate_collector::access::refusal::RefusalReason;
-use quorate_collector::authority::Duty;
 use quorate_collector::identity::enrolment::NotEnrolled;
 use quorate_collector::serve::ENROLMENT_CLOSED;
 use tonic::Code;
@@ -265,7 +264,7 @@ async fn what_a_stolen_key_made_goes_with_it() {
 /// Each certificate and each token is a row in identity.db.
 #[tokio::test]
 async fn a_stolen_key_does_not_fill_the_disk() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let token = house.token(2).await;
     let stolen = house.enrol(&token, "pve-01").await.unwrap();
     let honest = house.enrol(&token, "pve-02").await.unwrap();

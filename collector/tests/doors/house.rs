@@ -20,7 +20,6 @@ use proto::v1::gate_client::GateClient;
 use quorate_collector::access::peer::{Peer, peer};
 use quorate_collector::access::refusal::{RefusalReason, Refusals};
 use quorate_collector::addresses::AgentAddresses;
-use quorate_collector::authority::Duty;
 use quorate_collector::clusters::keepers::Keepers;
 use quorate_collector::identity::Identities;
 use quorate_collector::keeper::CollectorRole;
@@ -169,7 +168,7 @@ impl Badge {
 impl House {
     /// With a Fleet that only answers heartbeats.
     pub(crate) async fn open() -> Self {
-        Self::furnished(Duty::Authority, async |collector: &Collector| {
+        Self::furnished(async |collector: &Collector| {
             let stub = Stub {
                 identities: collector.identities(),
                 told: collector.agent_addresses(),
@@ -187,8 +186,8 @@ impl House {
     }
 
     /// With everything that a collector has.
-    pub(crate) async fn whole(duty: Duty) -> Self {
-        Self::furnished(duty, async |collector: &Collector| {
+    pub(crate) async fn whole() -> Self {
+        Self::furnished(async |collector: &Collector| {
             let keepers = Arc::new(keepers(collector));
             let registrar = Registrar {
                 identities: collector.identities(),
@@ -212,10 +211,7 @@ impl House {
         .await
     }
 
-    async fn furnished(
-        duty: Duty,
-        services: impl AsyncFnOnce(&Collector) -> (Routes, Arc<Keepers>),
-    ) -> Self {
+    async fn furnished(services: impl AsyncFnOnce(&Collector) -> (Routes, Arc<Keepers>)) -> Self {
         let log = Log::default();
         let writer = log.clone();
         let subscriber = tracing_subscriber::fmt()
@@ -226,7 +222,7 @@ impl House {
         let state = tempfile::tempdir().unwrap();
         let addresses = ["127.0.0.1".to_owned()];
         let now = Timestamp::now();
-        let identities = Identities::init(state.path(), &addresses, duty, now).unwrap();
+        let identities = Identities::init(state.path(), &addresses, now).unwrap();
         let listen = Listen {
             fleet: SocketAddr::from(([127, 0, 0, 1], 0)),
             enrolment: SocketAddr::from(([127, 0, 0, 1], 0)),
@@ -397,7 +393,6 @@ fn keepers(collector: &Collector) -> Keepers {
         collector: identities.id().to_owned(),
         epoch: identities.epoch(),
         member_epoch: None,
-        is_authority: identities.duty() == Duty::Authority,
     };
     Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own)
 }

@@ -10,7 +10,6 @@ use proto::token::JoinToken;
 use proto::v1;
 use proto::v1::agent_message::Message;
 use proto::v1::probe::Question;
-use quorate_collector::authority::Duty;
 use quorate_collector::identity::node::NodeStanding;
 use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -90,7 +89,7 @@ struct Stage {
 
 impl Stage {
     async fn set() -> Self {
-        let (house, pve) = (House::whole(Duty::Authority).await, Pve::new());
+        let (house, pve) = (House::whole().await, Pve::new());
         let token = house.token(20).await;
         let seen = Announced::default();
         let mut lost = None;

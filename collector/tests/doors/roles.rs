@@ -8,7 +8,6 @@ use proto::v1::query_client::QueryClient;
 use quorate_collector::access::quota;
 use quorate_collector::access::refusal::RefusalReason;
 use quorate_collector::access::role::{Caller, MATRIX};
-use quorate_collector::authority::Duty;
 use tonic::{Code, Request};
 
 use crate::house::House;
@@ -223,7 +222,7 @@ async fn an_operator_may_break_a_lease_and_speaks_for_no_node() {
 
 #[tokio::test]
 async fn a_viewer_that_asks_without_pause_is_turned_back_and_nobody_else() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let (viewer, other) = (
         house.person(Role::Viewer, "grafana"),
         house.person(Role::Viewer, "anna"),

@@ -5,7 +5,6 @@ use proto::v1::agent_message::Message;
 use proto::v1::fleet_client::FleetClient;
 use proto::v1::query_client::QueryClient;
 use quorate_collector::access::refusal::RefusalReason;
-use quorate_collector::authority::Duty;
 use quorate_collector::keeper::refusal::StreamRefusal;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
@@ -100,7 +99,7 @@ async fn refused(
 
 #[tokio::test]
 async fn an_agent_that_speaks_as_another_node_or_cluster_is_refused() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let good = house.agent("pve-01").await;
     let bad = house.agent("pve-02").await;
     let mut open = Line::open(&house, &good, hello("pve-01", VERSION))
@@ -136,7 +135,7 @@ async fn an_agent_that_speaks_as_another_node_or_cluster_is_refused() {
 
 #[tokio::test]
 async fn agents_that_are_too_old_or_too_new_are_refused_by_name_and_others_work() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let badge = house.agent("pve-01").await;
     for version in ["1.2.0", "1.3.9", "1.4.0", "1.5.0"] {
         let open = Line::open(&house, &badge, hello("pve-01", version)).await;
@@ -154,7 +153,7 @@ async fn agents_that_are_too_old_or_too_new_are_refused_by_name_and_others_work(
 
 #[tokio::test]
 async fn nonsense_on_a_stream_and_a_message_that_is_too_large_end_it_and_are_counted() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let badge = house.agent("pve-01").await;
     let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
         .await
@@ -182,64 +181,8 @@ async fn nonsense_on_a_stream_and_a_message_that_is_too_large_end_it_and_are_cou
 }
 
 #[tokio::test]
-async fn an_observer_sees_everything_says_so_and_gives_no_lease() {
-    use facts::identity::Role;
-
-    let house = House::whole(Duty::Observer).await;
-    let token = house.token(1).await;
-    let key = rcgen::KeyPair::generate().unwrap();
-    let mut request = crate::house::request(&token, "pve-01", &key);
-    let decides = v1::Authority {
-        collector: OTHER.to_owned(),
-        epoch: 1,
-    };
-    request.authority = Some(decides.clone());
-    let answer = house.ask_to_enrol(&token, request).await.unwrap();
-    assert!(!answer.is_authority);
-    assert_eq!(answer.authority, None);
-    assert_eq!(answer.collector, house.identities.id());
-    let badge = Badge::of(answer, &key);
-    let mut told = hello("pve-01", VERSION);
-    told.authority = Some(decides.clone());
-    let _open = Line::open(&house, &badge, told).await.unwrap();
-
-    let operator = house.person(Role::Operator, "anna");
-    let mut query = QueryClient::new(house.connect(&operator).await);
-    let status = query.get_status(v1::GetStatusRequest::default()).await;
-    let cluster = status.unwrap().into_inner().clusters.remove(0);
-    assert!(cluster.is_observer && !cluster.is_authority);
-    assert_eq!(cluster.authority, Some(decides));
-    assert_eq!(cluster.nodes[0].standing(), v1::Standing::Connected);
-
-    let mut gate = house.gate(&operator).await;
-    let check = v1::CheckRequest {
-        nodes: vec!["pve-01".to_owned()],
-        ..v1::CheckRequest::default()
-    };
-    let judged = gate.check(check.clone()).await.unwrap().into_inner();
-    let mut reasons = judged.reasons.iter();
-    let of_observer = reasons.find(|reason| reason.kind == "observer").unwrap();
-    assert_eq!(of_observer.weight(), v1::Weight::Warning);
-    let begin = v1::BeginRequest {
-        check: Some(check),
-        reason: "new kernel".to_owned(),
-        r#override: "pve-01".to_owned(),
-        ..v1::BeginRequest::default()
-    };
-    let begun = gate.begin(begin).await.unwrap().into_inner();
-    let refused = begun.verdict.unwrap();
-    assert_eq!(refused.answer(), v1::Answer::Unknown);
-    assert!(refused.sentence.contains(OTHER), "{}", refused.sentence);
-    assert_eq!(refused.reasons[0].kind, "observer");
-    assert_eq!(begun.lease, None);
-    let leases = v1::ListLeasesRequest::default();
-    let unknown = gate.list_leases(leases).await.unwrap_err();
-    assert_eq!(unknown.code(), Code::FailedPrecondition);
-}
-
-#[tokio::test]
 async fn a_cluster_that_has_a_collector_that_decides_is_refused_a_second_one_by_name() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let token = house.token(1).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let mut request = crate::house::request(&token, "pve-01", &key);
@@ -254,7 +197,7 @@ async fn a_cluster_that_has_a_collector_that_decides_is_refused_a_second_one_by_
     assert_eq!(why.code(), Code::FailedPrecondition);
     let said = house.log.line(RefusalReason::Authority.sentence()).await;
     for text in [why.message(), &said] {
-        for word in [OTHER, house.identities.id(), "init --observer"] {
+        for word in [OTHER, house.identities.id(), "quorate-agent leave"] {
             assert!(text.contains(word), "{word:?} is not in: {text}");
         }
     }
@@ -267,7 +210,7 @@ async fn a_cluster_that_has_a_collector_that_decides_is_refused_a_second_one_by_
 async fn a_gate_that_another_collector_contests_is_unknown_until_that_is_settled() {
     use facts::identity::Role;
 
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let badge = house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
     let mut gate = house.gate(&operator).await;
@@ -301,7 +244,7 @@ async fn a_gate_that_another_collector_contests_is_unknown_until_that_is_settled
 /// Root on a node asks through its agent for all of its cluster, and an agent for itself nothing.
 #[tokio::test]
 async fn root_on_a_node_may_ask_for_its_cluster_and_an_agent_may_not() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let badge = house.agent("pve-01").await;
     let mut query = QueryClient::new(house.connect(&badge).await);
     let asked = v1::GetStatusRequest::default;
@@ -317,7 +260,7 @@ async fn root_on_a_node_may_ask_for_its_cluster_and_an_agent_may_not() {
 
 #[tokio::test]
 async fn a_certificate_ends_when_the_agent_speaks_with_the_next_one() {
-    let house = House::whole(Duty::Authority).await;
+    let house = House::whole().await;
     let old = house.agent("pve-01").await;
     let stolen = house.connect(&old).await;
     let new = renewed(&house, &old).await;

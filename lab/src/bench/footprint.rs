@@ -10,7 +10,7 @@ use xtask::command::bench::Bench;
 use xtask::shell;
 
 use super::cost::Meter;
-use super::uplink::Uplink;
+use super::uplink::BenchUplink;
 use crate::shipped;
 
 const LINKS: usize = 2;
@@ -72,7 +72,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
         .canonicalize()
         .context("there is no such agent")?;
     let mut rack = Rack::new(8, LINKS)?;
-    let uplink = Uplink::begin(&mut rack, LINKS, NODE, &binary.to_string_lossy())?;
+    let uplink = BenchUplink::begin(&mut rack, LINKS, NODE, &binary.to_string_lossy())?;
     let mut programs = vec![rack.start(NODE, &binary.to_string_lossy(), &["run"])?];
     for other in &OTHERS {
         programs.push(rack.start(other.node, "bash", &["-ec", other.start])?);

@@ -16,7 +16,7 @@ const ETHERNET_HEADER_BYTES: u64 = 14;
 
 /// A collector on the switches of a rack, which only its streams speak with.
 #[derive(Debug)]
-pub(super) struct Uplink {
+pub(super) struct BenchUplink {
     collector: Collector,
 }
 
@@ -27,7 +27,7 @@ pub(super) struct Bytes {
     pub(super) to_agents: u64,
 }
 
-impl Uplink {
+impl BenchUplink {
     /// Starts the collector, and enrols the node with it.
     pub(super) fn begin(rack: &mut Rack, links: usize, node: &str, agent: &str) -> Result<Self> {
         give_cluster_id(rack, CLUSTER)?;
@@ -44,13 +44,11 @@ impl Uplink {
         wait_until("the agent to be connected", TIMEOUT, || {
             let mut socket = UnixStream::connect(rack.path(node, SOCKET)?)?;
             socket.set_read_timeout(Some(TIMEOUT))?;
-            writeln!(socket, "uplinks")?;
+            writeln!(socket, "uplink")?;
             let mut answer = String::new();
             socket.read_to_string(&mut answer)?;
-            let standings: Value = serde_json::from_str(&answer)?;
-            let mut all = standings.as_object().into_iter().flatten();
-            let is_connected = all.any(|(_, standing)| !standing["connected_to"].is_null());
-            Ok(is_connected.then_some(()))
+            let status: Value = serde_json::from_str(&answer)?;
+            Ok(status.get("connected_to").and_then(Value::as_str).map(drop))
         })
     }
 

@@ -35,8 +35,6 @@ pub struct AlertInput<'a> {
     /// What ends soon and does not renew itself, as sentences.
     pub endings: &'a [String],
     pub unix_ms: i64,
-    /// Another collector tells all of it from now on.
-    pub is_handed_back: bool,
 }
 
 /// One more message of a thread.
@@ -139,7 +137,7 @@ fn updates(
         cluster: [input.cluster_name, input.cluster_id],
         unix_ms: input.unix_ms,
     };
-    let leads = selector.select(if input.is_handed_back { &[] } else { groups });
+    let leads = selector.select(groups);
     let planner = ReceiverPlanner {
         alerts,
         told_in: told.collect(),
@@ -296,13 +294,6 @@ impl ReceiverPlanner<'_> {
             return (!self.is_held_back(thread)).then(|| self.over(head, thread));
         }
         let end = |kind, text| self.end(kind, text, head, thread);
-        if self.input.is_handed_back {
-            let sentence = thread
-                .last
-                .text
-                .under("the collector is back and takes over this alert");
-            return Some(end(MessageKind::Closed, sentence));
-        }
         let mut represented = open
             .iter()
             .map(|open| self.represented_by.get(&open.number));

@@ -248,11 +248,6 @@ impl Alerts {
         self.threads.get(&(receiver.to_owned(), head))
     }
 
-    /// Whether anybody waits for the end of something.
-    pub fn has_open_threads(&self) -> bool {
-        self.threads.values().any(|thread| !thread.is_over)
-    }
-
     /// What a receiver was told, by the head of each thread.
     pub fn threads_of<'a>(
         &'a self,

@@ -177,7 +177,6 @@ impl World {
                 cluster_id: "0b9d3a52-6a36",
                 quorum: "OK, 8 of 8 votes, 5 needed, can lose 3 nodes",
                 unix_ms: self.now,
-                is_handed_back: false,
             };
             let steps = decide(&self.alerts, &self.policy, &input);
             if steps.is_empty() {

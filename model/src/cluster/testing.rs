@@ -44,7 +44,6 @@ pub struct World {
     pub leases: Option<Leases>,
     /// What Ceph was asked.
     pub ceph_answers: Vec<CephAnswer>,
-    pub is_observer: bool,
     reports: BTreeMap<NodeName, NodeReport>,
     /// The same, as it is sent.
     facts: BTreeMap<NodeName, Vec<(Family, Arc<Fact>)>>,
@@ -93,7 +92,6 @@ impl World {
             },
             leases: Some(Leases::default()),
             ceph_answers: Vec::new(),
-            is_observer: false,
             reports: BTreeMap::new(),
             facts: BTreeMap::new(),
             hearing: BTreeMap::new(),
@@ -183,7 +181,6 @@ impl World {
         Scene::new(&self.cluster, self.now, &self.thresholds, &self.site)
             .with_leases(self.leases.as_ref())
             .with_ceph_answers(&self.ceph_answers)
-            .seen_by_observer(self.is_observer)
     }
 
     /// What a rule finds in it, and how bad it is: `critical pve-03/bond0`.

@@ -36,8 +36,6 @@ pub struct Basis {
     pub request: Request,
     /// Whether it is asked by who holds the lease of these nodes.
     pub is_holder: bool,
-    /// Another collector decides for the cluster.
-    pub is_observer: bool,
 }
 
 /// One that is likely to be the same the next time: what is shared is the same piece.
@@ -83,8 +81,7 @@ impl Basis {
     pub fn judge(&self) -> Verdict {
         let scene = Scene::new(&self.cluster, self.now, &self.thresholds, &self.site)
             .with_leases(self.leases.as_deref())
-            .with_ceph_answers(&self.ceph_answers)
-            .seen_by_observer(self.is_observer);
+            .with_ceph_answers(&self.ceph_answers);
         if self.is_holder {
             check_as_holder(&scene, &self.found, &self.request)
         } else {
@@ -107,14 +104,12 @@ impl Basis {
             found,
             request,
             is_holder,
-            is_observer,
         } = self;
         let mut json = Map::new();
         let mut put = |key: &str, value| drop(json.insert(key.to_owned(), value));
         put("now", serde_json::to_value(now)?);
         put("request", serde_json::to_value(request)?);
         put("is_holder", Value::Bool(*is_holder));
-        put("is_observer", Value::Bool(*is_observer));
         put("ceph_answers", serde_json::to_value(ceph_answers)?);
         put("thresholds", piece(BasisPiece::Thresholds(thresholds))?);
         put("site", piece(BasisPiece::Site(site))?);
@@ -158,8 +153,6 @@ impl Basis {
             found: Arc::new(field(&mut json, "found")?),
             request: field(&mut json, "request")?,
             is_holder: field(&mut json, "is_holder")?,
-            // Older versions did not judge as observers.
-            is_observer: json.get("is_observer") == Some(&Value::Bool(true)),
         })
     }
 }

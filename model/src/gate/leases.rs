@@ -11,16 +11,6 @@ use crate::lease::{Lease, LeaseState};
 pub(super) struct NobodyElse(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NobodyElse> {
-    if case.scene.is_observer {
-        let sentence = "this collector is an observer, and does not know who is in maintenance";
-        reasons.push(
-            Reason::warning(ReasonKind::Observer, Thing::Cluster, sentence.to_owned()).remedy(
-                "Ask the collector that decides. If it does not answer, ask your colleagues.",
-            ),
-        );
-        // The warning alone keeps it from being a GO.
-        return Some(NobodyElse(()));
-    }
     let Some(leases) = case.scene.leases else {
         let sentence = "cannot read who is in maintenance".to_owned();
         reasons.push(

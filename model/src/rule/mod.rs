@@ -32,7 +32,6 @@ pub mod bridge_missing;
 pub mod bridge_not_vlan_aware;
 pub mod bridge_without_port;
 pub mod cluster_out_of_sight;
-pub mod collector_silent;
 pub mod corosync_address_differs;
 pub mod corosync_captured_ring;
 pub mod corosync_config_drift;
@@ -102,7 +101,6 @@ use crate::scene::{NodeThresholds, Scene};
 pub use crate::rule_spec::{
     GateEffect, InMaintenance, Rule, RuleId, RuleInput, Urgency, Weigh, When,
 };
-pub use collector_silent::RULE as COLLECTOR_SILENT;
 pub(crate) use membership::listed;
 pub use pmxcfs_silent::{no_answer_from, pmxcfs_hangs_on};
 pub(crate) use switch_ports::ports_at;
@@ -220,7 +218,6 @@ registry! {
     Cluster(vlan_not_seen),
     Cluster(switch_contradicted),
     Cluster(cluster_out_of_sight),
-    Cluster(collector_silent),
     Cluster(late_history),
     Cluster(corosync_quorum_lost),
     Cluster(corosync_node_left),

@@ -23,8 +23,6 @@ pub struct Scene<'a> {
     pub leases: Option<&'a Leases>,
     /// What Ceph was asked for this verdict.
     pub ceph_answers: &'a [CephAnswer],
-    /// Another collector decides for the cluster.
-    pub is_observer: bool,
 }
 
 impl<'a> Scene<'a> {
@@ -37,7 +35,6 @@ impl<'a> Scene<'a> {
             site,
             leases: None,
             ceph_answers: &[],
-            is_observer: false,
         }
     }
 
@@ -48,13 +45,6 @@ impl<'a> Scene<'a> {
     pub fn with_ceph_answers(self, ceph_answers: &'a [CephAnswer]) -> Self {
         Self {
             ceph_answers,
-            ..self
-        }
-    }
-
-    pub fn seen_by_observer(self, is_observer: bool) -> Self {
-        Self {
-            is_observer,
             ..self
         }
     }

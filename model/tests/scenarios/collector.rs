@@ -268,7 +268,6 @@ impl Collector {
                 cluster_id: "0b9d3a52",
                 quorum: &quorum,
                 unix_ms: now.unix_ms,
-                is_handed_back: false,
             };
             let steps = alert::decide(&self.alerts, &policy(), &sight);
             if steps.is_empty() {

@@ -130,17 +130,10 @@ impl NowPage<'_> {
         let status = self.status;
         let mut notices = Vec::new();
         if !status.is_authority && !status.nodes.is_empty() {
-            let what = match status.is_observer {
-                true => "This collector is a read-only observer",
-                false => {
-                    "This collector gives no verdicts while another one also claims the cluster"
-                }
-            };
-            let who = status
-                .authority
-                .as_ref()
-                .map_or("unknown", |it| &it.collector);
-            notices.push(format!("{what}; deciding collector: {who}"));
+            notices.push(
+                "This collector gives no verdicts while another one also claims the cluster"
+                    .to_owned(),
+            );
         }
         let strangers = self.without_agent();
         if !strangers.is_empty() {

@@ -813,13 +813,12 @@ pub struct Cluster {
 }
 /// Which collector decides for a cluster. Agents hand on what they were told last, so that two collectors that both
 /// believe to be it find out.
-#[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Authority {
     /// The collector's id, a UUID.
     #[prost(string, tag = "1")]
     pub collector: ::prost::alloc::string::String,
-    /// Goes up by one whenever the authority moves.
+    /// Increases when the collector is restored from a backup.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
 }
@@ -852,8 +851,8 @@ pub struct EnrolRequest {
     pub nodelist: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "6")]
     pub agent: ::core::option::Option<Software>,
-    /// The collector that decides for the cluster, as this node was told by one that it is enrolled with; absent if by none.
-    /// A second one that decides refuses with FAILED_PRECONDITION.
+    /// The collector that this node is enrolled with in this cluster, if any. Any other collector refuses with
+    /// FAILED_PRECONDITION.
     #[prost(message, optional, tag = "7")]
     pub authority: ::core::option::Option<Authority>,
     /// Not set without Proxmox VE.
@@ -893,15 +892,9 @@ pub struct EnrolResponse {
     /// Where the Fleet listener is: HOST:PORT, the first one that answers.
     #[prost(string, repeated, tag = "2")]
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The collector that answers, if it is the one that decides. An observer does not say who does.
+    /// The collector that answers, and its epoch.
     #[prost(message, optional, tag = "3")]
     pub authority: ::core::option::Option<Authority>,
-    /// False: this collector is an observer of the cluster.
-    #[prost(bool, tag = "4")]
-    pub is_authority: bool,
-    /// The id of the collector that answers, a UUID.
-    #[prost(string, tag = "5")]
-    pub collector: ::prost::alloc::string::String,
 }
 /// A certificate, and whom to trust with it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1445,7 +1438,7 @@ pub mod agent_message {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CollectorMessage {
-    #[prost(oneof = "collector_message::Message", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "collector_message::Message", tags = "1, 2, 3, 4, 5, 6")]
     pub message: ::core::option::Option<collector_message::Message>,
 }
 /// Nested message and enum types in `CollectorMessage`.
@@ -1464,8 +1457,6 @@ pub mod collector_message {
         Probe(super::Probe),
         #[prost(message, tag = "6")]
         NewTrust(super::NewTrust),
-        #[prost(message, tag = "7")]
-        AuthorityChanged(super::AuthorityChanged),
     }
 }
 /// The first message of a stream.
@@ -1488,8 +1479,8 @@ pub struct Hello {
     pub spool_first: u64,
     #[prost(uint64, tag = "7")]
     pub spool_next: u64,
-    /// The collector that decides for the cluster, by all that this agent was told by the collectors that it is enrolled
-    /// with: the highest epoch, and of two with the same one the other one; absent if it was told of none.
+    /// The collector with the highest epoch that this agent has met. A collector with a lower epoch learns from it that a
+    /// restored copy of itself has run.
     #[prost(message, optional, tag = "8")]
     pub authority: ::core::option::Option<Authority>,
     /// Random, made when the agent's process started: two processes with one certificate differ in it.
@@ -1504,12 +1495,9 @@ pub struct Hello {
 pub struct Welcome {
     #[prost(message, optional, tag = "1")]
     pub collector: ::core::option::Option<Software>,
-    /// This collector, if it is the one that decides; absent if it is an observer.
+    /// This collector and its epoch.
     #[prost(message, optional, tag = "2")]
     pub authority: ::core::option::Option<Authority>,
-    /// Whether it decides now. False with an authority: it is not settled which collector does, and nobody decides.
-    #[prost(bool, tag = "3")]
-    pub is_authority: bool,
     /// How often a heartbeat is wanted.
     #[prost(uint32, tag = "4")]
     pub heartbeat_ms: u32,
@@ -1782,14 +1770,6 @@ pub struct NewTrust {
 pub struct TrustKept {
     #[prost(bytes = "vec", repeated, tag = "1")]
     pub trust: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-}
-/// As in Welcome, which it takes the place of: sent when it has become settled or unsettled which collector decides.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AuthorityChanged {
-    #[prost(message, optional, tag = "1")]
-    pub authority: ::core::option::Option<Authority>,
-    #[prost(bool, tag = "2")]
-    pub is_authority: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewRequest {
@@ -4106,20 +4086,14 @@ pub struct ClusterElsewhere {
 pub struct ClusterStatus {
     #[prost(message, optional, tag = "1")]
     pub cluster: ::core::option::Option<Cluster>,
-    /// Whether this collector decides for the cluster now.
+    /// False while another collector claims the cluster: this one then gives no verdicts and no leases.
     #[prost(bool, tag = "2")]
     pub is_authority: bool,
-    /// The collector that decides, as far as this one knows; not set while that is not known or not settled.
-    #[prost(message, optional, tag = "3")]
-    pub authority: ::core::option::Option<Authority>,
     #[prost(message, repeated, tag = "4")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
     /// Finished sentences about what is wrong with the fleet itself.
     #[prost(string, repeated, tag = "5")]
     pub findings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// This collector only looks on: it gives no leases, and its answers are those of an observer.
-    #[prost(bool, tag = "6")]
-    pub is_observer: bool,
     /// Those that are open, by their numbers; then those that are over, if they were asked for.
     #[prost(message, repeated, tag = "7")]
     pub incidents: ::prost::alloc::vec::Vec<Incident>,

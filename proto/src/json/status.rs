@@ -46,8 +46,6 @@ struct ClusterStatusJson<'a> {
     id: Option<&'a str>,
     name: Option<&'a str>,
     is_authority: bool,
-    is_observer: bool,
-    authority: Option<AuthorityJson<'a>>,
     /// What each partition says, the quorate one first; empty if no node tells.
     votes: Vec<VotesJson<'a>>,
     /// `null` if the collector is too old to tell.
@@ -132,12 +130,6 @@ struct BondJson<'a> {
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
-struct AuthorityJson<'a> {
-    collector: &'a str,
-    epoch: u64,
-}
-
-#[derive(Debug, Serialize, JsonSchema)]
 struct NodeStatusJson<'a> {
     node: &'a str,
     standing: &'static str,
@@ -204,11 +196,6 @@ fn cluster<'a>(
         id: cluster.and_then(|cluster| stated(&cluster.id)),
         name: cluster.and_then(|cluster| stated(&cluster.name)),
         is_authority: status.is_authority,
-        is_observer: status.is_observer,
-        authority: status.authority.as_ref().map(|authority| AuthorityJson {
-            collector: &authority.collector,
-            epoch: authority.epoch,
-        }),
         votes: status.votes.iter().map(votes).collect(),
         link_matrix: status.link_matrix.as_ref().map(matrix),
         incidents: open.map(incident).collect(),

@@ -279,13 +279,7 @@ impl Agent {
                     .push_back(message(Said::ProbeAnswer(answer))?);
             }
             // A newer collector may say what nobody here knows.
-            Some(
-                Answer::Welcome(_)
-                | Answer::EventsKept(_)
-                | Answer::NewTrust(_)
-                | Answer::AuthorityChanged(_),
-            )
-            | None => {}
+            Some(Answer::Welcome(_) | Answer::EventsKept(_) | Answer::NewTrust(_)) | None => {}
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::error_of;
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const NODES: usize = 3;
 const AWAY: &str = "pve-03";
-const COLLECTORS: &str = "/var/lib/quorate/agent/collectors";
+const TRUST: &str = "/var/lib/quorate/agent/enrolment/current/trust.pem";
 const SECOND_FILE: &str = "/var/lib/quorate/second.json";
 const BACKUP: &str = "/var/lib/quorate/backup.tar";
 
@@ -72,12 +72,9 @@ impl Stage {
         all.find(|agent| agent.node() == node).unwrap()
     }
 
-    /// The CAs in the only enrolment of a node.
+    /// The CAs in the enrolment of a node.
     fn trusted_by(&self, node: &str) -> usize {
-        let dir = self.rack.path(node, COLLECTORS).unwrap();
-        let mut entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
-        let link = entries.find(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
-        let trust = fs::read_to_string(link.unwrap().path().join("trust.pem")).unwrap();
+        let trust = fs::read_to_string(self.rack.path(node, TRUST).unwrap()).unwrap();
         trust.matches("BEGIN CERTIFICATE").count()
     }
 

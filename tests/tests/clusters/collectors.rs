@@ -1,20 +1,16 @@
-//! One agent and two collectors, one that decides and an observer: each gets everything, and has a place of its own in the
-//! agent's spool. A second one that decides is refused, and once the first one is dead the observer calls people.
+//! An agent has one collector: a second one refuses it, and the first one gets every journal line,
+//! even across a crash.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
-use std::time::Duration;
 
 use proto::broken::BrokenOff;
 use proto::v1::event::Event as Kind;
 use quorate_tests::{
-    Agent, Collector, Hook, Journal, Rack, Reply, Speaker, TIMEOUT, give_cluster_id, spoken,
-    wait_until,
+    Agent, Collector, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, spoken, wait_until,
 };
 use serde_json::Value;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// Agents say each minute for how long they have not reached it, and it is told after one.
-const LOST_FOR: Duration = Duration::from_secs(400);
 /// The agent listens to it, and nothing on a rack speaks in its name.
 const SPEAKER: &str = "pmxcfs";
 
@@ -53,92 +49,43 @@ fn wait_for_lines(collector: &Collector, rack: &Rack, expect: &[u64]) {
 }
 
 #[test]
-fn two_collectors_get_everything_and_exactly_one_decides() {
+fn one_collector_gets_everything_and_a_second_is_refused() {
     let mut rack = Rack::new(2, 1).unwrap();
     give_cluster_id(&rack, CLUSTER).unwrap();
-    let mut decides = Collector::start(&mut rack, 1).unwrap();
-    let mut observer = Collector::start_observer(&mut rack, 1).unwrap();
-    let init = rack.init(observer.station()).unwrap();
-    let hook = Hook::listen(init, |_| Reply::Status(200)).unwrap();
-    observer.configure(&rack, &hook.receiver()).unwrap();
+    let mut collector = Collector::start(&mut rack, 1).unwrap();
     let second = Collector::start_second(&mut rack, 1, "second").unwrap();
     let node = rack.nodes().next().unwrap().to_owned();
     let _journal = Journal::start(&rack, &node).unwrap();
 
-    let invitation = decides.token(&rack, &[]).unwrap();
+    let invitation = collector.token(&rack, &[]).unwrap();
     let mut agent = Agent::join(&rack, &node, &invitation.enrolment, &invitation.token).unwrap();
-    let invitation = observer.token(&rack, &[]).unwrap();
-    agent
-        .join_also(&rack, &invitation.enrolment, &invitation.token)
-        .unwrap();
     let invitation = second.token(&rack, &[]).unwrap();
     let refused = agent.join_also(&rack, &invitation.enrolment, &invitation.token);
     let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains("init --observer"), "{refused}");
+    assert!(refused.contains("quorate-agent leave"), "{refused}");
     assert_eq!(
         second.status(&rack).unwrap()["clusters"],
         Value::Array(vec![])
     );
 
     agent.start(&rack).unwrap();
-    wait_for_agent(&decides, &rack);
-    wait_for_agent(&observer, &rack);
-    let (own, seen) = (cluster(&decides, &rack), cluster(&observer, &rack));
-    assert_eq!(
-        (&own["is_authority"], &own["is_observer"]),
-        (&true.into(), &false.into())
-    );
-    assert_eq!(
-        (&seen["is_authority"], &seen["is_observer"]),
-        (&false.into(), &true.into())
-    );
-    assert_eq!(
-        own["authority"], seen["authority"],
-        "the agent handed it on"
-    );
-    assert!(own["authority"]["collector"].is_string());
+    wait_for_agent(&collector, &rack);
+    assert_eq!(cluster(&collector, &rack)["is_authority"], true);
 
-    // One of them is away while more is said: it goes on at its own place.
+    // The collector is down while more is logged: the agent resumes where it stopped.
     let speaker = Speaker::start(&rack, &node, SPEAKER).unwrap();
-    wait_until("both to hear something", TIMEOUT, || {
-        let is_heard = |collector| !heard(collector, &rack).is_empty();
-        Ok((is_heard(&decides) && is_heard(&observer)).then_some(()))
+    wait_until("the first line", TIMEOUT, || {
+        Ok((!heard(&collector, &rack).is_empty()).then_some(()))
     })
     .unwrap();
-    observer.kill().unwrap();
+    collector.kill().unwrap();
     let said = &agent.program().unwrap().stderr;
     let status = tonic::Status::from_error(Box::new(std::fmt::Error));
     let lost = BrokenOff::from_status(&status).unwrap().to_string();
     let broke = said.expect("what happened", TIMEOUT, |line| line.text.contains(&lost));
     let broke = broke.unwrap().text;
     assert!(!broke.contains("h2"), "{broke}");
-    let before = heard(&decides, &rack).len();
-    wait_until("the other one to go on", TIMEOUT, || {
-        Ok((heard(&decides, &rack).len() > before).then_some(()))
-    })
-    .unwrap();
     let lines = speaker.stop().unwrap();
-    let all: Vec<u64> = (1..=lines).collect();
-    wait_for_lines(&decides, &rack, &all);
-    observer.run(&rack).unwrap();
-    wait_for_lines(&observer, &rack, &all);
-    wait_for_lines(&decides, &rack, &all);
-
-    assert!(hook.taken().is_empty(), "an observer sends nothing");
-    decides.kill().unwrap();
-    wait_for_message(&hook, "opened");
-    decides.run(&rack).unwrap();
-    wait_for_message(&hook, "over");
-}
-
-/// About the collector that decides.
-fn wait_for_message(hook: &Hook, state: &str) {
-    let mut last = Vec::new();
-    let told = wait_until("the observer to call", LOST_FOR, || {
-        last = hook.taken();
-        let is_it =
-            |body: &Value| body["incident"]["rule"] == "collector-silent" && body["kind"] == state;
-        Ok(last.iter().any(|one| is_it(&one.body)).then_some(()))
-    });
-    assert!(told.is_ok(), "{state}: {last:?}");
+    collector.run(&rack).unwrap();
+    wait_for_lines(&collector, &rack, &Vec::from_iter(1..=lines));
 }

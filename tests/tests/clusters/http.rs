@@ -289,7 +289,7 @@ tests:
   - interval: 30s
     input_series:
       - {series: 'up{job="quorate", instance="decides"}', values: '0x60'}
-      - {series: 'up{job="quorate", instance="observes"}', values: '1x60'}
+      - {series: 'up{job="quorate", instance="standby"}', values: '1x60'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m

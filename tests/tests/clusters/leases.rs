@@ -47,13 +47,12 @@ struct Asker {
     process: Child,
 }
 
-/// All of them at once, of these collectors in turn.
-fn all_ask(rack: &Rack, collectors: &[&Collector]) -> Vec<Asker> {
+/// All of them at once.
+fn all_ask(rack: &Rack, collector: &Collector) -> Vec<Asker> {
     let nodes = ["pve-01", "pve-02", "pve-03"];
     let ask = |asker: usize| {
         let reason = format!("asker {asker}");
         let args = begin(nodes[asker % nodes.len()], &reason);
-        let collector = collectors[asker % collectors.len()];
         let mut command = collector.asking(rack, &args).unwrap();
         let process = command.stdout(Stdio::piped()).spawn().unwrap();
         Asker { reason, process }
@@ -81,22 +80,16 @@ fn give_up(stage: &Stage, lease: &Value) {
     assert_eq!(ask(stage, &args).status.code(), Some(0));
 }
 
-/// The collector is killed at some moment while they ask, and some ask one that only looks on. Who was told that he has the
+/// The collector is killed at some moment while they ask. Who was told that he has the
 /// lease has it, though he may not have been told.
 #[test]
 fn never_two_get_it_whenever_the_collector_is_killed() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
-    let observer = Collector::start_observer(&mut stage.rack, 2).unwrap();
-    let invitation = observer.token(&stage.rack, &[]).unwrap();
-    for agent in &stage.agents {
-        let (enrolment, token) = (&invitation.enrolment, &invitation.token);
-        agent.join_also(&stage.rack, enrolment, token).unwrap();
-    }
     fastrand::seed(wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..)));
     let (mut given, mut silently) = (0, 0);
     let rounds = wanted("QUORATE_ROUNDS").unwrap_or(ROUNDS);
     for _ in 0..rounds {
-        let askers = all_ask(&stage.rack, &[&stage.collector, &observer]);
+        let askers = all_ask(&stage.rack, &stage.collector);
         sleep(Duration::from_millis(fastrand::u64(0..400)));
         stage.collector.kill().unwrap();
         stage.collector.run(&stage.rack).unwrap();
@@ -132,7 +125,7 @@ fn one_gets_the_lease_it_outlives_the_collector_and_its_node_is_expected_to_be_a
     assert_eq!(held(&stage), None);
 
     for _ in 0..wanted("QUORATE_ROUNDS").unwrap_or(ROUNDS) {
-        let told = told(all_ask(&stage.rack, &[&stage.collector]));
+        let told = told(all_ask(&stage.rack, &stage.collector));
         assert_eq!(told.len(), 1, "{told:?}");
         let lease = held(&stage).unwrap();
         assert_eq!(lease["number"], told[0]);

@@ -44,7 +44,6 @@ impl Centre {
             collector: COLLECTOR.to_owned(),
             epoch: 1,
             member_epoch: None,
-            is_authority: true,
         };
         Self {
             cluster: cluster.clone(),

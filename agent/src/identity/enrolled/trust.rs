@@ -5,7 +5,7 @@ use proto::token::{Fingerprint, fingerprint};
 use rustls::pki_types::CertificateDer;
 
 use super::super::certificate::subject;
-use super::{EnrolledError, NodeEnrolment, TRUST, certificates, damaged, gone};
+use super::{EnrolledError, NodeEnrolment, TRUST, certificates, damaged};
 
 /// A collector has two while one takes the place of the other.
 pub(in crate::identity) const MAX_CAS: usize = 8;
@@ -44,8 +44,7 @@ impl NodeEnrolment {
         let trust = certificates(trust);
         check_trust(&trust, shown)?;
         if self.load_files()?.trust == trust {
-            return Self::read(self.collectors(), &self.collector_id)?
-                .ok_or_else(|| gone(&self.collector_id));
+            return self.reload();
         }
         self.change(|kept| kept.trust = trust)
     }

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use expect_test::{Expect, expect};
 use facts::text::error_chain;
 use jiff::SignedDuration;
-use proto::v1;
 use tonic::Status;
 
 use super::*;
@@ -35,6 +34,10 @@ impl Stage {
 
     fn state_dir(&self) -> PathBuf {
         self.root.path().join("state")
+    }
+
+    fn stored(&self) -> Option<NodeEnrolment> {
+        NodeEnrolment::load(&self.state_dir()).unwrap()
     }
 
     fn invitation(&self) -> Invitation {
@@ -78,16 +81,11 @@ impl Stage {
     async fn check_refused(&self, expect: &Expect) {
         let why = self.join(&self.invitation(), false).await.unwrap_err();
         expect.assert_eq(&masked(&why));
-        assert_eq!(NodeEnrolment::all(&self.state_dir()).unwrap(), []);
+        assert_eq!(self.stored(), None);
     }
 }
 
-const OBSERVER: &str = "aaaaaaaa-52a4-4c5c-8b8e-0d5a6a4b1c11";
-
-fn as_observer(answer: &mut v1::EnrolResponse) {
-    answer.authority = None;
-    answer.is_authority = false;
-}
+const OTHER: &str = "aaaaaaaa-52a4-4c5c-8b8e-0d5a6a4b1c11";
 
 fn invitation_of(collector: &FakeCollector) -> Invitation {
     Invitation {
@@ -100,20 +98,18 @@ fn invitation_of(collector: &FakeCollector) -> Invitation {
 async fn a_node_joins_and_its_key_is_for_root_alone_and_never_sent() {
     let stage = Stage::set().await;
     let enrolled = stage.enrolled().await;
-    assert_eq!(enrolled.collector_id, COLLECTOR);
+    assert_eq!(enrolled.authority.collector, COLLECTOR);
     assert_eq!(enrolled.cluster, stage.member.cluster);
     assert_eq!(enrolled.cluster_name, "lab");
-    assert!(enrolled.is_authority);
-    assert_eq!(enrolled.authority.as_ref().unwrap().epoch, 1);
-    let all = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    assert_eq!(all, std::slice::from_ref(&enrolled));
+    assert_eq!(enrolled.authority.epoch, 1);
+    assert_eq!(stage.stored().as_ref(), Some(&enrolled));
     enrolled.tls().unwrap();
     let mode = |path: PathBuf| fs::metadata(path).unwrap().mode() & 0o7777;
-    let dir = stage.state_dir().join("collectors").join(COLLECTOR);
+    let dir = stage.state_dir().join("enrolment/current");
     assert_eq!(dir, enrolled.dir);
     assert_eq!(mode(dir.join("key.pem")), 0o600);
     assert_eq!(mode(dir.clone()), 0o700);
-    assert_eq!(mode(stage.state_dir().join("collectors")), 0o700);
+    assert_eq!(mode(stage.state_dir().join("enrolment")), 0o700);
     for name in ["chain.pem", "trust.pem", "collector.json"] {
         assert!(dir.join(name).is_file(), "{name}");
     }
@@ -139,101 +135,51 @@ async fn whoever_is_enrolled_is_not_enrolled_again_unless_told_to() {
     assert_eq!(stage.collector.asked(|asked| asked.enrol.len()), 1);
     let replaced = stage.join(&stage.invitation(), true).await.unwrap();
     assert!(matches!(replaced, JoinOutcome::Now(_)));
-    assert_eq!(NodeEnrolment::all(&stage.state_dir()).unwrap().len(), 1);
+    assert!(stage.stored().is_some());
 }
 
 #[tokio::test]
-async fn a_second_collector_is_a_second_enrolment() {
-    let stage = Stage::set().await;
-    stage.enrolled().await;
-    let other = FakeCollector::start().await;
-    let id = OBSERVER;
-    other.answers(|answers| {
-        answers.collector = id.to_owned();
-        answers.spoil = as_observer;
-    });
-    stage.join(&invitation_of(&other), false).await.unwrap();
-    let all = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    let ids: Vec<_> = all.iter().map(|one| one.collector_id.as_str()).collect();
-    assert_eq!(ids, [COLLECTOR, id]);
-    assert!(all[0].forget().unwrap());
-    let left = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    assert_eq!(left.len(), 1);
-    assert_eq!((left[0].collector_id.as_str(), &left[0].told), (id, &None));
-    assert!(!all[0].forget().unwrap());
-}
-
-#[tokio::test]
-async fn an_observer_is_told_who_decides_and_both_hear_the_same() {
+async fn join_names_the_current_collector_until_the_node_leaves() {
     let stage = Stage::set().await;
     let first = stage.enrolled().await;
-    assert_eq!(first.told, first.authority);
-    let other = FakeCollector::start().await;
-    other.answers(|answers| {
-        answers.collector = OBSERVER.to_owned();
-        answers.spoil = as_observer;
-    });
-    stage.join(&invitation_of(&other), false).await.unwrap();
-    let asked = other.asked(|asked| asked.enrol[0].authority.clone().unwrap());
-    assert_eq!((asked.collector.as_str(), asked.epoch), (COLLECTOR, 1));
-    let all = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    assert_eq!((&all[1].authority, all[1].is_authority), (&None, false));
-    assert_eq!(all[1].told, first.authority);
-    assert_eq!(all[0].told, first.authority);
-}
-
-#[tokio::test]
-async fn a_second_collector_that_decides_is_refused_by_name() {
-    let stage = Stage::set().await;
-    stage.enrolled().await;
     let second = FakeCollector::start().await;
-    second.answers(|answers| answers.collector = OBSERVER.to_owned());
-    let why = stage
+    let refusal = Status::failed_precondition("enrolled elsewhere");
+    second.answers(|answers| {
+        answers.collector = OTHER.to_owned();
+        answers.refusal = Some(refusal);
+    });
+    stage
         .join(&invitation_of(&second), false)
         .await
         .unwrap_err();
-    for word in [OBSERVER, COLLECTOR, "init --observer"] {
-        assert!(why.contains(word), "{word:?} is not in: {why}");
-    }
-    let all = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    assert_eq!(all.len(), 1);
-    // The authority has moved: the new one says so by its epoch.
-    second.answers(|answers| answers.spoil = |answer| answer.authority.as_mut().unwrap().epoch = 2);
-    stage.join(&invitation_of(&second), false).await.unwrap();
-    let all = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    for one in &all {
-        assert_eq!(one.told.as_ref().unwrap().collector, OBSERVER);
-    }
-}
+    let named = second.asked(|asked| asked.enrol[0].authority.clone().unwrap());
+    assert_eq!((named.collector.as_str(), named.epoch), (COLLECTOR, 1));
+    assert_eq!(stage.stored().as_ref(), Some(&first));
 
-/// As two that were joined by an agent of another version: each is told of the other, and none decides.
-#[tokio::test]
-async fn of_two_that_both_decide_each_is_told_of_the_other() {
-    let stage = Stage::set().await;
-    stage.enrolled().await;
-    let second = FakeCollector::start().await;
-    second.answers(|answers| {
-        answers.collector = OBSERVER.to_owned();
-        answers.spoil = as_observer;
-    });
+    assert!(NodeEnrolment::remove(&stage.state_dir()).unwrap());
+    assert!(!NodeEnrolment::remove(&stage.state_dir()).unwrap());
+    second.answers(|answers| answers.refusal = None);
     stage.join(&invitation_of(&second), false).await.unwrap();
-    let all = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    let mut claims = all[0].authority.clone();
-    claims.as_mut().unwrap().collector = OBSERVER.to_owned();
-    all[1].store_authority(claims.clone(), true).unwrap();
-    let claimed = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    assert_eq!(claimed[0].told, claims);
-    assert_eq!(claimed[1].told, all[0].authority);
-    assert!(claimed[0].needs_new_stream(&all[0]), "its Hello is another");
+    assert_eq!(second.asked(|asked| asked.enrol[1].authority.clone()), None);
+    // A stream to the first collector that is still open cannot change the new enrolment.
+    let stale = first.store_epoch(9);
+    assert!(matches!(stale, Err(EnrolledError::Gone { .. })));
+    let stored = stage.stored().unwrap().authority;
+    assert_eq!((stored.collector.as_str(), stored.epoch), (OTHER, 1));
 }
 
 #[tokio::test]
-async fn the_authority_need_not_say_its_id_twice() {
+async fn highest_epoch_is_kept_until_the_node_joins_again() {
     let stage = Stage::set().await;
-    stage
-        .collector
-        .answers(|answers| answers.spoil = |answer| answer.collector.clear());
-    assert_eq!(stage.enrolled().await.collector_id, COLLECTOR);
+    let first = stage.enrolled().await;
+    let restored = first.store_epoch(7).unwrap();
+    assert!(restored.needs_new_stream(&first));
+    // The old collector answers again.
+    restored.store_epoch(1).unwrap();
+    first.store_epoch(2).unwrap();
+    assert_eq!(stage.stored().unwrap().authority.epoch, 7);
+    stage.join(&stage.invitation(), true).await.unwrap();
+    assert_eq!(stage.stored().unwrap().authority.epoch, 1);
 }
 
 #[tokio::test]
@@ -247,7 +193,7 @@ async fn a_collector_that_the_token_is_not_for_gets_nothing() {
     let why = stage.join(&invitation, false).await.unwrap_err();
     expect!["the token does not match the collector at ADDRESS, and was not sent. Check the address; if the collector has a new CA, create a new token"].assert_eq(&masked(&why));
     assert_eq!(stage.collector.asked(|asked| asked.enrol.len()), 0);
-    assert_eq!(NodeEnrolment::all(&stage.state_dir()).unwrap(), []);
+    assert_eq!(stage.stored(), None);
 }
 
 #[tokio::test]
@@ -294,7 +240,7 @@ async fn an_answer_that_was_lost_is_asked_for_again_with_the_same_key() {
     assert_ne!(keys[0], keys[2], "another token, another key");
     stage.collector.answers(|all| all.refusal = None);
     stage.enrolled().await;
-    let left = fs::read_dir(stage.state_dir().join("collectors")).unwrap();
+    let left = fs::read_dir(stage.state_dir().join("enrolment")).unwrap();
     assert_eq!(left.count(), 3, "lock, link and one state");
 }
 
@@ -329,16 +275,13 @@ async fn an_answer_that_makes_no_sense_is_not_kept() {
             "the collector's answer is invalid: the collector's address is missing"
         ])
         .await;
-    spoil(|answer| answer.collector = "../../etc".to_owned());
+    spoil(|answer| answer.authority.as_mut().unwrap().collector = "../../etc".to_owned());
     stage
         .check_refused(&expect![[
             r#"the collector's answer is invalid: the collector's id "../../etc" is invalid"#
         ]])
         .await;
-    spoil(|answer| {
-        answer.collector.clear();
-        answer.is_authority = false;
-    });
+    spoil(|answer| answer.authority.as_mut().unwrap().collector.clear());
     stage
         .check_refused(&expect![[
             r#"the collector's answer is invalid: the collector's id "" is invalid"#
@@ -369,8 +312,7 @@ async fn an_enrolment_that_has_ended_is_made_anew() {
     let stage = Stage::set().await;
     stage.enrolled().await;
     let later = Timestamp::now() + SignedDuration::from_hours(24 * 40);
-    let all = NodeEnrolment::all(&stage.state_dir()).unwrap();
-    assert!(all[0].not_after() < later);
+    assert!(stage.stored().unwrap().not_after() < later);
     let (from, to) = (
         SignedDuration::from_hours(24 * 39),
         SignedDuration::from_hours(24 * 69),

@@ -67,7 +67,7 @@ async fn an_invitation_is_written_read_renewed_and_removed() {
     put(&host(), &enrolled.cluster, made.clone()).unwrap();
     let file = JoinFile::read(&host()).unwrap().unwrap();
     assert_eq!(file.cluster.as_str(), CLUSTER);
-    assert_eq!(file.collectors, std::slice::from_ref(&made));
+    assert_eq!(file.invitation, made);
     assert!(!format!("{file:?}").contains(&made.token));
     let path = root.join(PATH);
     assert_eq!(fs::metadata(&path).unwrap().mode() & 0o7777, 0o600);
@@ -101,7 +101,7 @@ async fn an_invitation_is_written_read_renewed_and_removed() {
         RenewalOutcome::Until(_)
     ));
     let file = JoinFile::read(&host()).unwrap().unwrap();
-    assert_ne!(file.collectors, [made]);
+    assert_ne!(file.invitation, made);
     assert_eq!(renew(&lowest, half).await, RenewalOutcome::NotYet);
     // A node was added.
     let mut nodes = member.nodelist.clone();
@@ -122,42 +122,11 @@ async fn an_invitation_is_written_read_renewed_and_removed() {
     let renewed = signed_by(Some([7; 32]), &nodes, &lowest, half).await;
     assert!(matches!(renewed, RenewalOutcome::Until(_)));
 
-    assert!(remove(&host(), None).unwrap());
-    assert!(!remove(&host(), None).unwrap());
+    assert!(remove(&host()).unwrap());
+    assert!(!remove(&host()).unwrap());
     let later = half + SignedDuration::from_hours(1000);
     assert_eq!(renew(&lowest, later).await, RenewalOutcome::NoInvitation);
     assert!(!path.exists(), "what was removed is not made again");
-}
-
-#[tokio::test]
-async fn invitations_of_several_collectors_stand_side_by_side() {
-    let root = tempfile::tempdir().unwrap();
-    node(root.path(), "pve-01\n");
-    let host = host(root.path());
-    let cluster = ClusterId::new(CLUSTER).unwrap();
-    let of = |collector: &str| StandingInvitation {
-        collector: collector.to_owned(),
-        enrolment_addresses: vec!["c:7461".to_owned()],
-        token: "t".to_owned(),
-        nodelist: Vec::new(),
-        made_unix_s: 0,
-        not_after_unix_s: 10,
-        epoch: None,
-    };
-    for collector in [COLLECTOR, "b", COLLECTOR] {
-        put(&host, &cluster, of(collector)).unwrap();
-    }
-    let file = JoinFile::read(&host).unwrap().unwrap();
-    assert_eq!(file.collectors, [of("b"), of(COLLECTOR)]);
-    assert!(!remove(&host, Some("c")).unwrap());
-    assert!(remove(&host, Some("b")).unwrap());
-    assert!(remove(&host, Some(COLLECTOR)).unwrap());
-    assert_eq!(JoinFile::read(&host).unwrap(), None);
-    for number in 0..MAX_COLLECTORS {
-        put(&host, &cluster, of(&number.to_string())).unwrap();
-    }
-    let full = put(&host, &cluster, of("one more"));
-    assert!(matches!(full, Err(JoinFileError::Full)));
 }
 
 #[test]
@@ -172,7 +141,7 @@ fn where_etc_pve_is_not_mounted_nothing_is_written_in_its_place() {
         nodelist: Vec::new(),
         made_unix_s: 0,
         not_after_unix_s: 0,
-        epoch: None,
+        epoch: 1,
     };
     let cluster = ClusterId::new(CLUSTER).unwrap();
     let refused = put(&host, &cluster, standing).unwrap_err();

@@ -66,8 +66,8 @@ async fn a_certificate_is_renewed_with_a_new_key_and_the_old_one_goes() {
     let (channel, shown) = connected(&new).await;
     assert!(renew(channel, &new, &shown, now).await.is_ok());
     assert_eq!(collector.asked(|asked| asked.renewed), 3);
-    let collectors = fs::read_dir(root.path().join("state/collectors")).unwrap();
-    assert_eq!(collectors.count(), 3, "lock, link and one state");
+    let entries = fs::read_dir(root.path().join("state/enrolment")).unwrap();
+    assert_eq!(entries.count(), 3, "lock, link and one state");
 }
 
 #[tokio::test]
@@ -79,8 +79,8 @@ async fn an_answer_that_is_not_for_this_key_changes_nothing() {
     let now = Timestamp::now();
     let (channel, shown) = connected(&old).await;
     assert!(renew(channel, &old, &shown, now).await.is_err());
-    let kept = NodeEnrolment::all(&root.path().join("state")).unwrap();
-    assert_eq!(kept, [old]);
+    let kept = NodeEnrolment::load(&root.path().join("state")).unwrap();
+    assert_eq!(kept, Some(old));
 }
 
 #[tokio::test]
@@ -145,8 +145,8 @@ async fn trust_is_replaced_only_by_what_can_be_trusted() {
     let check = |trust: &[Vec<u8>], expect: &Expect| {
         let refused = enrolled.store_trust(trust, &shown).unwrap_err();
         expect.assert_eq(&error_chain(&refused));
-        let kept = NodeEnrolment::all(&root.path().join("state")).unwrap();
-        assert_eq!(kept, std::slice::from_ref(&enrolled));
+        let kept = NodeEnrolment::load(&root.path().join("state")).unwrap();
+        assert_eq!(kept.as_ref(), Some(&enrolled));
     };
     let other = FakeCollector::start().await;
     check(
@@ -175,15 +175,11 @@ async fn trust_is_replaced_only_by_what_can_be_trusted() {
     let with_both = enrolled.store_trust(&both, &shown).unwrap();
     assert!(with_both.trusts(other.token().ca()));
     assert!(with_both.trusts(collector.token().ca()));
-    let again = NodeEnrolment::all(&root.path().join("state")).unwrap();
-    assert_eq!(again, std::slice::from_ref(&with_both), "on the disk");
+    let again = NodeEnrolment::load(&root.path().join("state")).unwrap();
+    assert_eq!(again.as_ref(), Some(&with_both), "on the disk");
     assert!(!with_both.needs_new_stream(&enrolled));
     with_both.tls().unwrap();
-    let mut moved = enrolled.authority.clone().unwrap();
-    moved.epoch = 2;
-    let moved = Some(moved);
-    let told = with_both.store_authority(moved.clone(), false).unwrap();
-    assert_eq!((&told.authority, told.is_authority), (&moved, false));
-    assert_eq!(told.told, moved);
+    let told = with_both.store_epoch(2).unwrap();
+    assert_eq!(told.authority.epoch, 2);
     assert!(told.trusts(other.token().ca()));
 }

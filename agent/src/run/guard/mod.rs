@@ -136,28 +136,25 @@ impl HeldBlock {
     }
 }
 
-/// A connection to the collector that decides, and for whom it was made.
+/// A connection to the collector, and for whom it was made.
 type Line = Option<(NodeEnrolment, Channel)>;
 
 /// What it says of a reboot of this node now, or in words why it says nothing.
 async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
     let dir = state_dir.to_owned();
-    let each = spawn_blocking(move || NodeEnrolment::each(&dir)).await;
-    let each = each.map_err(|error| error.to_string())?;
-    let each = each.map_err(|error| error_chain(&error))?;
-    // One that is damaged holds up no other.
-    let mut usable = each.into_iter().filter_map(|(_, one)| one.ok());
-    let deciding = usable.find(|one| one.is_authority);
-    let deciding = deciding.ok_or("this node knows no collector that decides for the cluster")?;
-    if line.as_ref().is_none_or(|(of, _)| *of != deciding) {
-        *line = Some((deciding.clone(), reach(&deciding).await?));
+    let loaded = spawn_blocking(move || NodeEnrolment::load(&dir)).await;
+    let loaded = loaded.map_err(|error| error.to_string())?;
+    let enrolled = loaded.map_err(|error| error_chain(&error))?;
+    let enrolled = enrolled.ok_or("this node is not enrolled")?;
+    if line.as_ref().is_none_or(|(of, _)| *of != enrolled) {
+        *line = Some((enrolled.clone(), reach(&enrolled).await?));
     }
     let channel = line.as_ref().map(|(_, channel)| channel.clone());
     let channel = channel.ok_or("there is no connection")?;
     let mut gate = GateClient::new(channel);
     let at = Instant::now();
     let check = v1::CheckRequest {
-        nodes: vec![deciding.node.to_string()],
+        nodes: vec![enrolled.node.to_string()],
         action: v1::Action::Reboot.into(),
         is_watch: true,
         ..v1::CheckRequest::default()
@@ -182,7 +179,7 @@ async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
                 && lease
                     .nodes
                     .iter()
-                    .any(|node| *node == *deciding.node.as_str())
+                    .any(|node| *node == *enrolled.node.as_str())
         });
     }
     Ok(LastVerdict {

@@ -69,17 +69,8 @@ fn of_cluster(
     text: &mut String,
 ) {
     if !status.is_authority {
-        let of = match &status.authority {
-            Some(authority) => terminal::foreign(&authority.collector),
-            None => "unknown".to_owned(),
-        };
-        let what = if status.is_observer {
-            "this collector is a read-only observer"
-        } else {
-            "this collector gives no verdicts while another one also claims the cluster"
-        };
-        let line = format!("  {what}; deciding collector: {of}");
-        text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
+        let line = "  this collector gives no verdicts while another one also claims the cluster";
+        text.push_str(&terminal::wrap(line, INDENT * 2, Some(width)));
     }
     incidents(status, width, text);
     for finding in &status.findings {

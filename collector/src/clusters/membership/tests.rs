@@ -9,6 +9,7 @@ use model::cluster::HeldFact;
 use model::fleet::Hearing;
 
 use super::*;
+use crate::authority::Claim;
 use crate::identity::nodelist::Nodelist;
 use crate::keeper::CollectorRole;
 use crate::keeper::view::{ClusterView, NodeView};
@@ -128,10 +129,8 @@ fn view(nodes: &[(&str, Says)]) -> ClusterView {
             collector: String::new(),
             epoch: 1,
             member_epoch: None,
-            is_authority: true,
         },
-        is_authority: true,
-        authority: None,
+        claim: Claim::Held,
         nodes: nodes.map(|(text, says)| (name(text), node(says))).collect(),
         findings: Vec::new(),
         seen: Arc::default(),

@@ -46,7 +46,7 @@ fn votes(
 
 pub(super) fn authority(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     each(picture, lines, |cluster| {
-        Some(u8::from(cluster.view.is_authority))
+        Some(u8::from(cluster.view.is_authority()))
     });
 }
 
@@ -117,7 +117,7 @@ pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
 pub(super) fn lease_held(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     each(picture, lines, |cluster| {
         let leases = cluster.view.leases.as_ref();
-        let leases = leases.filter(|_| cluster.view.is_authority)?;
+        let leases = leases.filter(|_| cluster.view.is_authority())?;
         Some(u8::from(leases.current().is_some()))
     });
 }
@@ -144,19 +144,16 @@ pub(super) fn too_large(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
     }
 }
 
-/// An observer tells nobody.
-fn tells(cluster: &ClusterMetrics) -> bool {
-    cluster.is_read() && cluster.view.own.is_authority
-}
-
 pub(super) fn alerts_owed(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     each(picture, lines, |cluster| {
-        tells(cluster).then(|| cluster.view.alerts.owed().count())
+        cluster
+            .is_read()
+            .then(|| cluster.view.alerts.owed().count())
     });
 }
 
 pub(super) fn alerts_given_up(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     each(picture, lines, |cluster| {
-        tells(cluster).then_some(cluster.view.alerts.given_up)
+        cluster.is_read().then_some(cluster.view.alerts.given_up)
     });
 }

@@ -13,6 +13,7 @@ use model::lease::Leases;
 
 use super::*;
 use crate::access::refusal::RefusalReason;
+use crate::authority::Claim;
 use crate::keeper::view::{ClusterView, NodeView};
 use crate::keeper::{CollectorRole, Now};
 use crate::ledger::decision::Revision;
@@ -72,10 +73,8 @@ fn view(name: &str, says: &[Says]) -> ClusterView {
             collector: String::new(),
             epoch: 1,
             member_epoch: None,
-            is_authority: true,
         },
-        is_authority: true,
-        authority: None,
+        claim: Claim::Held,
         nodes: nodes.map(named).collect::<BTreeMap<_, _>>(),
         findings: Vec::new(),
         seen: Arc::default(),
@@ -241,18 +240,16 @@ fn what_is_not_known_is_left_out_and_is_no_zero() {
 }
 
 #[test]
-fn an_observer_says_nothing_of_leases_and_alerts() {
-    let mut observer = view("pve", &[SPEAKS]);
-    observer.own.is_authority = false;
-    observer.is_authority = false;
-    let said = written(observer);
+fn contested_collector_reports_alerts_but_no_lease() {
+    let mut contested = view("pve", &[SPEAKS]);
+    contested.claim = Claim::Contested;
+    let said = written(contested);
     assert_eq!(
         values(&said, "quorate_cluster_authority"),
         ["quorate_cluster_authority{} 0"]
     );
-    for name in ["lease", "alerts"] {
-        assert_eq!(values(&said, &format!("quorate_cluster_{name}")), [""; 0]);
-    }
+    assert_eq!(values(&said, "quorate_cluster_lease"), [""; 0]);
+    assert_eq!(values(&said, "quorate_cluster_alerts").len(), 2);
 }
 
 #[track_caller]

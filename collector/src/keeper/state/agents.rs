@@ -53,26 +53,13 @@ impl KeeperState {
                 version: self.version.clone(),
                 capabilities: Vec::new(),
             }),
-            authority: self.own.authority(),
-            is_authority: self.is_authority(),
+            authority: Some(self.own.authority()),
             heartbeat_ms: HEARTBEAT_MS,
             events_kept_up_to,
             addresses: greeting.addresses.clone(),
             silence_ms: self.own.member_epoch.map_or(0, |_| MEMBER_SILENCE_MS),
         };
         self.send(stream, Message::Welcome(welcome));
-    }
-
-    pub(super) fn tell_authority(&mut self, is_authority: bool) {
-        let streams: Vec<StreamId> = self.streams.keys().copied().collect();
-        for stream in streams {
-            let authority = self.own.authority();
-            let changed = v1::AuthorityChanged {
-                authority,
-                is_authority,
-            };
-            self.send(stream, Message::AuthorityChanged(changed));
-        }
     }
 
     pub(super) fn answer_heartbeat(

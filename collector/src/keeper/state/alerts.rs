@@ -6,10 +6,8 @@ use model::alert::{
     self, AlertInput, AlertStep, AlertTransition, Alerts, Policy, SilenceRefusal, SilenceRequest,
 };
 
-use model::incident::Incident;
-use model::rule::COLLECTOR_SILENT;
-
 use super::{KeeperState, Output};
+use crate::authority::Claim;
 use crate::keeper::Now;
 use crate::keeper::events::StepOutcome;
 
@@ -30,19 +28,9 @@ pub enum AlertAnswer {
 
 impl KeeperState {
     /// Who is to be told what; said at the start and whenever the configuration is read again.
-    pub fn alert_by(&mut self, mut policy: Arc<Policy>) {
-        if !self.own.is_authority {
-            Arc::make_mut(&mut policy).weekly = None;
-        }
+    pub fn alert_by(&mut self, policy: Arc<Policy>) {
         self.policy = policy;
         self.rules.schedule.has_news = true;
-    }
-
-    /// An observer tells in the place of the collector that decides, as long as most nodes do not reach that.
-    fn stands_in(&self) -> bool {
-        let is_silent = |open: &Incident| open.rule == COLLECTOR_SILENT;
-        let incidents = self.events.incidents();
-        !self.own.is_authority && incidents.is_some_and(|known| known.open().any(is_silent))
     }
 
     /// What ends within a month and does not renew itself; said whenever that changes.
@@ -51,16 +39,8 @@ impl KeeperState {
         self.has_changed = true;
     }
 
-    /// Decides what is owed now, in the same breath as the incidents that it tells of.
+    /// Decides which alerts to send, together with their incidents. A contested claim changes nothing here.
     pub(super) fn alert(&mut self, now: Now) {
-        let (is_observer, stands_in) = (!self.own.is_authority, self.stands_in());
-        let has_told = || {
-            let alerts = self.events.alerts();
-            alerts.is_some_and(|alerts| alerts.has_open_threads())
-        };
-        if !self.is_authority() && !(is_observer && (stands_in || has_told())) {
-            return;
-        }
         let (name, found) = (self.cluster_name(), self.rules.findings());
         let quorum = self.rules.quorum_line();
         for _ in 0..ROUNDS {
@@ -76,7 +56,6 @@ impl KeeperState {
                 quorum: &quorum,
                 endings: &self.endings,
                 unix_ms: now.unix_ms,
-                is_handed_back: is_observer && !stands_in,
             };
             let steps = alert::decide(alerts, &self.policy, &sight);
             if steps.is_empty() {
@@ -112,8 +91,8 @@ impl KeeperState {
         now: Now,
     ) -> Option<AlertAnswer> {
         let not_now = |why: &str| Some(AlertAnswer::NotNow(why.to_owned()));
-        if !self.is_authority() {
-            return not_now("it is not settled which collector decides for the cluster");
+        if self.claim() == Claim::Superseded {
+            return not_now("another member has taken over the cluster");
         }
         if let Some(why) = self.events.trouble(now) {
             return not_now(&format!("cannot write the ledger: {why}"));

@@ -19,6 +19,7 @@ use model::scene::Scene;
 use model::whatif::Part;
 
 use super::{KeeperState, Output};
+use crate::authority::Claim;
 use crate::keeper::Now;
 use crate::keeper::events::StepOutcome;
 use crate::keeper::fresh_answers::FreshAnswers;
@@ -187,7 +188,7 @@ impl KeeperState {
     /// What is decided so far, if more can be decided now.
     fn decides(&self, now: Now) -> Result<Leases, Verdict> {
         let not_now = |kind, sentence: String| Verdict::unknown(kind, sentence, String::new());
-        if !self.is_authority() {
+        if self.claim() != Claim::Held {
             let sentence = "it is not settled which collector decides for the cluster".to_owned();
             return Err(not_now(ReasonKind::AuthorityUnsettled, sentence));
         }

@@ -57,7 +57,6 @@ pub(crate) fn keeper(ledger: Arc<Memory>, last_heard: Option<LastHeardFiles>) ->
             collector: COLLECTOR.to_owned(),
             epoch: 1,
             member_epoch: None,
-            is_authority: true,
         },
         version: "0.1.0",
         ledger,

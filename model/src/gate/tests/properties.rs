@@ -337,7 +337,6 @@ fn what_is_written_down_of_a_verdict_gives_the_same_verdict_again() {
             found: Arc::new(found),
             request,
             is_holder: question.is_holder,
-            is_observer: false,
         };
         let given = question.ask(&world);
         assert_eq!(basis.judge(), given, "{question:?}; {situation:?}");

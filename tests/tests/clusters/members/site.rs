@@ -84,7 +84,7 @@ impl MemberSite {
         for node in site.stage.rack.nodes() {
             let last = site.address(members - 1);
             let mut grep = site.stage.rack.command(node, "grep").unwrap();
-            grep.args(["-rqF", &last, "/var/lib/quorate/agent/collectors"]);
+            grep.args(["-rqF", &last, "/var/lib/quorate/agent/enrolment"]);
             wait("the agents to know all members", || {
                 grep.status().unwrap().success()
             });

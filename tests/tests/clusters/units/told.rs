@@ -249,7 +249,7 @@ fn an_agent_whose_loop_stands_still_gives_no_sign_of_life() {
     systemd.expect_signs(WATCHDOG);
     running.stop_its_mouth();
     // It complains of this, in vain, in the thread of everything.
-    write(&dir.path().join("state/collectors"), "no directory");
+    write(&dir.path().join("state/enrolment"), "no directory");
     systemd.expect_silence();
 }
 

@@ -105,9 +105,8 @@ impl Collector {
                 break;
             }
         }
-        spool.read_by(&["collector".to_owned()]).unwrap();
         let now = std::time::Instant::now();
-        spool.acknowledge("collector", self.next - 1, now).unwrap();
+        spool.acknowledge(self.next - 1, now).unwrap();
     }
 
     fn line(&mut self, json: &str) {

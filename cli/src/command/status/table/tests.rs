@@ -252,7 +252,6 @@ fn troubled() -> v1::ClusterStatus {
     let names = names(8);
     let mut status = cluster(&names);
     status.is_authority = false;
-    status.is_observer = true;
     status.votes.push(v1::VotesWord {
         sentence: "lost, 1 of 8 votes, 5 needed, 4 too few".to_owned(),
         whose: "pve-08 says so".to_owned(),
@@ -328,7 +327,7 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
         expect![[r#"
             pve: quorum OK, 8 of 8 votes, 5 needed (all 8 nodes agree)
               quorum lost, 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
-              this collector is a read-only observer; deciding collector: unknown
+              this collector gives no verdicts while another one also claims the cluster
               2 open incidents; details: `quorate incidents`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
@@ -362,7 +361,7 @@ fn on_eighty_columns_the_same_is_set_apart() {
         expect![[r#"
             pve: quorum OK, 8 of 8 votes, 5 needed (all 8 nodes agree)
               quorum lost, 1 of 8 votes, 5 needed, 4 too few (pve-08 says so)
-              this collector is a read-only observer; deciding collector: unknown
+              this collector gives no verdicts while another one also claims the cluster
               2 open incidents; details: `quorate incidents`
               #4 critical: pve-08 is not in the membership of 6 of 6 peers
               #3 warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
@@ -606,8 +605,7 @@ fn a_collector_that_is_not_sure_to_decide_says_so() {
         100,
         expect![[r#"
             pve: quorum OK, 1 of 1 votes, 1 needed (pve-01 says so)
-              this collector gives no verdicts while another one also claims the cluster; deciding collector:
-                unknown
+              this collector gives no verdicts while another one also claims the cluster
               no open incident
               ! newer changes are not shown: the collector has not saved them yet
 

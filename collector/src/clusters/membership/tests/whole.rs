@@ -10,7 +10,6 @@ use v1::agent_message::Message as FromAgent;
 use super::*;
 use crate::access::peer::Peer;
 use crate::addresses::AgentAddresses;
-use crate::authority::Duty;
 use crate::clusters::roster::Roster;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
@@ -178,15 +177,13 @@ impl Counting {
     /// With these nodes enrolled.
     async fn begin(names: &[&str]) -> (Self, Vec<Peer>) {
         let dir = tempfile::tempdir().unwrap();
-        let identities =
-            Identities::init(dir.path(), &[], Duty::Authority, Timestamp::now()).unwrap();
+        let identities = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
         let peers = enrol(&identities, names);
         let identities = Arc::new(identities);
         let own = |_: &ClusterId| CollectorRole {
             collector: BOOT.to_owned(),
             epoch: 1,
             member_epoch: None,
-            is_authority: true,
         };
         let keepers = Keepers::new(Arc::new(Memory::new()), None, "0.1.0", 7, own);
         let keepers = Arc::new(keepers);

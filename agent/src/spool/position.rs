@@ -1,0 +1,68 @@
+//! The number up to which the collector has all records, saved in a small file. The file is written
+//! only now and then: after an older number, records are sent again and the collector skips them.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use proto::hex::to_hex;
+
+const BETWEEN_WRITES: Duration = Duration::from_secs(5);
+const FILE: &str = "acknowledged";
+
+#[derive(Debug)]
+pub(super) struct AckPosition {
+    path: PathBuf,
+    /// Numbers count within a spool, so a file with another spool's id is ignored.
+    spool: String,
+    up_to: u64,
+    written: u64,
+    written_at: Option<Instant>,
+}
+
+impl AckPosition {
+    pub(super) fn load(dir: &Path, spool: &[u8; 16]) -> Self {
+        let (path, spool) = (dir.join(FILE), to_hex(spool));
+        let up_to = saved(&path, &spool).unwrap_or(0);
+        Self {
+            path,
+            spool,
+            up_to,
+            written: up_to,
+            written_at: None,
+        }
+    }
+
+    pub(super) fn up_to(&self) -> u64 {
+        self.up_to
+    }
+
+    pub(super) fn advance(&mut self, up_to: u64, now: Instant) -> io::Result<()> {
+        self.up_to = self.up_to.max(up_to);
+        let is_recent = |at: Instant| now.saturating_duration_since(at) < BETWEEN_WRITES;
+        if self.written_at.is_some_and(is_recent) {
+            return Ok(());
+        }
+        self.written_at = Some(now);
+        self.write()
+    }
+
+    /// Not synced: after a power cut the number can be older, or the file empty.
+    pub(super) fn write(&mut self) -> io::Result<()> {
+        if self.written == self.up_to {
+            return Ok(());
+        }
+        let new = self.path.with_extension("new");
+        fs::write(&new, format!("{} {}\n", self.spool, self.up_to))?;
+        fs::rename(&new, &self.path)?;
+        self.written = self.up_to;
+        Ok(())
+    }
+}
+
+fn saved(path: &Path, spool: &str) -> Option<u64> {
+    let text = fs::read_to_string(path).ok()?;
+    let (id, number) = text.trim().split_once(' ')?;
+    number.parse().ok().filter(|_| id == spool)
+}

@@ -1,0 +1,64 @@
+//! A collector whose claim to the cluster is contested.
+
+use std::collections::BTreeSet;
+
+use model::alert::{Grouping, Policy, Route};
+use model::finding::Severity;
+use model::gate::{Answer, ReasonKind};
+
+use super::*;
+use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::state::{BeginLease, LeaseRequest};
+use crate::notify::outbox::Outbox;
+
+fn policy() -> Arc<Policy> {
+    let receivers = BTreeSet::from(["mail".to_owned()]);
+    let route = Route {
+        to: receivers.clone(),
+        severity: Severity::Critical,
+        rules: vec![],
+        nodes: vec![],
+        clusters: vec![],
+        times: None,
+        grouping: Grouping::Incident,
+        repeat_ms: None,
+        tells_end: true,
+    };
+    Arc::new(Policy {
+        receivers,
+        routes: vec![route],
+        page: String::new(),
+        weekly: None,
+    })
+}
+
+#[test]
+fn contest_stops_leases_but_not_alerts() {
+    let mut world = World::new();
+    world.state.alert_by(policy());
+    let stream = world.open(told_of("pve-01", COLLECTOR, own().epoch + 1));
+    let alone = r#"{"node_id":1,"quorate":false,"total_votes":1,"expected_votes":3,"quorum":2,
+        "members":[{"node_id":1,"votes":1}]}"#;
+    let corosync = known(v1::Family::Corosync, alone, UP_MS);
+    world.say(stream, report(1, vec![corosync]));
+    for number in 1..=5 {
+        world.say(stream, FromAgent::Heartbeat(heartbeat(number, 1)));
+        world.advance(2_000);
+    }
+
+    let begin = LeaseRequest::Begin(BeginLease {
+        overrides: true,
+        ..actor::begin(FreshAnswers::default())
+    });
+    let refused = world.state.lease(1, &begin, world.now).unwrap_err();
+    assert_eq!(refused.lease, None);
+    assert_eq!(refused.verdict.answer, Answer::Unknown);
+    assert_eq!(
+        refused.verdict.reasons[0].kind,
+        ReasonKind::AuthorityUnsettled
+    );
+
+    let views = [Arc::new(world.view())];
+    let next = Outbox::new("mail").next(&views).unwrap();
+    assert_eq!(next.owed.message.rule.to_string(), "corosync-quorum-lost");
+}
