@@ -66,6 +66,7 @@ pub(crate) fn moment(unix_ms: i64) -> String {
 }
 
 /// Breaks a line between words so that it fits; what follows is indented. A word that is too long is broken itself.
+/// Style codes take no room.
 pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
     let Some(width) = width.filter(|width| *width > indent + 1) else {
         return format!("{text}\n");

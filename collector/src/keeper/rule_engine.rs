@@ -42,7 +42,7 @@ pub(super) struct RuleEngine {
     watch: IncidentWatch,
     lease_watch: maintenance::LeaseWatch,
     found: Arc<Vec<Finding>>,
-    quorum_line: Arc<str>,
+    votes: Arc<[glance::PartitionVotes]>,
     seen: Arc<Cluster>,
     pub(super) schedule: RuleSchedule,
     /// What open incidents were compared with is known again.
@@ -59,7 +59,7 @@ impl RuleEngine {
             declared,
             lease_watch: maintenance::LeaseWatch::default(),
             found: Arc::default(),
-            quorum_line: Arc::default(),
+            votes: Arc::default(),
             seen: Arc::default(),
             schedule,
             has_recalled: false,
@@ -110,7 +110,7 @@ impl RuleEngine {
                 self.found = Arc::new(found);
                 self.schedule.stay_awake(now.mono_ms);
             }
-            self.quorum_line = glance::quorum_line(&self.cluster, now).into();
+            self.votes = glance::votes(&self.cluster, now).into();
         }
         let found = Arc::clone(&self.found);
         let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
@@ -133,8 +133,8 @@ impl RuleEngine {
     }
 
     /// What the nodes said of their votes when the rules ran last.
-    pub(super) fn quorum_line(&self) -> Arc<str> {
-        Arc::clone(&self.quorum_line)
+    pub(super) fn votes(&self) -> Arc<[glance::PartitionVotes]> {
+        Arc::clone(&self.votes)
     }
 
     pub(super) fn declared(&self) -> &Declarations {

@@ -56,6 +56,7 @@ pub(super) fn lines(sending: &OutgoingMessage<'_>) -> Vec<MessageLine> {
         lines.push(MessageLine {
             label: "not recorded",
             words: "the collector's ledger cannot be written".to_owned(),
+            is_link: false,
         });
     }
     lines

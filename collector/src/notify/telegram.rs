@@ -181,7 +181,7 @@ fn text(sending: &OutgoingMessage<'_>) -> String {
         utf16(&fitted(link, usize::MAX, HTML)) + "\n<a href=\"\">open the incident</a>".len()
     });
     let mut below = lines(sending);
-    below.retain(|line| link.is_none() || line.label != "page");
+    below.retain(|line| link.is_none() || !line.is_link);
     for (label, words) in fitted_lines(
         &below,
         LINES_CHARS - linked.min(LINES_CHARS),

@@ -7,11 +7,13 @@ use super::due::too_old;
 use super::lead::{Lead, LeadSelector};
 use super::message::{
     MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, lasting, one_line, printable,
+    quorum_line,
 };
 use super::policy::{Policy, Route};
 use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, MAX_OWED, Owed, Thread};
 use crate::finding::{Finding, Thing};
+use crate::glance::PartitionVotes;
 use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
 use crate::rule::RuleInput;
 use crate::text::Text;
@@ -30,8 +32,8 @@ pub struct AlertInput<'a> {
     pub findings: &'a [Finding],
     pub cluster_name: &'a str,
     pub cluster_id: &'a str,
-    /// What the nodes say of their votes, in one line; empty where none says anything.
-    pub quorum: &'a str,
+    /// The votes of each partition, the quorate one first. Empty if no node reports them.
+    pub votes: &'a [PartitionVotes],
     /// What ends soon and does not renew itself, as sentences.
     pub endings: &'a [String],
     pub unix_ms: i64,
@@ -364,7 +366,7 @@ impl ReceiverPlanner<'_> {
             kind,
             text,
             at_unix_ms: self.input.unix_ms,
-            quorum: self.input.quorum.to_owned(),
+            quorum: quorum_line(self.input.votes),
             ..Message::clone(&thread.last)
         };
         Update {
@@ -512,7 +514,7 @@ fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
         text: printable(text),
         began_unix_ms: incident.opened_unix_ms,
         at_unix_ms: input.unix_ms,
-        quorum: input.quorum.to_owned(),
+        quorum: quorum_line(input.votes),
         evidence,
         explains: 0,
         alarms: BTreeSet::new(),

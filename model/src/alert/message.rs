@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::{Finding, Severity};
+use crate::glance::PartitionVotes;
 use crate::incident::Number;
 use crate::text::{Text, numbered};
 
@@ -104,6 +105,8 @@ pub struct Message {
 pub struct MessageLine {
     pub label: &'static str,
     pub words: String,
+    /// The words are the address of the incident's page.
+    pub is_link: bool,
 }
 
 impl Message {
@@ -148,7 +151,11 @@ impl Message {
         let mut lines = Vec::new();
         let mut line = |label, words: String| {
             if !words.is_empty() {
-                lines.push(MessageLine { label, words });
+                lines.push(MessageLine {
+                    label,
+                    words,
+                    is_link: false,
+                });
             }
         };
         line(
@@ -176,7 +183,13 @@ impl Message {
         if self.kind != MessageKind::Weekly {
             line("incident", format!("#{} {}", self.incident, self.rule));
         }
-        line("page", self.link.clone());
+        if !self.link.is_empty() {
+            lines.push(MessageLine {
+                label: "page",
+                words: self.link.clone(),
+                is_link: true,
+            });
+        }
         lines
     }
 
@@ -200,6 +213,12 @@ pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
         .iter()
         .map(|seen| one_line(&format!("{}: {}", seen.nodes, seen.words)));
     lines.take(MAX_EVIDENCE).collect()
+}
+
+/// The votes of all partitions in one line.
+pub(super) fn quorum_line(votes: &[PartitionVotes]) -> String {
+    let partitions: Vec<String> = votes.iter().map(ToString::to_string).collect();
+    partitions.join("; ")
 }
 
 fn counted(explained: usize) -> String {

@@ -3,6 +3,7 @@
 mod grouping;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use expect_test::expect;
 use jiff::civil::Weekday;
@@ -10,8 +11,14 @@ use jiff::tz::{Offset, TimeZone};
 
 use super::*;
 use crate::finding::{Finding, Thing};
+use crate::glance::{self, PartitionVotes};
 use crate::incident::{self, CloseReason, IncidentDetails, Incidents};
 use facts::name::{IfaceName, NodeName};
+
+static ALL_VOTES: LazyLock<Vec<PartitionVotes>> = LazyLock::new(|| {
+    let world = crate::cluster::testing::World::healthy();
+    glance::votes(&world.cluster, world.now)
+});
 
 const BEGIN: i64 = 1_800_000_000_000;
 const MIN: i64 = 60_000;
@@ -175,7 +182,7 @@ impl World {
                 findings,
                 cluster_name: "pve",
                 cluster_id: "0b9d3a52-6a36",
-                quorum: "OK, 8 of 8 votes, 5 needed, can lose 3 nodes",
+                votes: &ALL_VOTES,
                 unix_ms: self.now,
             };
             let steps = decide(&self.alerts, &self.policy, &input);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
 
-use super::message::{Message, MessageKind, first_of, one_line};
+use super::message::{Message, MessageKind, first_of, one_line, quorum_line};
 use super::{AlertInput, Alerts, Owed, Policy};
 use crate::finding::{Severity, Thing};
 use crate::incident::{Incident, Number};
@@ -34,7 +34,7 @@ pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -
     let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
     let to = policy.told_weekly([input.cluster_name, input.cluster_id]);
     // Right after the collector's start nobody can say that all is well.
-    let is_heard = !input.quorum.is_empty();
+    let is_heard = !input.votes.is_empty();
     if to.is_empty() || !is_heard || monday < week.since_unix_ms.saturating_add(SHORTEST_MS) {
         return None;
     }
@@ -90,7 +90,7 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         text: text(days, week.heads.len(), quiet.len(), still_open),
         began_unix_ms: week.since_unix_ms,
         at_unix_ms: input.unix_ms,
-        quorum: input.quorum.to_owned(),
+        quorum: quorum_line(input.votes),
         evidence: Vec::new(),
         explains: 0,
         alarms: BTreeSet::new(),

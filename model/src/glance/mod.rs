@@ -33,13 +33,6 @@ pub fn votes(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
     votes::partitions(cluster, now)
 }
 
-/// What the nodes say of their votes, in one line, one part of the cluster after the other; empty where none says anything.
-pub fn quorum_line(cluster: &Cluster, now: Now) -> String {
-    let words = votes::partitions(cluster, now);
-    let words: Vec<String> = words.iter().map(ToString::to_string).collect();
-    words.join("; ")
-}
-
 impl Glance {
     /// `found` is what the rules find now.
     pub fn from_cluster(cluster: &Cluster, found: &[Finding], now: Now) -> Self {

@@ -116,16 +116,16 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
             let deaf = ways.iter().filter(|way| way.from == *node).count() as u64;
             let dumb = ways.len() as u64 - deaf;
             let parts = [
-                (deaf, "it does not hear", "that hears it"),
-                (dumb, "it hears", "that does not hear it"),
+                (deaf, "it does not hear", "that hears it", "that hear it"),
+                (
+                    dumb,
+                    "it hears",
+                    "that does not hear it",
+                    "that do not hear it",
+                ),
             ];
-            let part = |(count, what, who): &(u64, &str, &str)| {
-                let who = if *count == 1 {
-                    (*who).to_owned()
-                } else {
-                    who.replace("hears it", "hear it")
-                        .replace("does not", "do not")
-                };
+            let part = |(count, what, singular, plural): &(u64, &str, &str, &str)| {
+                let who = if *count == 1 { singular } else { plural };
                 format!("{what} {} {who}", counted(*count, "peer"))
             };
             let parts: Vec<String> = parts

@@ -258,7 +258,7 @@ impl Collector {
     /// What one chat is told that hears of everything but what is only worth knowing. It has all that it is owed at once.
     fn alert(&mut self, found: &[Finding], now_ms: u64) {
         let now = self.now(now_ms);
-        let quorum = glance::quorum_line(&self.cluster, now);
+        let votes = glance::votes(&self.cluster, now);
         loop {
             let sight = AlertInput {
                 endings: &[],
@@ -266,7 +266,7 @@ impl Collector {
                 findings: found,
                 cluster_name: "pve",
                 cluster_id: "0b9d3a52",
-                quorum: &quorum,
+                votes: &votes,
                 unix_ms: now.unix_ms,
             };
             let steps = alert::decide(&self.alerts, &policy(), &sight);

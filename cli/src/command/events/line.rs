@@ -28,8 +28,7 @@ pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
         node => terminal::foreign(node),
     };
     let mut line = format!(
-        "{}  {node:NODE_WIDTH$}  {:SOURCE_WIDTH$}  {}",
-        terminal::moment(at),
+        "{node:NODE_WIDTH$}  {:SOURCE_WIDTH$}  {}",
         terminal::foreign(&entry.source),
         terminal::foreign(&entry.sentence)
     );
@@ -38,17 +37,13 @@ pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
         let late = terminal::age(late_ms.unsigned_abs());
         let _ = write!(line, " (arrived {late} later)");
     }
-    let wrapped = terminal::wrap(&line, INDENT, width);
-    let text = wrapped.trim_end_matches('\n');
     let style = match entry.incident {
         Some(_) => severity::style(entry.severity()),
         None => PLAIN,
     };
-    // The time is plain ASCII of a fixed length, or a word.
-    match text.split_once("  ") {
-        Some((time, rest)) => format!("{DIM}{time}{DIM:#}  {style}{rest}{style:#}\n"),
-        None => format!("{text}\n"),
-    }
+    let time = terminal::moment(at);
+    let line = format!("{DIM}{time}{DIM:#}  {style}{line}{style:#}");
+    terminal::wrap(&line, INDENT, width)
 }
 
 #[derive(Serialize)]

@@ -86,43 +86,38 @@ fn of_cluster(
 
 /// What each partition says; the first stands beside the cluster's name.
 fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut String) {
-    let line = |word: &v1::VotesWord| {
-        terminal::foreign(&format!("quorum {} ({})", word.sentence, word.whose))
-    };
+    let count = |word: &v1::VotesWord| terminal::foreign(&format!("quorum {}", word.sentence));
+    let source = |word: &v1::VotesWord| terminal::foreign(&format!("({})", word.whose));
+    let line = |word: &v1::VotesWord| format!("{} {}", count(word), source(word));
     let style = |word: &v1::VotesWord| match word.quorate {
         true => GOOD,
         false => BAD,
     };
-    let (first, style_of_first) = match status.votes.first() {
-        Some(word) => (line(word), style(word)),
-        None => {
-            let line = match status.nodes.len() {
-                0 => "votes unknown".to_owned(),
-                1 => "votes unknown: the node does not report them".to_owned(),
-                _ => "votes unknown: no node reports them".to_owned(),
-            };
-            (line, DOUBTFUL)
-        }
+    let beside_title = |words: &str, style: Style| {
+        let line = format!("{HEAD}{title}{HEAD:#}: {style}{words}{style:#}");
+        terminal::wrap(&line, INDENT, Some(width))
     };
-    let whole = format!("{title}: {first}");
-    let wrap = |line: &str| terminal::wrap(line, INDENT, Some(width));
-    // A long line breaks before the parenthesis, not inside it.
-    let whole = match first.rsplit_once(" (") {
-        Some((votes, whose)) if whole.chars().count() > width => {
-            wrap(&format!("{title}: {votes}")) + &wrap(&format!("  ({whose}"))
-        }
-        _ => wrap(&whole),
-    };
-    match whole.strip_prefix(&format!("{title}: ")) {
-        Some(rest) => {
-            let rest = rest.trim_end();
-            let _ = writeln!(
+    match status.votes.first() {
+        // A long line breaks before the parenthesis, not inside it.
+        Some(word) if format!("{title}: {}", line(word)).chars().count() > width => {
+            text.push_str(&beside_title(&count(word), style(word)));
+            push(
                 text,
-                "{HEAD}{title}{HEAD:#}: {style_of_first}{rest}{style_of_first:#}"
+                &format!("  {}", source(word)),
+                INDENT,
+                width,
+                style(word),
             );
         }
-        // The name alone is wider than the terminal.
-        None => text.push_str(&whole),
+        Some(word) => text.push_str(&beside_title(&line(word), style(word))),
+        None => {
+            let unknown = match status.nodes.len() {
+                0 => "votes unknown",
+                1 => "votes unknown: the node does not report them",
+                _ => "votes unknown: no node reports them",
+            };
+            text.push_str(&beside_title(unknown, DOUBTFUL));
+        }
     }
     for word in status.votes.iter().skip(1) {
         push(

@@ -42,7 +42,7 @@ impl KeeperState {
     /// Decides which alerts to send, together with their incidents. A contested claim changes nothing here.
     pub(super) fn alert(&mut self, now: Now) {
         let (name, found) = (self.cluster_name(), self.rules.findings());
-        let quorum = self.rules.quorum_line();
+        let votes = self.rules.votes();
         for _ in 0..ROUNDS {
             let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
             else {
@@ -53,7 +53,7 @@ impl KeeperState {
                 findings: &found,
                 cluster_name: &name,
                 cluster_id: self.cluster.as_str(),
-                quorum: &quorum,
+                votes: &votes,
                 endings: &self.endings,
                 unix_ms: now.unix_ms,
             };
