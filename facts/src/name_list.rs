@@ -16,21 +16,6 @@ pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>) -> String {
     listed.join(", ")
 }
 
-/// Whether a sentence names this node, by itself or in a range that [`listed`] wrote.
-pub fn mentions(sentence: &str, node: &str) -> bool {
-    let (stem, number) = numbered(node);
-    let mut words =
-        sentence.split(|letter: char| !letter.is_alphanumeric() && !"-_.".contains(letter));
-    words.any(|word| {
-        let word = word.trim_end_matches('.');
-        let Some((first, last)) = word.split_once("..") else {
-            return word == node;
-        };
-        let (range_stem, first) = numbered(first);
-        range_stem == stem && first.len() == number.len() && (first..=last).contains(&number)
-    })
-}
-
 /// Groups the lines that have the same words, each group with its nodes [`listed`]. `parts` gives node and words of a line.
 pub fn group_by_words<'a, T>(
     lines: &'a [T],
@@ -83,24 +68,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_mentions_exactly_the_nodes_that_are_in_it() {
-        let all = [
+    fn only_consecutive_names_form_a_range() {
+        let names = [
             "pve", "pve1", "pve2", "pve3", "pve9", "pve10", "pve11", "pve12", "pve-02",
         ];
-        for set in 0..1 << all.len() {
-            let is_in = |place: usize| set & (1 << place) != 0;
-            let names = (0..all.len())
-                .filter(|place| is_in(*place))
-                .map(|place| all[place]);
-            let sentence = format!("eth1 of {}.", listed(names));
-            for (place, node) in all.iter().enumerate() {
-                assert_eq!(
-                    mentions(&sentence, node),
-                    is_in(place),
-                    "{node}: {sentence}"
-                );
-            }
-        }
+        assert_eq!(listed(names), "pve, pve1..3, pve9, pve10..12, pve-02");
     }
 
     #[test]

@@ -176,11 +176,6 @@ pub fn kept_running(
     those.map(|(node, _)| node.clone()).collect()
 }
 
-/// `pve-04..06`
-pub fn names(nodes: &[NodeName]) -> String {
-    listed(nodes)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 
 use askama::filters::Safe;
-use facts::name::NodeName;
 use jiff::Timestamp;
 pub(crate) use proto::json::{
     rank_words as rank_word, ranks as both_ranks, severity as severity_word,
@@ -213,12 +212,5 @@ fn time(at: Timestamp, form: &str, words: &str) -> Html {
 
 /// `pve-01..08`
 pub(crate) fn names<S: AsRef<str>>(names: &[S]) -> String {
-    let nodes = names.iter().map(|name| NodeName::new(name.as_ref()));
-    match nodes.collect::<Result<Vec<NodeName>, _>>() {
-        Ok(nodes) => model::why::names(&nodes),
-        Err(_) => {
-            let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-            names.join(", ")
-        }
-    }
+    facts::name_list::listed(names.iter().map(S::as_ref))
 }

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode};
 
 use facts::journal::JournalEvent;
 use facts::name::NodeName;
-use facts::name_list::mentions;
+use facts::name_list::listed;
 use facts::parse::journal;
 use facts::text::error_chain;
 use jiff::Timestamp;
@@ -41,7 +41,7 @@ Exit codes:
    3  no answer: no collector and no journal
   64  wrong usage")]
 pub(crate) struct Args {
-    /// Only this node
+    /// Only what affected this node
     #[arg(value_name = "NODE", value_parser = |name: &str| NodeName::new(name))]
     node: Option<NodeName>,
     /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00'
@@ -183,7 +183,7 @@ fn of_journals(journals: &Journals, args: &Args) -> Story {
     {
         remarks.push(format!(
             "{} lost quorum, too, and kept running: no HA guests ran there",
-            why::names(&kept)
+            listed(&kept)
         ));
     }
     let asked = restarts
@@ -200,10 +200,9 @@ fn of_journals(journals: &Journals, args: &Args) -> Story {
 
 fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
     let urgency = |one: &v1::Incident| rule::named(&one.rule).map(|rule| rule.urgency);
-    let is_about = |one: &v1::Incident| {
-        args.node
-            .as_ref()
-            .is_none_or(|node| mentions(&one.text().to_string(), node.as_str()))
+    let is_about = |cause: &v1::Incident| {
+        let node = args.node.as_ref();
+        node.is_none_or(|node| affects(cause, incidents, node))
     };
     let since_ms = args.since.as_millisecond();
     let mut causes: Vec<&v1::Incident> = incidents
@@ -251,6 +250,15 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
     }
 }
 
+/// Whether `cause` or one of its effects affects `node`.
+fn affects(cause: &v1::Incident, incidents: &[v1::Incident], node: &NodeName) -> bool {
+    let effects = incidents
+        .iter()
+        .filter(|one| one.cause == Some(cause.number));
+    let mut nodes = effects.chain([cause]).flat_map(|one| &one.nodes);
+    nodes.any(|affected| affected == node.as_str())
+}
+
 fn plain(story: &Story, since: Timestamp, width: Option<usize>) -> String {
     let zone = TimeZone::system();
     let time = |at: Timestamp| {
@@ -273,4 +281,55 @@ fn plain(story: &Story, since: Timestamp, width: Option<usize>) -> String {
         text.push_str(&terminal::wrap(&format!("{remark}."), 2, width));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+
+    #[derive(clap::Parser)]
+    struct WhyCommand {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    fn incident(number: u64, headline: &str, nodes: &[&str]) -> v1::Incident {
+        v1::Incident {
+            number,
+            headline: headline.to_owned(),
+            severity: v1::Severity::Warning.into(),
+            nodes: nodes.iter().map(ToString::to_string).collect(),
+            ..v1::Incident::default()
+        }
+    }
+
+    /// The number of incidents that `quorate why NODE` lists.
+    fn listed_for(node: &str, incidents: &[v1::Incident]) -> usize {
+        let mut story = Story::default();
+        let args = WhyCommand::parse_from(["why", node]).args;
+        add_incidents(&mut story, incidents, &args);
+        story.lines.len()
+    }
+
+    #[test]
+    fn finds_incidents_by_affected_node_not_by_wording() {
+        let all = ["pve-01", "pve-02"];
+        let network = incident(1, "corosync link 1 is down between all nodes", &all);
+        assert_eq!(listed_for("pve-02", &[network]), 1);
+        let slower = incident(2, "eno1 of pve-01 is slower than on pve-02", &["pve-01"]);
+        assert_eq!(listed_for("pve-02", &[slower]), 0);
+    }
+
+    #[test]
+    fn finds_the_cause_of_an_effect_on_the_node() {
+        let effect = v1::Incident {
+            cause: Some(1),
+            ..incident(2, "pve-02 has no quorum", &["pve-02"])
+        };
+        let incidents = [incident(1, "pve-01 is down", &["pve-01"]), effect];
+        assert_eq!(listed_for("pve-02", &incidents), 1);
+        assert_eq!(listed_for("pve-03", &incidents), 0);
+    }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use facts::name::NodeName;
 use model::alert::{self, Alerts};
-use model::finding::Thing;
 use model::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
 use model::lease::{self, Leases};
 
@@ -122,12 +121,16 @@ impl KeptStep {
         }
     }
 
-    /// Whether the incident is about this node, or rests on what it said.
+    /// Whether the incident affected this node when it opened, or does at this step.
     pub fn is_about(&self, node: &NodeName) -> bool {
-        let IncidentStep::Opened { subject, said, .. } = &self.opening.step else {
-            return false;
+        let affects = |step: &IncidentStep| match step {
+            IncidentStep::Opened { said, .. }
+            | IncidentStep::Changed { said }
+            | IncidentStep::CameBack { said } => said.nodes.contains(node),
+            IncidentStep::Told { node: reporter, .. } => reporter == node,
+            IncidentStep::Under { .. } | IncidentStep::Closed { .. } => false,
         };
-        Thing::Node(node.clone()).holds(subject) || said.rests_on.iter().any(|(of, _)| of == node)
+        affects(&self.opening.step) || affects(&self.step.step)
     }
 }
 

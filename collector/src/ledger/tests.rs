@@ -67,8 +67,8 @@ fn opened(number: u64) -> IncidentTransition {
         severity: Severity::Warning,
         text: format!("{number}").into(),
         recovery: String::new(),
-        nodes: std::collections::BTreeSet::new(),
-        rests_on: BTreeSet::from([(NodeName::new("pve-01").unwrap(), Family::Bonds)]),
+        nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
+        rests_on: BTreeSet::from([(NodeName::new("pve-02").unwrap(), Family::Bonds)]),
         is_over_by_any: false,
         recalls: BTreeSet::new(),
     };

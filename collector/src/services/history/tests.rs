@@ -81,7 +81,7 @@ impl World {
             severity: Severity::Warning,
             text: format!("about {of}").into(),
             recovery: String::new(),
-            nodes: std::collections::BTreeSet::new(),
+            nodes: BTreeSet::from([node(of)]),
             rests_on: BTreeSet::from([(node(of), Family::Bonds)]),
             is_over_by_any: false,
             recalls: BTreeSet::new(),
