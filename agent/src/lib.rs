@@ -85,16 +85,12 @@ pub fn main() -> ExitCode {
     })
 }
 
-/// `--help` and `--version` alone are answers. With a subcommand, help is not what was asked for: a script must not
-/// take it for a report.
+/// Prints help, the version or a usage error, and returns the exit code for it.
 fn usage(error: &clap::Error) -> ExitCode {
-    // Where help cannot be printed there is nobody to tell.
+    // If it cannot be printed, the code still tells.
     let _ = error.print();
     match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion if std::env::args_os().count() == 2 => {
-            ExitCode::SUCCESS
-        }
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => ExitCode::from(NO_ANSWER),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => ExitCode::SUCCESS,
         _ => ExitCode::from(USAGE),
     }
 }

@@ -162,7 +162,7 @@ fn guarding_reboots_is_off_until_it_is_enabled_and_refused_where_it_would_bind_n
     let root = path(root.path());
     check(&["guard-reboot"], 64);
     check(&["guard-reboot", "on"], 64);
-    check(&["guard-reboot", "--help"], 3);
+    check(&["guard-reboot", "--help"], 0);
     let said = |what: &str| {
         let output = check(&["guard-reboot", what, "--root", root], 0);
         String::from_utf8(output.stdout).unwrap()
@@ -191,12 +191,12 @@ fn guarding_reboots_is_off_until_it_is_enabled_and_refused_where_it_would_bind_n
 }
 
 #[test]
-fn help_is_an_answer_only_where_nothing_else_was_asked_for() {
+fn help_and_version_exit_0() {
     check(&["--help"], 0);
     let version = check(&["--version"], 0);
     assert!(version.stdout.starts_with(b"quorate-agent "));
-    check(&["snapshot", "--help"], 3);
-    check(&["capture", "-h"], 3);
+    check(&["snapshot", "--help"], 0);
+    check(&["capture", "-h"], 0);
 }
 
 #[test]

@@ -1,25 +1,64 @@
 //! Exit codes, in the manner of monitoring plugins: there is no way to get 0 without an answer.
 
+use std::ffi::OsString;
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgGroup, Command};
 
 /// No answer could be given.
 pub(crate) const UNKNOWN: u8 = 3;
 /// The command line is wrong (EX_USAGE). clap's own 2 would read as NO-GO.
 pub(crate) const USAGE: u8 = 64;
 
-/// Help and versions are no answer: a script that asks `quorate check --help pve-03` must not go on. Only the two
-/// words `quorate --help` (or `--version`) can mean nothing else, and exit 0.
-pub(crate) fn of_parsing(error: &clap::Error, words: usize) -> ExitCode {
+const ZERO_MEANS_GO: &str = "zero-means-go";
+
+/// Marks a command whose exit code 0 lets a script take a node down: `#[command(group = exit::zero_means_go())]`.
+///
+/// `--help` and `--version` exit 3 on such a command, so that `quorate check --help pve-03 && reboot` stops.
+pub(crate) fn zero_means_go() -> ArgGroup {
+    ArgGroup::new(ZERO_MEANS_GO)
+}
+
+/// Prints help, the version or a usage error, and returns the exit code for it.
+pub(crate) fn of_parsing(error: &clap::Error, program: &Command, args: &[OsString]) -> ExitCode {
     // If it cannot be printed, the code still tells.
     let _ = error.print();
     match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion if words == 2 => ExitCode::SUCCESS,
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => ExitCode::from(UNKNOWN),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion if names_go_command(program, args) => {
+            ExitCode::from(UNKNOWN)
+        }
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => ExitCode::SUCCESS,
         _ => ExitCode::from(USAGE),
     }
+}
+
+/// Returns whether `args` would run a command marked with [`zero_means_go`] if help and version were ordinary flags.
+fn names_go_command(program: &Command, args: &[OsString]) -> bool {
+    let flag = |long: &'static str, short| {
+        let flag = Arg::new(long).long(long).short(short);
+        flag.action(ArgAction::Count).global(true)
+    };
+    let lenient = program
+        .clone()
+        .ignore_errors(true)
+        .disable_help_flag(true)
+        .disable_version_flag(true)
+        .args([flag("help", 'h'), flag("version", 'V')]);
+    // Only `quorate help ...` still fails.
+    let Ok(matches) = lenient.try_get_matches_from(args) else {
+        return false;
+    };
+    let (mut command, mut matches) = (program, &matches);
+    while let Some((name, inner)) = matches.subcommand()
+        && let Some(subcommand) = command.find_subcommand(name)
+    {
+        (command, matches) = (subcommand, inner);
+    }
+    command
+        .get_groups()
+        .any(|group| group.get_id() == ZERO_MEANS_GO)
 }
 
 /// A panic is no answer.

@@ -28,7 +28,7 @@ pub fn main() -> ExitCode {
     }
     let run = || match command::Cli::try_parse_from(&args) {
         Ok(cli) => cli.run(),
-        Err(error) => exit::of_parsing(&error, args.len()),
+        Err(error) => exit::of_parsing(&error, &command(), &args),
     };
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| exit::after_panic())
 }

@@ -248,17 +248,32 @@ fn exit_3_and_json_for_a_question_without_an_answer() {
 }
 
 #[test]
-fn exit_3_for_help_and_version_of_a_command_because_they_are_no_answer() {
-    for args in [
-        &["simulate", "--help"][..],
-        &["simulate", "-h"],
-        &["help", "simulate"],
+fn help_exits_0_unless_0_means_go() {
+    for (line, code) in [
+        ("--help", 0),
+        ("--version", 0),
+        ("simulate --help", 0),
+        ("simulate -h", 0),
+        ("--help simulate", 0),
+        ("replay --help", 0),
+        ("maintenance --help", 0),
+        ("maintenance end --help", 0),
+        ("maintenance --cluster begin list --help", 0),
+        ("help check", 0),
+        ("help maintenance begin", 0),
+        ("maintenance help begin", 0),
+        ("check --help", 3),
+        ("check pve-03 -h", 3),
+        ("check --version pve-03", 3),
+        ("--help check pve-03", 3),
+        ("-V check pve-03", 3),
+        ("guard --help pve-03 -- true", 3),
+        ("maintenance begin --help", 3),
+        ("maintenance --json --help begin pve-03 --reason x", 3),
     ] {
-        assert_eq!(quorate(args).status.code(), Some(3), "{args:?}");
+        let args: Vec<&str> = line.split(' ').collect();
+        assert_eq!(quorate(&args).status.code(), Some(code), "{line}");
     }
-    assert_eq!(quorate(&["--help", "simulate"]).status.code(), Some(3));
-    assert_eq!(quorate(&["--help"]).status.code(), Some(0));
-    assert_eq!(quorate(&["--version"]).status.code(), Some(0));
 }
 
 #[test]

@@ -527,9 +527,9 @@ fn an_unknown_cluster_and_a_refusal_are_no_answer() {
 }
 
 #[test]
-fn help_is_no_answer_and_a_wrong_word_is_wrong_usage() {
+fn help_exits_0_and_unknown_options_exit_64() {
     let dir = tempfile::tempdir().unwrap();
-    assert_eq!(quorate(dir.path(), &["--help"]).status.code(), Some(3));
+    assert_eq!(quorate(dir.path(), &["--help"]).status.code(), Some(0));
     assert_eq!(quorate(dir.path(), &["--fleet"]).status.code(), Some(64));
     let output = quorate(dir.path(), &["--collector", "nowhere"]);
     assert_eq!(output.status.code(), Some(64));

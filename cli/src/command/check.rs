@@ -17,7 +17,7 @@ const NOT_CHECKED: &str = "  Nothing was checked, so do not reboot yet. If you c
 ///
 /// It reserves nothing: another operator can get GO, too. `quorate maintenance begin` reserves.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
+#[command(group = exit::zero_means_go(), after_help = "\
 Examples:
   quorate check              on a node: this one
   quorate check pve-03

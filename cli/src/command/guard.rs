@@ -39,7 +39,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// For rolling restarts: each node starts only when the last one is back. If guard runs on the node itself, the
 /// reboot stops it, and the maintenance ends by itself.
 #[derive(Debug, Clone, clap::Args)]
-#[command(after_help = "\
+#[command(group = exit::zero_means_go(), after_help = "\
 Examples:
   quorate guard pve-03 -- ssh pve-03 reboot
   for n in pve-0{1..8}; do

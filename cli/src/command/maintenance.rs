@@ -88,6 +88,7 @@ struct LeaseArgs {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(group = exit::zero_means_go())]
 struct BeginArgs {
     /// The nodes
     #[arg(value_name = "NODE", required_unless_present = "switch")]

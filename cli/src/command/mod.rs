@@ -32,7 +32,7 @@ use clap::{Parser, Subcommand};
     version,
     propagate_version = true,
     after_help = "\
-Exit codes: 0 answered, 3 no answer (also after `quorate COMMAND --help`), 64 wrong usage."
+Exit codes: 0 answered, 3 no answer, 64 wrong usage. Where 0 means GO, --help exits 3; `quorate help COMMAND` exits 0."
 )]
 pub(crate) struct Cli {
     #[command(subcommand)]

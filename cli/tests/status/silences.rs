@@ -236,9 +236,8 @@ fn what_silence_and_ack_do_not_understand_is_wrong_usage() {
         let output = run(dir.path(), words);
         assert_eq!(output.status.code(), Some(64), "{words:?}");
     }
-    // Help is no answer.
     for words in [["silence", "--help"], ["ack", "--help"]] {
-        assert_eq!(run(dir.path(), &words).status.code(), Some(3));
+        assert_eq!(run(dir.path(), &words).status.code(), Some(0));
     }
 }
 

@@ -197,7 +197,7 @@ fn a_wrong_command_line_or_configuration_ends_it_before_it_listens() {
     }
     assert_eq!(
         collector(&config, &["run", "--help"]).status.code(),
-        Some(3)
+        Some(0)
     );
     expect!["the configuration is valid"]
         .assert_eq(done(&config, &["check-config"]).split(':').next().unwrap());
