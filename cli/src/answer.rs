@@ -5,15 +5,10 @@ use std::io::ErrorKind;
 use std::process::ExitCode;
 
 use facts::text::error_chain;
+use proto::json::error_line;
 pub(crate) use proto::json::to_line;
-use serde::Serialize;
 
 use crate::{exit, terminal};
-
-#[derive(Serialize)]
-struct ErrorJson<'a> {
-    error: &'a str,
-}
 
 /// Prints it and exits 0; without one says why, as JSON too if that was asked for, and exits 3.
 pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCode {
@@ -24,11 +19,30 @@ pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCod
             let why = error_chain(&error);
             terminal::print_error(&why);
             if is_json {
-                let _ = terminal::print(&to_line(&ErrorJson { error: &why }));
+                let _ = terminal::print(&error_line(&why));
             }
             ExitCode::from(exit::UNKNOWN)
         }
     }
+}
+
+/// Prints the answer of a command whose first line is a verdict or an outcome, and exits with its code.
+///
+/// An error takes the place of that line, because monitoring plugins read only standard output.
+pub(crate) fn give_coded(answer: Result<(u8, String), impl Error>, is_json: bool) -> ExitCode {
+    match answer {
+        Ok((code, text)) => give_with(code, &text),
+        Err(error) => give_with(exit::UNKNOWN, &unknown(&error, is_json)),
+    }
+}
+
+/// Formats an error as `UNKNOWN - ...`, or as the error object.
+pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
+    let why = terminal::foreign(&error_chain(error));
+    if is_json {
+        return error_line(&why);
+    }
+    format!("UNKNOWN - {why}\n")
 }
 
 /// Prints it and exits with its code. A GO that nobody could read is none.

@@ -132,6 +132,9 @@ pub(crate) enum ClientError {
     Unreachable { tried: Vec<AddressError> },
     #[error("the collector at {address} says: {}", terminal::foreign(status.message()))]
     Refused { address: String, status: Status },
+    /// A name in the request matches nothing. The message says which.
+    #[error("{}", terminal::foreign(message))]
+    NotFound { message: String },
     #[error("the collector at {address} knows no cluster {cluster:?}; `quorate status` shows all")]
     NoSuchCluster { address: String, cluster: String },
     #[error(
@@ -141,6 +144,15 @@ pub(crate) enum ClientError {
 }
 
 impl ClientError {
+    fn refused(address: String, status: Status) -> Self {
+        match status.code() {
+            Code::NotFound => Self::NotFound {
+                message: status.message().to_owned(),
+            },
+            _ => Self::Refused { address, status },
+        }
+    }
+
     /// The question may have been heard, and the answer was lost.
     fn is_broken_off(&self) -> bool {
         let is_lost = |missed: &AddressError| {
@@ -306,7 +318,7 @@ impl Client {
         question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
         let (address, answer) = self.ask(question)?;
-        answer.map_err(|status| ClientError::Refused { address, status })
+        answer.map_err(|status| ClientError::refused(address, status))
     }
 
     /// Asks one collector after the other, until one says something, yes or no; and which it was.

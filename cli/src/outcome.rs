@@ -1,8 +1,7 @@
-//! What became of a silence or an acknowledgement at the terminal: its exit code and its words.
+//! Prints the outcome of a request that changes something: DONE, REFUSED or UNKNOWN.
 
 use std::process::ExitCode;
 
-use facts::text::error_chain;
 use proto::v1;
 use serde::Serialize;
 
@@ -10,56 +9,58 @@ use crate::client::ClientError;
 use crate::terminal::{BAD, GOOD};
 use crate::{answer, exit, terminal};
 
-/// It is not done, and would not be if it were asked for again.
 const REFUSED: u8 = 2;
 
-/// As the collector writes it.
-#[derive(Serialize)]
-struct UnknownOutcomeJson<'a> {
-    outcome: &'static str,
-    sentence: &'a str,
-    silence: Option<()>,
-    acknowledgement: Option<()>,
+/// A response that carries an outcome.
+pub(crate) trait HasOutcome: Serialize {
+    fn into_outcome(self) -> Option<v1::Outcome>;
 }
 
-pub(crate) fn give(asked: Result<v1::AlertAnswer, ClientError>, is_json: bool) -> ExitCode {
-    let (code, text) = match asked {
-        Ok(answer) if is_json => (code(&answer), answer.json + "\n"),
-        Ok(answer) => (code(&answer), render(&answer, terminal::width())),
-        Err(error) => (exit::UNKNOWN, unknown(&error, is_json)),
-    };
-    answer::give_with(code, &text)
-}
-
-/// Whatever is not one of the other two is UNKNOWN.
-fn code(answer: &v1::AlertAnswer) -> u8 {
-    match answer.outcome() {
-        v1::Outcome::Done => 0,
-        v1::Outcome::Refused => REFUSED,
-        v1::Outcome::Unknown | v1::Outcome::Unspecified => exit::UNKNOWN,
+impl HasOutcome for v1::AlertResponse {
+    fn into_outcome(self) -> Option<v1::Outcome> {
+        self.outcome
     }
 }
 
-fn render(answer: &v1::AlertAnswer, width: Option<usize>) -> String {
-    let (word, style) = match answer.outcome() {
-        v1::Outcome::Done => ("DONE", GOOD),
-        v1::Outcome::Refused => ("REFUSED", BAD),
-        v1::Outcome::Unknown | v1::Outcome::Unspecified => ("UNKNOWN", BAD),
-    };
-    let line = format!("{word} - {}", terminal::foreign(&answer.sentence));
-    let wrapped = terminal::wrap(&line, 2, width);
-    format!("{style}{}{style:#}\n", wrapped.trim_end())
+impl HasOutcome for v1::LeaseResponse {
+    fn into_outcome(self) -> Option<v1::Outcome> {
+        self.outcome
+    }
 }
 
-fn unknown(error: &ClientError, is_json: bool) -> String {
-    let why = terminal::foreign(&error_chain(error));
-    if is_json {
-        return answer::to_line(&UnknownOutcomeJson {
-            outcome: "unknown",
-            sentence: &why,
-            silence: None,
-            acknowledgement: None,
-        });
+impl HasOutcome for v1::AcceptanceResponse {
+    fn into_outcome(self) -> Option<v1::Outcome> {
+        self.outcome
     }
-    format!("UNKNOWN - {why}\n")
+}
+
+/// Prints the response, and exits 0, 2 or 3 by its outcome.
+pub(crate) fn give(response: Result<impl HasOutcome, ClientError>, is_json: bool) -> ExitCode {
+    let coded = response.map(|response| {
+        let json = is_json.then(|| answer::to_line(&response));
+        let outcome = response.into_outcome().unwrap_or_default();
+        let text = json.unwrap_or_else(|| render(&outcome, terminal::width()));
+        (code(&outcome), text)
+    });
+    answer::give_coded(coded, is_json)
+}
+
+fn code(outcome: &v1::Outcome) -> u8 {
+    match outcome.status() {
+        v1::OutcomeStatus::Done => 0,
+        v1::OutcomeStatus::Refused => REFUSED,
+        v1::OutcomeStatus::Unknown | v1::OutcomeStatus::Unspecified => exit::UNKNOWN,
+    }
+}
+
+pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
+    let style = if outcome.is_done() { GOOD } else { BAD };
+    let line = terminal::wrap(&terminal::foreign(&outcome.to_string()), 2, width);
+    let mut text = format!("{style}{}{style:#}\n", line.trim_end());
+    for reason in &outcome.reasons {
+        let line = format!("  {}", terminal::foreign(&reason.text().attributed()));
+        text += &terminal::wrap(&line, 4, width);
+        text += &terminal::remedy(&reason.remedy, width);
+    }
+    text
 }

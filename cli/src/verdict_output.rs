@@ -1,14 +1,11 @@
 //! A verdict of the gate at the terminal: its exit code and its words.
 
-use std::error::Error;
-
 use facts::name_list::group_by_words;
-use facts::text::error_chain;
-use model::gate::{ReasonKind, Verdict};
+use model::gate::ReasonKind;
 use proto::v1;
 
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
-use crate::{answer, exit, terminal};
+use crate::{exit, terminal};
 
 /// Whatever is not one of the other three is UNKNOWN.
 pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
@@ -18,15 +15,6 @@ pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
         v1::Answer::NoGo => 2,
         v1::Answer::Unknown | v1::Answer::Unspecified => exit::UNKNOWN,
     }
-}
-
-pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
-    let why = terminal::foreign(&error_chain(error));
-    let verdict = Verdict::unknown(ReasonKind::NothingKnown, why, String::new());
-    if is_json {
-        return answer::to_line(&verdict);
-    }
-    verdict.sentence + "\n"
 }
 
 /// A verdict to act on now: its notes are short.
@@ -54,14 +42,9 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     let mut text = format!("{style}{}{style:#}\n", sentence.trim_end());
     let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
     for (place, reason) in verdict.reasons.iter().enumerate() {
-        // Another line has said it already; and beside a no, what would be well sounds like a yes.
-        let line = reason.text().to_string();
-        let says_it = |other: &v1::Reason| other.headline == reason.headline;
-        let is_news = may
-            && !verdict.sentence.contains(&line)
-            && !verdict.reasons.iter().take(place).any(says_it);
-        if reason.weight() != v1::Weight::Note || is_news {
-            if place > 0 || !verdict.sentence.contains(&line) {
+        // Beside a NO-GO or an UNKNOWN, a reassuring note would sound like a GO.
+        if reason.weight() != v1::Weight::Note || (may && !is_repeated(verdict, reason)) {
+            if place > 0 || !is_decisive(verdict.answer(), reason.weight()) {
                 text.push_str(&reason_line(reason, width));
             } else {
                 text.push_str(&people(reason, width));
@@ -70,7 +53,7 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
                 text.push_str(&evidence(reason, width));
             }
             // This advice is about setting up Quorate, not about the work at hand.
-            if is_replayed || reason.kind != "collector-place-unknown" {
+            if is_replayed || !reason.is(ReasonKind::CollectorPlaceUnknown) {
                 text.push_str(&terminal::remedy(&reason.remedy, width));
                 text.push_str(&terminal::undo(&reason.undo, width));
             }
@@ -84,11 +67,11 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     let valid = format!("this answer is valid for {} s", verdict.valid_ms / 1_000);
     let replay = format!(
         "to see it again: `quorate replay {}`",
-        terminal::foreign(&verdict.id)
+        terminal::foreign(verdict.id())
     );
     let last = [
         (may && !is_replayed && verdict.valid_ms > 0, valid),
-        (!verdict.id.is_empty(), replay),
+        (verdict.id.is_some(), replay),
     ];
     let last = last
         .into_iter()
@@ -100,12 +83,33 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     text
 }
 
+/// Whether reasons of this weight lead to this answer. The first of them is the summary in the first line.
+fn is_decisive(answer: v1::Answer, weight: v1::Weight) -> bool {
+    matches!(
+        (answer, weight),
+        (v1::Answer::Warn, v1::Weight::Warning)
+            | (v1::Answer::Unknown, v1::Weight::Missing)
+            | (v1::Answer::NoGo, v1::Weight::Blocker)
+    )
+}
+
+/// Whether another line of the verdict already says what this note says.
+fn is_repeated(verdict: &v1::Verdict, note: &v1::Reason) -> bool {
+    let mut reasons = verdict.reasons.iter();
+    let no_margin = reasons.find(|reason| reason.is(ReasonKind::NoMargin));
+    if note.is(ReasonKind::Votes) {
+        let is_in_warning = no_margin.is_some_and(|it| it.weight() == v1::Weight::Warning);
+        return verdict.answer() == v1::Answer::Go || is_in_warning;
+    }
+    note.is(ReasonKind::OneMore) && no_margin.is_some()
+}
+
 fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
     let (word, style) = match reason.weight() {
         v1::Weight::Blocker => ("no-go", BAD),
         v1::Weight::Missing => ("unknown", BAD),
         v1::Weight::Warning => ("warning", DOUBTFUL),
-        v1::Weight::Note if reason.kind == "votes" => ("quorum meanwhile", PLAIN),
+        v1::Weight::Note if reason.is(ReasonKind::Votes) => ("quorum meanwhile", PLAIN),
         v1::Weight::Note => ("note", PLAIN),
         // One that a newer collector knows weighs at least as much as a warning.
         v1::Weight::Unspecified => ("reason", DOUBTFUL),
@@ -129,7 +133,7 @@ fn people(reason: &v1::Reason, width: Option<usize>) -> String {
 fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
     let mut text = String::new();
     for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.words)) {
-        let oldest_ms = seen.lines.iter().map(|line| line.age_ms).max();
+        let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
         let age = terminal::age(oldest_ms.unwrap_or_default());
         let line = format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words);
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));

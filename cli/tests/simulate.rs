@@ -195,9 +195,9 @@ fn exit_3_when_there_is_no_answer() {
         ],
     );
     check_refused(
-        &["simulate", "--config", EIGHT, "--down", "pve-09"],
+        &["simulate", "--config", EIGHT, "--down", "pve-3"],
         3,
-        &["\"pve-09\"", "pve-01 (1)"],
+        &["node pve-3", "did you mean pve-03?"],
     );
     check_error(
         &["simulate", "--config", EIGHT, "--qdevice", "on"],

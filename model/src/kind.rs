@@ -1,13 +1,12 @@
 //! All that a verdict can give as a reason. What was accepted and what a lease was taken against is kept by these names.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Makes of one table the kinds and their names.
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal,)+) => {
         /// The closed list of what can be said; its names are a contract with those who read the JSON.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum ReasonKind {
             $($(#[$doc])* #[serde(rename = $name)] $kind,)+
         }
@@ -86,6 +85,4 @@ kinds! {
     OwnWordAlone = "own-word-alone",
     GuestsStop = "guests-stop",
     NoBackupSeen = "no-backup-seen",
-    /// Of what somebody wants to accept.
-    NotAcceptable = "not-acceptable",
 }

@@ -21,8 +21,11 @@ pub mod alert;
 pub mod pattern;
 
 // The way of a question: what is asked, and may it be done?
+pub mod answer;
 pub mod kind;
+pub mod lookup;
 pub mod request;
+pub mod unknown_name;
 
 pub mod whatif;
 

@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::whatif::Part;
 use facts::name::{NodeName, enumerated};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
     Reboot,
@@ -92,7 +91,7 @@ impl Request {
     }
 
     /// All that is away meanwhile.
-    pub(crate) fn parts(&self) -> impl Iterator<Item = Part> {
+    pub fn parts(&self) -> impl Iterator<Item = Part> {
         let nodes = self.nodes.iter().cloned().map(Part::Node);
         nodes.chain(self.things.iter().cloned())
     }

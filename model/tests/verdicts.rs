@@ -49,7 +49,7 @@ fn judged(state: &Path) -> String {
     }
     basis.found = Arc::new(found);
     let verdict = basis.judge();
-    writeln!(told, "{}", verdict.sentence).unwrap();
+    writeln!(told, "{}", verdict.sentence()).unwrap();
     for reason in &verdict.reasons {
         let (weight, kind) = (reason.weight, reason.kind.name());
         writeln!(told, "  {weight:?} {kind}: {}", reason.text).unwrap();

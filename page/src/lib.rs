@@ -6,6 +6,7 @@
 
 pub mod assets;
 pub mod failure;
+pub mod form_target;
 pub mod frame;
 pub mod links;
 pub mod live;

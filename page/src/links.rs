@@ -4,6 +4,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::v1::Failure;
 
 use crate::failure;
+use crate::form_target::FormTarget;
 
 /// What stays as it is in an address, so that people can read and write it.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
@@ -83,9 +84,9 @@ impl Links {
         self.address("/maintenance", &[])
     }
 
-    /// The form to begin with, filled in for this node or switch (`switch:sw-a`).
-    pub fn maintenance_of(&self, target: &str) -> String {
-        self.address("/maintenance", &[("of", target)])
+    /// The form to begin with, filled in for this node or switch.
+    pub fn maintenance_of(&self, target: &FormTarget) -> String {
+        self.address("/maintenance", &[("target", target.to_string().as_str())])
     }
 
     /// Takes `of`, `action`, `minutes`, `reason` and `override`.

@@ -1,8 +1,12 @@
 //! The cluster's one maintenance: who works on what, and the forms to begin and end it.
 
 use askama::Template;
-use proto::v1::{Lease, LeaseAnswer, ListLeasesResponse, Verdict};
+use proto::v1::{
+    Action, Lease, LeaseResponse, LeaseState, ListLeasesResponse, Outcome, OutcomeStatus, Reason,
+    Verdict,
+};
 
+use crate::form_target::FormTarget;
 use crate::now::{TakeDownTarget, symbol_of};
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
@@ -16,18 +20,16 @@ pub struct MaintenancePage<'a> {
     /// All that can be chosen.
     pub targets: &'a [TakeDownTarget],
     /// What was asked for, where the answer is no, or else what the form begins with.
-    pub wanted: &'a Wanted,
+    pub wanted: &'a BeginForm,
     /// The answer to the form that was just sent.
-    pub answer: Option<&'a LeaseAnswer>,
+    pub answer: Option<&'a LeaseResponse>,
 }
 
-/// The fields of the form [`crate::links::Links::begin`] takes, by their names.
+/// The values in the form that begins a maintenance.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wanted {
-    /// [`TakeDownTarget::word`]
-    pub of: String,
-    /// `reboot`, `shutdown`, `upgrade` or `network`, as at the terminal.
-    pub action: String,
+pub struct BeginForm {
+    pub target: Option<FormTarget>,
+    pub action: Action,
     pub minutes: String,
     pub reason: String,
 }
@@ -59,12 +61,12 @@ impl Page for MaintenancePage<'_> {
     }
 }
 
-/// The value, and how a person calls it.
-const ACTIONS: &[(&str, &str)] = &[
-    ("reboot", "Reboot"),
-    ("shutdown", "Shut down"),
-    ("upgrade", "Upgrade packages"),
-    ("network", "Change the network"),
+/// The actions in the form, with their labels.
+const ACTIONS: &[(Action, &str)] = &[
+    (Action::Reboot, "Reboot"),
+    (Action::Shutdown, "Shut down"),
+    (Action::Upgrade, "Upgrade packages"),
+    (Action::Network, "Change the network"),
 ];
 
 impl MaintenancePage<'_> {
@@ -81,23 +83,37 @@ impl MaintenancePage<'_> {
         self.answer?.verdict.as_ref()
     }
 
-    /// The node or switch has to be typed again to go on against this answer.
-    fn can_override(&self) -> bool {
-        let is_refused = self.answer.is_some_and(|answer| !answer.is_done);
-        is_refused && !self.wanted.of.is_empty()
+    fn outcome(&self) -> Option<&Outcome> {
+        self.answer?.outcome.as_ref()
     }
 
-    /// The value that ends it.
-    fn word_of(lease: &Lease) -> String {
-        match lease.switch.as_str() {
-            "" => lease.nodes.first().cloned().unwrap_or_default(),
-            switch => format!("switch:{switch}"),
+    fn symbol_of_outcome(outcome: &Outcome) -> Symbol {
+        match outcome.status() {
+            OutcomeStatus::Done => Symbol::Good,
+            OutcomeStatus::Refused => Symbol::Bad,
+            OutcomeStatus::Unknown | OutcomeStatus::Unspecified => Symbol::Unknown,
         }
     }
 
+    /// The reasons of the verdict or of the refusal.
+    fn reasons(&self) -> Vec<&Reason> {
+        let of_verdict = self.verdict().into_iter().flat_map(|it| &it.reasons);
+        let of_outcome = self.outcome().into_iter().flat_map(|it| &it.reasons);
+        of_verdict.chain(of_outcome).collect()
+    }
+
+    /// Only a verdict can be overridden.
+    fn can_override(&self) -> bool {
+        self.verdict().is_some() && self.outcome().is_some_and(|outcome| !outcome.is_done())
+    }
+
+    fn is_chosen(&self, target: &TakeDownTarget) -> bool {
+        self.wanted.target == Some(target.form_target())
+    }
+
     fn symbol(lease: &Lease) -> Symbol {
-        match lease.state.as_str() {
-            "withdrawn" => Symbol::Bad,
+        match lease.state() {
+            LeaseState::Withdrawn => Symbol::Bad,
             _ if lease.is_overdue => Symbol::Doubtful,
             _ => Symbol::Good,
         }

@@ -134,7 +134,7 @@ impl ThingPage<'_> {
     fn begin(&self) -> String {
         self.context
             .links
-            .maintenance_of(&self.take_down.target.word())
+            .maintenance_of(&self.take_down.target.form_target())
     }
 
     fn command(&self) -> String {

@@ -16,7 +16,7 @@ mod subject;
 pub mod text;
 pub mod tls;
 pub mod token;
-pub mod verdict;
+mod verdict;
 mod words;
 
 /// The messages and services, as generated.

@@ -1,53 +1,130 @@
-//! A verdict as a message.
+//! Conversions of verdicts and outcomes to messages.
 
-use model::gate::{Answer, Reason, ReasonEvidence, Verdict, Weight};
+use model::finding::Thing;
+use model::gate::{
+    Action, Answer, OutcomeStatus, Reason, ReasonEvidence, ReasonKind, Request, RequestOutcome,
+    Verdict, Weight,
+};
+use model::whatif::Part;
 
 use crate::v1;
 
-pub fn message(verdict: Verdict) -> Result<v1::Verdict, serde_json::Error> {
-    let json = serde_json::to_string(&verdict)?;
-    let answer = match verdict.answer {
-        Answer::Go => v1::Answer::Go,
-        Answer::Warn => v1::Answer::Warn,
-        Answer::NoGo => v1::Answer::NoGo,
-        Answer::Unknown => v1::Answer::Unknown,
-    };
-    Ok(v1::Verdict {
-        answer: answer.into(),
-        sentence: verdict.sentence,
-        headline: verdict.headline,
-        reasons: verdict.reasons.into_iter().map(reason).collect(),
-        valid_ms: verdict.valid_ms,
-        json,
-        id: verdict.id,
-    })
-}
-
-pub fn reason(reason: Reason) -> v1::Reason {
-    let weight = match reason.weight {
-        Weight::Note => v1::Weight::Note,
-        Weight::Warning => v1::Weight::Warning,
-        Weight::Missing => v1::Weight::Missing,
-        Weight::Blocker => v1::Weight::Blocker,
-    };
-    v1::Reason {
-        kind: reason.kind.name().to_owned(),
-        subject: reason.subject.to_string(),
-        people: crate::text::people(&reason.text),
-        headline: reason.text.headline,
-        detail: reason.text.detail,
-        remedy: reason.remedy,
-        undo: reason.undo,
-        weight: weight.into(),
-        evidence: reason.evidence.into_iter().map(seen).collect(),
+impl From<Verdict> for v1::Verdict {
+    fn from(verdict: Verdict) -> Self {
+        Self {
+            answer: v1::Answer::from(verdict.answer).into(),
+            action: v1::Action::from(verdict.request.action).into(),
+            targets: targets(&verdict.request),
+            sentence: verdict.sentence(),
+            headline: verdict.headline,
+            summary: verdict.summary,
+            reasons: verdict.reasons.into_iter().map(Into::into).collect(),
+            valid_ms: verdict.valid_ms,
+            id: verdict.id,
+        }
     }
 }
 
-fn seen(seen: ReasonEvidence) -> v1::Seen {
-    v1::Seen {
-        node: seen.node.to_string(),
-        family: seen.family.to_owned(),
-        words: seen.words,
-        age_ms: seen.age_ms,
+fn targets(request: &Request) -> Vec<v1::Subject> {
+    let nodes = request.nodes.iter().cloned().map(Thing::Node);
+    let others = request.things.iter().filter_map(|part| match part {
+        Part::Switch(id) => Some(Thing::Switch(id.clone())),
+        Part::Network(link) => Some(Thing::Network(*link)),
+        // A CheckRequest cannot name other parts.
+        _ => None,
+    });
+    nodes.chain(others).map(|thing| (&thing).into()).collect()
+}
+
+impl From<RequestOutcome> for v1::Outcome {
+    fn from(outcome: RequestOutcome) -> Self {
+        let status = match outcome.status {
+            OutcomeStatus::Done => v1::OutcomeStatus::Done,
+            OutcomeStatus::Refused => v1::OutcomeStatus::Refused,
+            OutcomeStatus::Unknown => v1::OutcomeStatus::Unknown,
+        };
+        Self {
+            status: status.into(),
+            summary: outcome.summary,
+            reasons: outcome.reasons.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+impl From<Answer> for v1::Answer {
+    fn from(answer: Answer) -> Self {
+        match answer {
+            Answer::Go => Self::Go,
+            Answer::Warn => Self::Warn,
+            Answer::NoGo => Self::NoGo,
+            Answer::Unknown => Self::Unknown,
+        }
+    }
+}
+
+impl From<Action> for v1::Action {
+    fn from(action: Action) -> Self {
+        match action {
+            Action::Reboot => Self::Reboot,
+            Action::Shutdown => Self::Shutdown,
+            Action::Upgrade => Self::Upgrade,
+            Action::Network => Self::Network,
+        }
+    }
+}
+
+impl From<Reason> for v1::Reason {
+    fn from(reason: Reason) -> Self {
+        let weight = match reason.weight {
+            Weight::Note => v1::Weight::Note,
+            Weight::Warning => v1::Weight::Warning,
+            Weight::Missing => v1::Weight::Missing,
+            Weight::Blocker => v1::Weight::Blocker,
+        };
+        Self {
+            kind: reason.kind.name().to_owned(),
+            subject: Some((&reason.subject).into()),
+            people: crate::text::people(&reason.text),
+            headline: reason.text.headline,
+            detail: reason.text.detail,
+            remedy: reason.remedy,
+            undo: reason.undo,
+            weight: weight.into(),
+            evidence: reason.evidence.into_iter().map(evidence).collect(),
+            rule: reason.rule.map(|rule| rule.to_string()),
+        }
+    }
+}
+
+fn evidence(evidence: ReasonEvidence) -> v1::Evidence {
+    v1::Evidence {
+        node: evidence.node.to_string(),
+        family: crate::fact::family_to_wire(evidence.family).into(),
+        words: evidence.words,
+        age_ms: Some(evidence.age_ms),
+    }
+}
+
+impl v1::Reason {
+    pub fn is(&self, kind: ReasonKind) -> bool {
+        self.kind == kind.name()
+    }
+}
+
+impl v1::Verdict {
+    pub fn has_reason(&self, kind: ReasonKind) -> bool {
+        self.reasons.iter().any(|reason| reason.is(kind))
+    }
+}
+
+impl v1::Outcome {
+    pub fn is_done(&self) -> bool {
+        self.status() == v1::OutcomeStatus::Done
+    }
+}
+
+impl v1::LeaseResponse {
+    pub fn is_done(&self) -> bool {
+        self.outcome.as_ref().is_some_and(v1::Outcome::is_done)
     }
 }

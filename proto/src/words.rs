@@ -1,37 +1,56 @@
 //! Words for messages that the terminal and the page both show.
 
+use std::fmt;
+
 use facts::name_list::listed;
 
-use crate::v1::{Incident, Lease};
+use crate::v1::{Incident, Lease, LeaseState, Outcome, OutcomeStatus};
+
+impl OutcomeStatus {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Done => "DONE",
+            Self::Refused => "REFUSED",
+            Self::Unknown | Self::Unspecified => "UNKNOWN",
+        }
+    }
+}
+
+/// `DONE - the maintenance of pve-03 is over`
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} - {}", self.status().word(), self.summary)
+    }
+}
 
 impl Lease {
-    /// Whether it still keeps other maintenance back.
+    /// Whether it still blocks other maintenance.
     pub fn is_held(&self) -> bool {
-        !matches!(self.state.as_str(), "ended" | "broken")
+        !matches!(self.state(), LeaseState::Ended | LeaseState::Broken)
     }
 
     /// `pve-01, pve-02`, `switch sw-a`
     pub fn target(&self) -> String {
-        match self.switch.as_str() {
-            "" => listed(&self.nodes),
-            switch => format!("switch {switch}"),
+        match &self.switch {
+            None => listed(&self.nodes),
+            Some(switch) => format!("switch {switch}"),
         }
     }
 
-    /// How far it is, with its owner's last note or the reason for its end.
+    /// The state in words, with the owner's last note or the cause of its end.
     pub fn progress(&self) -> String {
-        let state = match self.state.as_str() {
-            "granted" => "It is still up",
-            "withdrawn" => "No longer safe, do not take it down",
-            "departed" => "It is down",
-            "back" => "It is back, but not healthy yet",
-            "settled" => "It is back and healthy",
-            "ended" | "broken" => "Finished",
-            other => other,
+        let state = match self.state() {
+            LeaseState::Granted => "It is still up",
+            LeaseState::Withdrawn => "No longer safe, do not take it down",
+            LeaseState::Departed => "It is down",
+            LeaseState::Back => "It is back, but not healthy yet",
+            LeaseState::Settled => "It is back and healthy",
+            LeaseState::Ended | LeaseState::Broken => "Finished",
+            LeaseState::Unspecified => "Its state is unknown",
         };
-        match self.words.as_str() {
+        match self.detail.as_str() {
             "" => state.to_owned(),
-            words => format!("{state}: {words}"),
+            detail => format!("{state}: {detail}"),
         }
     }
 }

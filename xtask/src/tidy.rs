@@ -36,6 +36,7 @@ const BRAIN_DEPENDENCIES: &[&str] = &[
     "serde",
     "serde_json",
     "serde_path_to_error",
+    "strsim",
     "thiserror",
 ];
 const FORBIDDEN_IN_BRAIN: &[&str] = &[

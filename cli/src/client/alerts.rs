@@ -25,21 +25,21 @@ impl Client {
     pub(crate) fn silence(
         &self,
         request: &v1::SilenceRequest,
-    ) -> Result<v1::AlertAnswer, ClientError> {
+    ) -> Result<v1::AlertResponse, ClientError> {
         self.answered(&async |line| alerts(line).silence(request.clone()).await)
     }
 
     pub(crate) fn expire(
         &self,
         request: &v1::ExpireRequest,
-    ) -> Result<v1::AlertAnswer, ClientError> {
+    ) -> Result<v1::AlertResponse, ClientError> {
         self.answered(&async |line| alerts(line).expire(request.clone()).await)
     }
 
     pub(crate) fn acknowledge(
         &self,
         request: &v1::AcknowledgeRequest,
-    ) -> Result<v1::AlertAnswer, ClientError> {
+    ) -> Result<v1::AlertResponse, ClientError> {
         self.answered(&async |line| alerts(line).acknowledge(request.clone()).await)
     }
 

@@ -1,4 +1,4 @@
-//! What is asked of the gate: may I, and the lease.
+//! Calls to the Gate service.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::thread::sleep;
@@ -23,7 +23,7 @@ impl Client {
     pub(crate) fn begin(
         &self,
         mut request: v1::BeginRequest,
-    ) -> Result<v1::LeaseAnswer, ClientError> {
+    ) -> Result<v1::LeaseResponse, ClientError> {
         request.request_id = random_id();
         let (mut attempt, mut may_be_taken) = (1, false);
         loop {
@@ -32,11 +32,14 @@ impl Client {
             let is_said = match &answer {
                 Ok(answer) => {
                     may_be_taken |= is_open(answer);
-                    answer.is_done || verdict_of(answer) != v1::Answer::Unknown
+                    answer.is_done() || verdict_of(answer) != v1::Answer::Unknown
                 }
                 Err(error) => {
                     may_be_taken |= error.is_broken_off();
-                    matches!(error, ClientError::Refused { .. })
+                    matches!(
+                        error,
+                        ClientError::Refused { .. } | ClientError::NotFound { .. }
+                    )
                 }
             };
             if is_said || !may_be_taken || attempt == ATTEMPTS {
@@ -47,40 +50,54 @@ impl Client {
         }
     }
 
-    pub(crate) fn end(&self, request: &v1::EndRequest) -> Result<v1::LeaseAnswer, ClientError> {
+    pub(crate) fn end(&self, request: &v1::EndRequest) -> Result<v1::LeaseResponse, ClientError> {
         self.answered(&async |line| GateClient::new(line).end(request.clone()).await)
     }
 
     pub(crate) fn break_lease(
         &self,
         request: &v1::BreakRequest,
-    ) -> Result<v1::LeaseAnswer, ClientError> {
+    ) -> Result<v1::LeaseResponse, ClientError> {
         self.answered(&async |line| GateClient::new(line).r#break(request.clone()).await)
     }
 
-    pub(crate) fn say(&self, request: &v1::SayRequest) -> Result<v1::LeaseAnswer, ClientError> {
-        self.answered(&async |line| GateClient::new(line).say(request.clone()).await)
+    pub(crate) fn add_note(
+        &self,
+        request: &v1::AddNoteRequest,
+    ) -> Result<v1::LeaseResponse, ClientError> {
+        self.answered(&async |line| GateClient::new(line).add_note(request.clone()).await)
     }
 
     pub(crate) fn accept(
         &self,
         request: &v1::AcceptRequest,
-    ) -> Result<v1::LeaseAnswer, ClientError> {
+    ) -> Result<v1::AcceptanceResponse, ClientError> {
         self.answered(&async |line| GateClient::new(line).accept(request.clone()).await)
     }
 
-    pub(crate) fn take_back(
+    pub(crate) fn revoke_acceptance(
         &self,
-        request: &v1::TakeBackRequest,
-    ) -> Result<v1::LeaseAnswer, ClientError> {
-        self.answered(&async |line| GateClient::new(line).take_back(request.clone()).await)
+        request: &v1::RevokeAcceptanceRequest,
+    ) -> Result<v1::AcceptanceResponse, ClientError> {
+        self.answered(&async |line| {
+            GateClient::new(line)
+                .revoke_acceptance(request.clone())
+                .await
+        })
     }
 
-    pub(crate) fn accepted(&self, cluster: &str) -> Result<v1::ListAcceptedResponse, ClientError> {
-        let request = v1::ListAcceptedRequest {
+    pub(crate) fn acceptances(
+        &self,
+        cluster: &str,
+    ) -> Result<v1::ListAcceptancesResponse, ClientError> {
+        let request = v1::ListAcceptancesRequest {
             cluster: cluster.to_owned(),
         };
-        self.answered(&async |line| GateClient::new(line).list_accepted(request.clone()).await)
+        self.answered(&async |line| {
+            GateClient::new(line)
+                .list_acceptances(request.clone())
+                .await
+        })
     }
 
     pub(crate) fn leases(&self, cluster: &str) -> Result<v1::ListLeasesResponse, ClientError> {
@@ -97,13 +114,13 @@ fn random_id() -> String {
     format!("{:016x}{:016x}", random(), random())
 }
 
-fn verdict_of(answer: &v1::LeaseAnswer) -> v1::Answer {
+fn verdict_of(answer: &v1::LeaseResponse) -> v1::Answer {
     let verdict = answer.verdict.as_ref();
     verdict.map_or(v1::Answer::Unknown, v1::Verdict::answer)
 }
 
-/// The collector itself does not know yet whether it was written down.
-fn is_open(answer: &v1::LeaseAnswer) -> bool {
-    let mut reasons = answer.verdict.iter().flat_map(|verdict| &verdict.reasons);
-    reasons.any(|reason| reason.kind == ReasonKind::NotRecorded.name())
+/// Whether the collector itself cannot tell if the lease was saved.
+fn is_open(answer: &v1::LeaseResponse) -> bool {
+    let verdict = answer.verdict.as_ref();
+    verdict.is_some_and(|verdict| verdict.has_reason(ReasonKind::NotRecorded))
 }

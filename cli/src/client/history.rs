@@ -4,6 +4,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use facts::name::NodeName;
 use proto::v1;
 use tonic::{Status, Streaming};
 
@@ -52,6 +53,17 @@ impl Client {
         runtime.block_on(self.read_history(request, reader))
     }
 
+    /// Fails with [`ClientError::NotFound`] if the cluster has no such node.
+    pub(crate) fn find_node(&self, cluster: &str, node: &NodeName) -> Result<(), ClientError> {
+        let request = v1::ListHistoryRequest {
+            cluster: cluster.to_owned(),
+            node: node.to_string(),
+            last: Some(0),
+            ..v1::ListHistoryRequest::default()
+        };
+        self.history(request, &mut |_| ControlFlow::Break(()))
+    }
+
     async fn read_history(
         &self,
         mut request: v1::ListHistoryRequest,
@@ -64,7 +76,7 @@ impl Client {
                     return Err(ClientError::Unreachable { tried: missed });
                 }
                 Err(missed) => missed,
-                Ok((address, Err(status))) => return Err(ClientError::Refused { address, status }),
+                Ok((address, Err(status))) => return Err(ClientError::refused(address, status)),
                 Ok((address, Ok(stream))) => {
                     has_begun = true;
                     if is_lost && reader(HistoryUpdate::Back { address: &address }).is_break() {
@@ -74,7 +86,7 @@ impl Client {
                     match read(&address, stream, &mut request, reader).await {
                         HistoryEnd::All | HistoryEnd::Enough => return Ok(()),
                         HistoryEnd::Refused(status) => {
-                            return Err(ClientError::Refused { address, status });
+                            return Err(ClientError::refused(address, status));
                         }
                         HistoryEnd::Lost(missed) => vec![missed],
                     }

@@ -7,7 +7,7 @@ use proto::v1;
 
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::until::until;
-use crate::{answer, exit, terminal, verdict_output};
+use crate::{answer, outcome, terminal};
 
 /// Accept a known warning until a date, so that `check` says GO
 ///
@@ -20,16 +20,16 @@ Examples:
   quorate accept node-down pve-08 --until 2027-03-01 --reason 'a spare, switched off'
   quorate accept no-backup-seen 104 --until 90d --reason 'a test machine'
   quorate accept redundancy pve-02/bond0 --until 2w --reason 'the new card comes in May'
-  quorate accept node-down pve-08 --take-back
+  quorate accept node-down pve-08 --revoke
   quorate accept
 
-`quorate check --json` shows KIND and SUBJECT of each reason. If one more port fails, the warning comes back.
+`quorate check --json` shows KIND and the label of SUBJECT for each reason. If one more port fails, the warning comes back.
 An acceptance ends at --until, when the node is back, or when the path has worked for ten minutes.
 
-Exit codes (like Nagios plugins):
-   0  it is done, or listed
-   2  it cannot be accepted; the first line says why
-   3  UNKNOWN: no collector that answers
+Exit codes:
+   0  DONE, or listed
+   2  REFUSED: the first line says why
+   3  UNKNOWN: no collector answers, or there is no such node
   64  wrong usage")]
 pub(crate) struct Args {
     /// The kind of warning: node-down, redundancy or no-backup-seen
@@ -46,7 +46,7 @@ pub(crate) struct Args {
     reason: Option<String>,
     /// End the acceptance, so that the warning counts again
     #[arg(long, group = "what", requires = "kind", conflicts_with = "reason")]
-    take_back: bool,
+    revoke: bool,
     /// The cluster, by name or id, if the collector has several
     #[arg(
         long,
@@ -63,50 +63,38 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let asked = Client::new(&args.whom).and_then(|client| ask(args, &client));
-    let unknown = |error: ClientError| (exit::UNKNOWN, verdict_output::unknown(&error, args.json));
-    let (code, text) = asked.unwrap_or_else(unknown);
-    answer::give_with(code, &text)
-}
-
-fn ask(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
-    let cluster = args.cluster.clone();
+    let client = Client::new(&args.whom);
     let (Some(kind), Some(subject)) = (args.kind.clone(), args.subject.clone()) else {
-        return list(args, client);
+        return answer::give(client.and_then(|client| list(args, &client)), args.json);
     };
-    let given = match args.until {
+    let cluster = args.cluster.clone();
+    let response = client.and_then(|client| match args.until {
         Some(until) => client.accept(&v1::AcceptRequest {
             cluster,
             kind,
             subject,
             until_unix_ms: until.as_millisecond(),
             reason: args.reason.clone().unwrap_or_default(),
-        })?,
-        None => client.take_back(&v1::TakeBackRequest {
+        }),
+        None => client.revoke_acceptance(&v1::RevokeAcceptanceRequest {
             cluster,
             kind,
             subject,
-        })?,
-    };
-    let verdict = given.verdict.unwrap_or_default();
-    let text = if args.json {
-        given.json + "\n"
-    } else {
-        verdict_output::render(&verdict, terminal::width())
-    };
-    Ok((verdict_output::code(&verdict), text))
+        }),
+    });
+    outcome::give(response, args.json)
 }
 
-fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
-    let list = client.accepted(&args.cluster)?;
+fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
+    let list = client.acceptances(&args.cluster)?;
     if args.json {
-        return Ok((0, list.json + "\n"));
+        return Ok(answer::to_line(&list));
     }
-    if list.accepted.is_empty() {
-        return Ok((0, "nothing is accepted\n".to_owned()));
+    if list.acceptances.is_empty() {
+        return Ok("nothing is accepted\n".to_owned());
     }
-    let line = |one: &v1::Accepted| {
+    let line = |one: &v1::Acceptance| {
         terminal::wrap(&terminal::foreign(&one.sentence), 2, terminal::width())
     };
-    Ok((0, list.accepted.iter().map(line).collect()))
+    Ok(list.acceptances.iter().map(line).collect())
 }

@@ -25,12 +25,6 @@ impl From<ActionArg> for model::gate::Action {
 
 impl ActionArg {
     pub(crate) fn on_the_wire(self) -> i32 {
-        let action = match self {
-            Self::Reboot => v1::Action::Reboot,
-            Self::Shutdown => v1::Action::Shutdown,
-            Self::Upgrade => v1::Action::Upgrade,
-            Self::Network => v1::Action::Network,
-        };
-        action.into()
+        v1::Action::from(model::gate::Action::from(self)).into()
     }
 }

@@ -77,32 +77,23 @@ pub(crate) fn run(mut args: Args) -> ExitCode {
             }
         }
     }
-    let args = &args;
-    let (code, text) = if args.local {
-        check_local::check(args.action, args.json)
-    } else {
-        answer(args)
+    let output = |verdict: v1::Verdict| {
+        let text = if args.json {
+            answer::to_line(&verdict)
+        } else {
+            verdict_output::render(&verdict, terminal::width())
+        };
+        (verdict_output::code(&verdict), text)
     };
-    answer::give_with(code, &text)
-}
-
-fn answer(args: &Args) -> (u8, String) {
-    match ask(args) {
-        Ok(given) => {
-            let text = if args.json {
-                given.json.clone() + "\n"
-            } else {
-                verdict_output::render(&given, terminal::width())
-            };
-            (verdict_output::code(&given), text)
+    if args.local {
+        return answer::give_coded(check_local::check(args.action).map(output), args.json);
+    }
+    match ask(&args) {
+        Err(error @ ClientError::Unreachable { .. }) if !args.json => {
+            let advice = terminal::wrap(NOT_CHECKED, 2, terminal::width());
+            answer::give_with(exit::UNKNOWN, &(answer::unknown(&error, false) + &advice))
         }
-        Err(error) => {
-            let mut text = verdict_output::unknown(&error, args.json);
-            if !args.json && matches!(error, ClientError::Unreachable { .. }) {
-                text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
-            }
-            (exit::UNKNOWN, text)
-        }
+        verdict => answer::give_coded(verdict.map(output), args.json),
     }
 }
 

@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::action::ActionArg;
 use super::maintenance::seconds;
 use crate::client::{Client, ClientArgs, ClientError, own_node};
-use crate::{answer, exit, terminal, verdict_output};
+use crate::{answer, exit, outcome, terminal, verdict_output};
 use interrupted::GuardProgress;
 
 /// The verdict was NO-GO.
@@ -54,7 +54,7 @@ interrupted, the maintenance stays open and blocks others. Close it with `quorat
 
 Exit codes:
   that of the command, if it ran, the node is back and healthy and --verify succeeded
-   3  for --help
+   3  there is no such node; also for --help
   64  wrong usage
   67  NO-GO, 68 UNKNOWN: the command was not run
   69  somebody else is in maintenance: the command was not run
@@ -106,14 +106,14 @@ struct GuardOutcome {
     /// One finished sentence.
     sentence: String,
     /// The number of the lease, if it was given.
-    lease: Option<String>,
+    lease: Option<u64>,
     /// `null`: nobody knows.
     is_lease_held: Option<bool>,
     /// What the command exited with, if it ran.
     command_code: Option<u8>,
     verify_code: Option<u8>,
-    /// What the gate said, as the JSON of `quorate maintenance begin --json`.
-    answer: Option<Box<serde_json::value::RawValue>>,
+    /// The answer to the request that began the maintenance.
+    begin: Option<v1::LeaseResponse>,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -149,11 +149,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn refused(args: &Args, mut outcome: GuardOutcome, error: &ClientError) -> ExitCode {
+    if matches!(error, ClientError::NotFound { .. }) {
+        return answer::give(Err(error), args.json);
+    }
     outcome.code = NOT_KNOWN;
     outcome.is_lease_held = None;
     outcome.sentence = format!(
         "the command was not run: {}; `quorate maintenance list` shows if the maintenance began",
-        verdict_output::unknown(error, false).trim_end()
+        error_chain(error)
     );
     end(args, &outcome)
 }
@@ -166,12 +169,13 @@ fn end(args: &Args, outcome: &GuardOutcome) -> ExitCode {
     ExitCode::from(outcome.code)
 }
 
-/// Beside what the command says.
 fn print_status(what: &str) {
-    let _ = std::io::Write::write_all(
-        &mut anstream::stderr(),
-        format!("quorate: {}\n", terminal::foreign(what)).as_bytes(),
-    );
+    print_rendered(&format!("quorate: {}\n", terminal::foreign(what)));
+}
+
+/// Writes to standard error, because standard output belongs to the command.
+fn print_rendered(text: &str) {
+    let _ = std::io::Write::write_all(&mut anstream::stderr(), text.as_bytes());
 }
 
 struct Guard<'a> {
@@ -199,23 +203,22 @@ impl Guard<'_> {
             waits_for_end: !is_here(&self.args.node),
             ..v1::BeginRequest::default()
         })?;
-        outcome.answer = serde_json::value::RawValue::from_string(answer.json.clone()).ok();
+        outcome.begin = Some(answer.clone());
+        let is_reserved = answer.is_done();
         let given = answer.verdict.unwrap_or_default();
         if !args.json {
-            // On its way out it was made harmless already.
-            let told = verdict_output::render(&given, terminal::width());
-            let _ = std::io::Write::write_all(&mut anstream::stderr(), told.as_bytes());
+            print_rendered(&verdict_output::render(&given, terminal::width()));
         }
-        match answer.lease.filter(|_| answer.is_done) {
+        match answer.lease.filter(|_| is_reserved) {
             Some(lease) => {
                 self.progress.is("it had not run its command yet");
                 self.progress.has(&lease);
-                outcome.lease = Some(lease.id.clone());
+                outcome.lease = Some(lease.number);
                 outcome.is_lease_held = Some(true);
                 Ok(Some(lease).filter(|_| self.still_may(outcome)))
             }
             None => {
-                outcome.code = refusal(&given);
+                outcome.code = refusal(&given).unwrap_or(NOT_KNOWN);
                 outcome.is_lease_held = Some(false).filter(|_| outcome.code != NOT_KNOWN);
                 outcome.sentence = format!("the command was not run: {}", given.sentence);
                 Ok(None)
@@ -230,18 +233,18 @@ impl Guard<'_> {
         }
         let (code, sentence) = match self.client.check(&self.check_request()) {
             Ok(given) => (refusal(&given), given.sentence),
-            Err(error) => (NOT_KNOWN, verdict_output::unknown(&error, false)),
+            Err(error) => (Some(NOT_KNOWN), error_chain(&error)),
         };
-        if code == 0 {
+        let Some(code) = code else {
             return true;
-        }
+        };
         outcome.code = code;
         self.end_lease(true, outcome);
         let stays = match outcome.is_lease_held {
             Some(false) => "",
             _ => "; the maintenance stays open: `quorate maintenance end --not-rebooted`",
         };
-        outcome.sentence = format!("the command was not run: {}{stays}", sentence.trim_end());
+        outcome.sentence = format!("the command was not run: {sentence}{stays}");
         false
     }
 
@@ -282,7 +285,10 @@ impl Guard<'_> {
         loop {
             match self.client.leases(&self.args.cluster) {
                 Ok(list) => {
-                    let lease = list.leases.into_iter().find(|lease| lease.id == held.id);
+                    let lease = list
+                        .leases
+                        .into_iter()
+                        .find(|lease| lease.number == held.number);
                     if let Some(is_back) = self.judge(lease, begun, &mut said, outcome) {
                         return is_back;
                     }
@@ -316,7 +322,11 @@ impl Guard<'_> {
             self.not_back(outcome, "the maintenance has already ended");
             return Some(false);
         };
-        let missing: BTreeSet<String> = lease.missing.iter().cloned().collect();
+        let missing: BTreeSet<String> = lease
+            .waiting_for
+            .iter()
+            .map(|it| it.sentence.clone())
+            .collect();
         if missing != *said {
             let news = missing.difference(said);
             news.for_each(|missing| print_status(&format!("waiting: {missing}")));
@@ -330,8 +340,9 @@ impl Guard<'_> {
             *said = missing;
         }
         let settles = Duration::from_millis(lease.settles_ms);
-        let well = Duration::from_millis(lease.well_for_ms.unwrap_or_default());
-        let has_settled = lease.missing.is_empty() && well >= settles && begun.elapsed() >= settles;
+        let well = Duration::from_millis(lease.healthy_for_ms.unwrap_or_default());
+        let has_settled =
+            lease.waiting_for.is_empty() && well >= settles && begun.elapsed() >= settles;
         has_settled.then_some(true)
     }
 
@@ -390,9 +401,9 @@ impl Guard<'_> {
         });
         match answer {
             Ok(answer) => {
-                outcome.is_lease_held = Some(!answer.is_done);
-                if let Some(given) = answer.verdict.filter(|_| !answer.is_done) {
-                    print_status(&given.sentence);
+                outcome.is_lease_held = Some(!answer.is_done());
+                if let Some(refusal) = answer.outcome.filter(|it| !it.is_done()) {
+                    print_rendered(&outcome::render(&refusal, terminal::width()));
                 }
             }
             Err(error) => print_status(&error_chain(&error)),
@@ -405,21 +416,15 @@ fn is_here(node: &str) -> bool {
     own_node::name().is_ok_and(|name| name.as_str() == node)
 }
 
-/// 0 if it may be done.
-fn refusal(given: &v1::Verdict) -> u8 {
-    let held = [
-        ReasonKind::LeaseHeld.name(),
-        ReasonKind::LeaseWithdrawn.name(),
-    ];
-    let is_held = given
-        .reasons
-        .iter()
-        .any(|it| held.contains(&it.kind.as_str()));
-    match given.answer() {
-        v1::Answer::Go | v1::Answer::Warn => 0,
-        v1::Answer::NoGo if is_held => HELD,
-        v1::Answer::NoGo => REFUSED,
-        v1::Answer::Unknown | v1::Answer::Unspecified => NOT_KNOWN,
+/// Returns the exit code for a verdict that does not allow the command.
+fn refusal(verdict: &v1::Verdict) -> Option<u8> {
+    let is_held =
+        verdict.has_reason(ReasonKind::LeaseHeld) || verdict.has_reason(ReasonKind::LeaseWithdrawn);
+    match verdict.answer() {
+        v1::Answer::Go | v1::Answer::Warn => None,
+        v1::Answer::NoGo if is_held => Some(HELD),
+        v1::Answer::NoGo => Some(REFUSED),
+        v1::Answer::Unknown | v1::Answer::Unspecified => Some(NOT_KNOWN),
     }
 }
 

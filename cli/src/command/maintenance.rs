@@ -10,7 +10,7 @@ use proto::v1;
 use super::action::ActionArg;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
-use crate::{answer, exit, terminal, verdict_output};
+use crate::{answer, exit, outcome, terminal, verdict_output};
 
 /// Begin or end maintenance of a node: one at a time in a cluster
 #[derive(Debug, clap::Args)]
@@ -27,12 +27,16 @@ Its owner can end it. Otherwise it ends by itself:
   upgrade, network   the same; without a reboot only `end` ends it
   switch             when it was down, and its ports are back for 60 s
 
-Exit codes (like Nagios plugins):
-   0  GO: it is done
-   1  WARN: it is done, but read the warnings
-   2  NO-GO: refused (with --override: done anyway)
-   3  UNKNOWN: refused, or no answer (with --override: done anyway)
-  64  wrong usage")]
+Exit codes of begin (like Nagios plugins); after the verdict it says if the node is reserved:
+   0  GO: reserved
+   1  WARN: reserved, but read the warnings
+   2  NO-GO: not reserved, except with --override
+   3  UNKNOWN: not reserved, except with --override; or no answer
+Exit codes of end, break and list:
+   0  DONE, or listed
+   2  REFUSED
+   3  UNKNOWN: no collector answers, or there is no such node or switch
+Wrong usage exits 64.")]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: MaintenanceCommand,
@@ -124,103 +128,102 @@ pub(crate) fn seconds(text: &str) -> Result<u32, String> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let asked = Client::new(&args.whom).and_then(|client| match &args.what {
-        MaintenanceCommand::List => list(args, &client),
-        what => Ok(one(args, &ask(args, what, &client)?)),
-    });
-    let (code, text) = asked.unwrap_or_else(|error| (exit::UNKNOWN, unknown(args, &error)));
-    answer::give_with(code, &text)
-}
-
-fn unknown(args: &Args, error: &ClientError) -> String {
-    let verdict = verdict_output::unknown(error, args.json);
-    if args.json {
-        // In the place where it stands in an answer of the gate.
-        let verdict = verdict.trim_end();
-        return format!("{{\"verdict\":{verdict},\"lease\":null,\"is_done\":false}}\n");
-    }
-    verdict
-}
-
-fn ask(
-    args: &Args,
-    what: &MaintenanceCommand,
-    client: &Client,
-) -> Result<v1::LeaseAnswer, ClientError> {
-    let cluster = args.cluster.clone();
-    match what {
-        MaintenanceCommand::Begin(begin) => client.begin(v1::BeginRequest {
-            check: Some(v1::CheckRequest {
+    let (client, cluster) = (Client::new(&args.whom), args.cluster.clone());
+    match &args.what {
+        MaintenanceCommand::List => {
+            answer::give(client.and_then(|client| list(args, &client)), args.json)
+        }
+        MaintenanceCommand::Begin(begin) => {
+            let response = client.and_then(|client| client.begin(begin_request(cluster, begin)));
+            let output = |response| {
+                let text = if args.json {
+                    answer::to_line(&response)
+                } else {
+                    render_begin(&response, begin.action, terminal::width())
+                };
+                (begin_code(&response), text)
+            };
+            answer::give_coded(response.map(output), args.json)
+        }
+        MaintenanceCommand::End { of, not_rebooted } => {
+            let request = v1::EndRequest {
                 cluster,
-                nodes: begin.nodes.clone(),
-                action: begin.action.on_the_wire(),
-                switches: begin.switch.iter().cloned().collect(),
-                ..v1::CheckRequest::default()
-            }),
-            reason: begin.reason.clone(),
-            planned_s: begin.planned_s,
-            r#override: begin.overrides.clone().unwrap_or_default(),
-            waits_for_end: false,
-            ..v1::BeginRequest::default()
-        }),
-        MaintenanceCommand::End { of, not_rebooted } => client.end(&v1::EndRequest {
-            cluster,
-            node: of.node.clone().unwrap_or_default(),
-            switch: of.switch.clone().unwrap_or_default(),
-            not_rebooted: *not_rebooted,
-        }),
-        MaintenanceCommand::Break { of, reason } => client.break_lease(&v1::BreakRequest {
-            cluster,
-            node: of.node.clone().unwrap_or_default(),
-            switch: of.switch.clone().unwrap_or_default(),
-            reason: reason.clone(),
-        }),
-        MaintenanceCommand::List => Ok(v1::LeaseAnswer::default()),
+                node: of.node.clone().unwrap_or_default(),
+                switch: of.switch.clone().unwrap_or_default(),
+                not_rebooted: *not_rebooted,
+            };
+            outcome::give(client.and_then(|client| client.end(&request)), args.json)
+        }
+        MaintenanceCommand::Break { of, reason } => {
+            let request = v1::BreakRequest {
+                cluster,
+                node: of.node.clone().unwrap_or_default(),
+                switch: of.switch.clone().unwrap_or_default(),
+                reason: reason.clone(),
+            };
+            let response = client.and_then(|client| client.break_lease(&request));
+            outcome::give(response, args.json)
+        }
     }
 }
 
-fn one(args: &Args, answer: &v1::LeaseAnswer) -> (u8, String) {
-    // A maintenance outlasts its verdict: nobody has to start within seconds.
-    let given = v1::Verdict {
-        valid_ms: 0,
-        ..answer.verdict.clone().unwrap_or_default()
-    };
-    let code = verdict_output::code(&given);
-    if args.json {
-        return (code, answer.json.clone() + "\n");
+fn begin_request(cluster: String, begin: &BeginArgs) -> v1::BeginRequest {
+    v1::BeginRequest {
+        check: Some(v1::CheckRequest {
+            cluster,
+            nodes: begin.nodes.clone(),
+            action: begin.action.on_the_wire(),
+            switches: begin.switch.iter().cloned().collect(),
+            ..v1::CheckRequest::default()
+        }),
+        reason: begin.reason.clone(),
+        planned_s: begin.planned_s,
+        r#override: begin.overrides.clone().unwrap_or_default(),
+        ..v1::BeginRequest::default()
     }
-    let width = terminal::width();
-    let mut text = verdict_output::render(&given, width);
-    if let (MaintenanceCommand::Begin(begin), Some(lease)) = (&args.what, &answer.lease)
-        && answer.is_done
-    {
-        let is_safe = matches!(given.answer(), v1::Answer::Go | v1::Answer::Warn);
-        text.push('\n');
-        for line in next_steps(lease, begin.action, is_safe) {
+}
+
+/// The exit code of the verdict, but never that of GO or WARN without a reservation.
+fn begin_code(response: &v1::LeaseResponse) -> u8 {
+    match &response.verdict {
+        Some(verdict) if response.is_done() || verdict.answer() == v1::Answer::NoGo => {
+            verdict_output::code(verdict)
+        }
+        _ => exit::UNKNOWN,
+    }
+}
+
+/// The verdict, then whether the targets are reserved, then the next steps.
+fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<usize>) -> String {
+    // A maintenance outlasts its verdict: nobody has to start within seconds.
+    let verdict = v1::Verdict {
+        valid_ms: 0,
+        ..response.verdict.clone().unwrap_or_default()
+    };
+    let mut text = verdict_output::render(&verdict, width) + "\n";
+    text += &outcome::render(&response.outcome.clone().unwrap_or_default(), width);
+    if let Some(lease) = response.lease.as_ref().filter(|_| response.is_done()) {
+        let is_safe = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
+        for line in next_steps(lease, action, is_safe) {
             text += &terminal::wrap(&terminal::foreign(&line), 5, width);
         }
     }
-    (code, text)
+    text
 }
 
 /// What to do after `begin`, and how the maintenance ends.
 fn next_steps(lease: &v1::Lease, action: ActionArg, is_safe: bool) -> Vec<String> {
-    let target = lease.target();
     let mut lines = Vec::new();
     if is_safe {
-        lines.push(format!(
-            "You have reserved {target}. Until you finish, all other maintenance gets NO-GO."
-        ));
+        lines.push("Until you finish, all other maintenance gets NO-GO.".to_owned());
         lines.push("Now do these steps yourself:".to_owned());
         let steps = (1..).zip(work_steps(lease, action));
         lines.extend(steps.map(|(number, step)| format!("  {number}. {step}")));
     } else {
-        lines.push(format!(
-            "You used --override, so you have reserved {target} anyway. You risk an outage."
-        ));
+        lines.push("If you go on, you risk an outage.".to_owned());
     }
     let name = lease.nodes.first().cloned();
-    let name = name.unwrap_or_else(|| format!("--switch {}", lease.switch));
+    let name = name.unwrap_or_else(|| format!("--switch {}", lease.switch()));
     let settles_s = lease.settles_ms / 1_000;
     let planned = terminal::age(u64::from(lease.planned_s) * 1_000);
     lines.extend([
@@ -237,7 +240,7 @@ fn work_steps(lease: &v1::Lease, action: ActionArg) -> Vec<String> {
     let node = match lease.nodes.as_slice() {
         [] => {
             return vec![
-                check(format!("--switch {}", lease.switch)),
+                check(format!("--switch {}", lease.switch())),
                 "Work on the switch.".to_owned(),
             ];
         }
@@ -259,18 +262,18 @@ fn work_steps(lease: &v1::Lease, action: ActionArg) -> Vec<String> {
     ]
 }
 
-fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
+fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
     let list = client.leases(&args.cluster)?;
     if args.json {
-        return Ok((0, list.json + "\n"));
+        return Ok(answer::to_line(&list));
     }
     let width = terminal::width();
     let mut text = String::new();
     if !list.leases.iter().any(v1::Lease::is_held) {
         text.push_str("nothing is in maintenance\n");
     }
-    for unleased in &list.unleased {
-        let sentence = terminal::wrap(&terminal::foreign(&unleased.sentence), 2, width);
+    for shutdown in &list.unplanned_shutdowns {
+        let sentence = terminal::wrap(&terminal::foreign(&shutdown.sentence), 2, width);
         // Writing to a String cannot fail.
         let _ = writeln!(text, "{DOUBTFUL}{}{DOUBTFUL:#}", sentence.trim_end());
     }
@@ -280,13 +283,13 @@ fn list(args: &Args, client: &Client) -> Result<(u8, String), ClientError> {
         text.push_str("\nPast maintenance:\n");
     }
     text.extend(past.iter().map(|lease| render(lease, width)));
-    Ok((0, text))
+    Ok(text)
 }
 
 /// The lease, its state, and what it still lacks.
 fn render(lease: &v1::Lease, width: Option<usize>) -> String {
-    let (style, overdue) = match lease.state.as_str() {
-        "withdrawn" => (BAD, ""),
+    let (style, overdue) = match lease.state() {
+        v1::LeaseState::Withdrawn => (BAD, ""),
         _ if lease.is_overdue && lease.is_held() => (DOUBTFUL, ", overdue"),
         _ if lease.is_held() => (GOOD, ""),
         _ => (PLAIN, ""),
@@ -298,11 +301,11 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
     if !lease.is_held() {
         return text;
     }
-    for missing in &lease.missing {
-        let line = format!("  not finished: {}", terminal::foreign(missing));
+    for pending in &lease.waiting_for {
+        let line = format!("  not finished: {}", terminal::foreign(&pending.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
-    if let Some(well_ms) = lease.well_for_ms {
+    if let Some(well_ms) = lease.healthy_for_ms {
         let (well_s, settles_s) = (well_ms / 1_000, lease.settles_ms / 1_000);
         // Writing to a String cannot fail.
         let _ = writeln!(
@@ -323,7 +326,7 @@ mod tests {
     fn steps(nodes: &[&str], action: ActionArg, is_safe: bool) -> String {
         let lease = v1::Lease {
             nodes: nodes.iter().map(ToString::to_string).collect(),
-            switch: if nodes.is_empty() { "sw-b" } else { "" }.to_owned(),
+            switch: nodes.is_empty().then(|| "sw-b".to_owned()),
             planned_s: 3_600,
             settles_ms: 30_000,
             ..v1::Lease::default()
@@ -334,7 +337,7 @@ mod tests {
     #[test]
     fn the_steps_name_the_action_and_all_its_targets() {
         expect![[r#"
-            You have reserved pve-01, pve-02. Until you finish, all other maintenance gets NO-GO.
+            Until you finish, all other maintenance gets NO-GO.
             Now do these steps yourself:
               1. Migrate the guests that must keep running. With HA: `ha-manager crm-command node-maintenance enable NODE`
               2. Check again right before you start: `quorate check pve-01 pve-02 --action upgrade`
@@ -344,7 +347,7 @@ mod tests {
             If you need more than 60 min, the reservation stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]].assert_eq(&steps(&["pve-01", "pve-02"], ActionArg::Upgrade, true));
         expect![[r#"
-            You have reserved switch sw-b. Until you finish, all other maintenance gets NO-GO.
+            Until you finish, all other maintenance gets NO-GO.
             Now do these steps yourself:
               1. Check again right before you start: `quorate check --switch sw-b`
               2. Work on the switch.
@@ -355,9 +358,31 @@ mod tests {
     }
 
     #[test]
+    fn begin_never_exits_0_without_a_reservation() {
+        use v1::Answer::{Go, NoGo, Unknown, Warn};
+        let code = |answer: v1::Answer, status: v1::OutcomeStatus| {
+            begin_code(&v1::LeaseResponse {
+                outcome: Some(v1::Outcome {
+                    status: status.into(),
+                    ..v1::Outcome::default()
+                }),
+                verdict: Some(v1::Verdict {
+                    answer: answer.into(),
+                    ..v1::Verdict::default()
+                }),
+                lease: None,
+            })
+        };
+        let codes = |status| [Go, Warn, NoGo, Unknown].map(|answer| code(answer, status));
+        assert_eq!(codes(v1::OutcomeStatus::Done), [0, 1, 2, 3]);
+        assert_eq!(codes(v1::OutcomeStatus::Refused), [3, 3, 2, 3]);
+        assert_eq!(codes(v1::OutcomeStatus::Unknown), [3, 3, 2, 3]);
+    }
+
+    #[test]
     fn nobody_is_told_to_reboot_against_the_verdict() {
         expect![[r#"
-            You used --override, so you have reserved pve-01 anyway. You risk an outage.
+            If you go on, you risk an outage.
             The reservation ends by itself after the reboot, once all is healthy for 30 s.
             If you need more than 60 min, the reservation stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]]

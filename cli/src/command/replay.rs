@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use jiff::Timestamp;
-use model::gate::{Basis, Verdict};
+use model::gate::Basis;
 use model::text::Text;
 use proto::v1;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::client::{Client, ClientArgs, ClientError};
-use crate::{answer, exit, terminal, verdict_output};
+use crate::{answer, terminal, verdict_output};
 
 /// This version says something else than was said then.
 const OTHERWISE: u8 = 2;
@@ -72,8 +72,8 @@ enum ReplayError {
     NoVerdict(#[source] serde_json::Error),
 }
 
-/// A verdict as it was kept; the basis and the verdict are read on their own.
-#[derive(Deserialize)]
+/// A saved verdict. Another version may have written it, so the verdict stays plain JSON.
+#[derive(Deserialize, Serialize)]
 struct StoredVerdict {
     id: String,
     at_unix_ms: i64,
@@ -82,34 +82,41 @@ struct StoredVerdict {
     version: String,
     revision: u64,
     epoch: u64,
+    #[serde(skip_serializing)]
     basis: Value,
     verdict: Value,
 }
 
-pub(crate) fn run(args: &Args) -> ExitCode {
-    let done = match &args.id {
-        Some(id) => again(args, id),
-        None => list(args),
-    };
-    let unknown = |error: ReplayError| (exit::UNKNOWN, verdict_output::unknown(&error, args.json));
-    let (code, text) = done.unwrap_or_else(unknown);
-    answer::give_with(code, &text)
+/// A saved verdict beside this version's verdict on the same data.
+#[derive(Serialize)]
+struct Replay {
+    #[serde(flatten)]
+    stored: StoredVerdict,
+    again: v1::Verdict,
+    is_same: bool,
 }
 
-fn list(args: &Args) -> Result<(u8, String), ReplayError> {
+pub(crate) fn run(args: &Args) -> ExitCode {
+    match &args.id {
+        Some(id) => answer::give_coded(again(args, id), args.json),
+        None => answer::give(list(args), args.json),
+    }
+}
+
+fn list(args: &Args) -> Result<String, ReplayError> {
     let list = Client::new(&args.whom)?.verdicts(&args.cluster)?;
     if args.json {
-        return Ok((0, list.json + "\n"));
+        return Ok(answer::to_line(&list));
     }
     if list.verdicts.is_empty() {
-        return Ok((0, "no verdicts are saved\n".to_owned()));
+        return Ok("no verdicts are saved\n".to_owned());
     }
     let line = |given: &v1::GivenVerdict| {
         let at = at(given.at_unix_ms);
         let line = format!("{} {at} {}: {}", given.id, given.asker, given.sentence);
         terminal::wrap(&terminal::foreign(&line), 2, terminal::width())
     };
-    Ok((0, list.verdicts.iter().map(line).collect()))
+    Ok(list.verdicts.iter().map(line).collect())
 }
 
 fn at(unix_ms: i64) -> String {
@@ -125,7 +132,9 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
         let path = PathBuf::from(id);
         fs::read_to_string(&path).map_err(|source| ReplayError::Read { path, source })?
     } else {
-        Client::new(&args.whom)?.verdict(&args.cluster, id)?.json
+        Client::new(&args.whom)?
+            .verdict(&args.cluster, id)?
+            .record_json
     };
     if let Some(path) = &args.save {
         save(path, &text).map_err(|source| ReplayError::Write {
@@ -133,41 +142,35 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
             source,
         })?;
     }
-    let kept: StoredVerdict = serde_json::from_str(&text).map_err(ReplayError::NoVerdict)?;
-    let basis = Basis::from_json(kept.basis.clone()).map_err(ReplayError::NoVerdict)?;
-    let now = basis.judge();
+    let mut stored: StoredVerdict = serde_json::from_str(&text).map_err(ReplayError::NoVerdict)?;
+    let basis = Basis::from_json(stored.basis.take()).map_err(ReplayError::NoVerdict)?;
+    let again = v1::Verdict::from(basis.judge());
     let is_same =
-        serde_json::to_value(&now).is_ok_and(|now| judgement(&now) == judgement(&kept.verdict));
-    let code = if is_same { 0 } else { OTHERWISE };
-    let text = if args.json {
-        let StoredVerdict {
-            id,
-            at_unix_ms,
-            asker,
-            asked,
-            version,
-            revision,
-            epoch,
-            verdict,
-            ..
-        } = kept;
-        let told = json!({
-            "id": id, "at_unix_ms": at_unix_ms, "asker": asker, "asked": asked, "version": version,
-            "revision": revision, "epoch": epoch, "verdict": verdict, "again": now, "is_same": is_same,
-        });
-        answer::to_line(&told)
-    } else {
-        render(&kept, now, is_same).map_err(ReplayError::NoVerdict)?
+        serde_json::to_value(&again).is_ok_and(|now| judgement(&now) == judgement(&stored.verdict));
+    let replay = Replay {
+        stored,
+        again,
+        is_same,
     };
-    Ok((code, text))
+    let text = if args.json {
+        answer::to_line(&replay)
+    } else {
+        render(&replay)
+    };
+    Ok((if is_same { 0 } else { OTHERWISE }, text))
 }
 
 /// The answer, and each reason's kind, weight and subject: a verdict without its wording.
 fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
+    let key = |reason: &Value| {
+        let mut subject = reason["subject"].clone();
+        if let Some(fields) = subject.as_object_mut() {
+            fields.remove("label");
+        }
+        [&reason["kind"], &reason["weight"], &subject].map(ToString::to_string)
+    };
     let reasons = verdict["reasons"].as_array().into_iter().flatten();
-    let mut reasons: Vec<_> = reasons
-        .map(|reason| ["kind", "weight", "subject"].map(|key| reason[key].to_string()))
-        .collect();
+    let mut reasons: Vec<_> = reasons.map(key).collect();
     reasons.sort_unstable();
     (&verdict["answer"], reasons)
 }
@@ -184,8 +187,8 @@ fn save(path: &PathBuf, text: &str) -> io::Result<()> {
     file.sync_all()
 }
 
-fn render(kept: &StoredVerdict, now: Verdict, is_same: bool) -> Result<String, serde_json::Error> {
-    let width = terminal::width();
+fn render(replay: &Replay) -> String {
+    let (kept, width) = (&replay.stored, terminal::width());
     let version = env!("CARGO_PKG_VERSION");
     let heading = format!(
         "{} to {} ({}), by version {}, revision {}, epoch {}",
@@ -197,18 +200,14 @@ fn render(kept: &StoredVerdict, now: Verdict, is_same: bool) -> Result<String, s
         kept.epoch
     );
     let mut text = terminal::wrap(&terminal::foreign(&heading), 2, width);
-    if is_same {
+    if replay.is_same {
         text.push_str(&format!("version {version} says the same:\n"));
     } else {
         text.push_str("it said:\n");
         text.push_str(&then(&kept.verdict, width));
         text.push_str(&format!("version {version} says otherwise:\n"));
     }
-    text.push_str(&verdict_output::render_replayed(
-        &proto::verdict::message(now)?,
-        width,
-    ));
-    Ok(text)
+    text + &verdict_output::render_replayed(&replay.again, width)
 }
 
 /// The sentences of a verdict that may be another version's.
@@ -226,11 +225,13 @@ fn then(given: &Value, width: Option<usize>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn wording_is_no_part_of_the_judgement() {
-        let reason = json!({"kind": "a", "weight": "note", "subject": "b", "headline": "c"});
+        let reason = json!({"kind": "a", "weight": "note", "subject": {"label": "b", "node": "b"}, "headline": "c"});
         let then = json!({"answer": "GO", "sentence": "d", "reasons": [reason]});
         for (changed, is_same) in [
             ("/sentence", true),
@@ -238,7 +239,8 @@ mod tests {
             ("/answer", false),
             ("/reasons/0/kind", false),
             ("/reasons/0/weight", false),
-            ("/reasons/0/subject", false),
+            ("/reasons/0/subject/label", true),
+            ("/reasons/0/subject/node", false),
         ] {
             let mut now = then.clone();
             *now.pointer_mut(changed).unwrap() = json!("other");

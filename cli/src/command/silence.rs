@@ -31,7 +31,7 @@ name of a node matches everything on that node. All given options must match.
 Exit codes:
    0  it is done, or listed
    2  refused; the first line says why
-   3  UNKNOWN: no collector that answers, or it cannot save it
+   3  UNKNOWN: no collector answers, it cannot save, or there is no such node
   64  wrong usage")]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -130,14 +130,14 @@ fn request(cluster: &str, add: &SilenceArgs) -> v1::SilenceRequest {
 fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
     let list = client.silences(&args.cluster)?;
     Ok(if args.json {
-        list.json + "\n"
+        answer::to_line(&list)
     } else {
         render(&list, terminal::width())
     })
 }
 
 fn render(list: &v1::ListSilencesResponse, width: Option<usize>) -> String {
-    let silence = |one: &v1::Silence| match one.holds {
+    let silence = |one: &v1::Silence| match one.is_active {
         true => one.sentence.clone(),
         false => format!("over: {}", one.sentence),
     };
@@ -160,9 +160,9 @@ mod tests {
 
     #[test]
     fn what_is_over_is_listed_as_such_and_what_is_known_too() {
-        let silence = |id: u64, holds| v1::Silence {
+        let silence = |id: u64, is_active| v1::Silence {
             id,
-            holds,
+            is_active,
             sentence: format!("silence {id}: rule bond-*: until then, by anna: new\u{1b}cables"),
             ..v1::Silence::default()
         };
@@ -172,7 +172,6 @@ mod tests {
                 sentence: "#12 is known to anna since then: on it".to_owned(),
                 ..v1::Acknowledgement::default()
             }],
-            json: String::new(),
         };
         let expected = "\
 silence 2: rule bond-*: until then, by anna: new\\u{1b}cables

@@ -38,7 +38,7 @@ Examples:
 
 Exit codes:
    0  answered, even if nothing happened
-   3  no answer: no collector and no journal
+   3  no answer: no collector and no journal, or there is no such node
   64  wrong usage")]
 pub(crate) struct Args {
     /// Only what affected this node
@@ -71,12 +71,16 @@ enum WhyError {
     Neither(String, NoJournal),
     #[error(transparent)]
     NoJournal(#[from] NoJournal),
+    #[error(transparent)]
+    NotFound(ClientError),
 }
 
 #[derive(Debug, thiserror::Error)]
 enum NoJournal {
     #[error(transparent)]
     NoNode(#[from] OwnNodeError),
+    #[error("this journal is that of {own}, not of {asked}")]
+    OtherNode { own: NodeName, asked: NodeName },
     #[error("journalctl cannot be run")]
     NotRun(#[source] std::io::Error),
     #[error("cannot read the output of journalctl: {0}")]
@@ -108,14 +112,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn story(args: &Args) -> Result<Story, WhyError> {
     if args.local {
-        return Ok(of_journals(&own_journal(args.since)?, args));
+        return Ok(of_journals(&own_journal(args)?, args));
     }
     match ask(args) {
         Ok(story) => Ok(story),
+        Err(error @ ClientError::NotFound { .. }) => Err(WhyError::NotFound(error)),
         Err(error) => {
             let why = error_chain(&error);
-            let journal =
-                own_journal(args.since).map_err(|no| WhyError::Neither(why.clone(), no))?;
+            let journal = own_journal(args).map_err(|no| WhyError::Neither(why.clone(), no))?;
             let mut story = of_journals(&journal, args);
             let remark =
                 format!("no collector answers, so this comes from the node's own journal ({why})");
@@ -127,6 +131,9 @@ fn story(args: &Args) -> Result<Story, WhyError> {
 
 fn ask(args: &Args) -> Result<Story, ClientError> {
     let client = Client::new(&args.whom)?;
+    if let Some(node) = &args.node {
+        client.find_node(&args.cluster, node)?;
+    }
     let request = v1::ListHistoryRequest {
         cluster: args.cluster.clone(),
         since_unix_ms: Some(args.since.as_millisecond()),
@@ -154,19 +161,23 @@ fn ask(args: &Args) -> Result<Story, ClientError> {
     Ok(story)
 }
 
-fn own_journal(since: Timestamp) -> Result<Journals, NoJournal> {
+fn own_journal(args: &Args) -> Result<Journals, NoJournal> {
+    let own = own_node::name()?;
+    if let Some(asked) = args.node.clone().filter(|asked| *asked != own) {
+        return Err(NoJournal::OtherNode { own, asked });
+    }
     let mut journalctl = Command::new("journalctl");
     journalctl.args([
         "-o",
         "json",
         "--no-pager",
         "--since",
-        &format!("@{}", since.as_second()),
+        &format!("@{}", args.since.as_second()),
     ]);
     journalctl.args(journal::programs().flat_map(|program| ["-t", program]));
     let said = journalctl.output().map_err(NoJournal::NotRun)?;
     let read = journal::parse(&String::from_utf8_lossy(&said.stdout))?;
-    Ok(Journals::from([(own_node::name()?, read.value.events)]))
+    Ok(Journals::from([(own, read.value.events)]))
 }
 
 fn of_journals(journals: &Journals, args: &Args) -> Story {

@@ -16,7 +16,7 @@ impl Alerts for Words {
     async fn silence(
         &self,
         request: Request<v1::SilenceRequest>,
-    ) -> Result<Response<v1::AlertAnswer>, Status> {
+    ) -> Result<Response<v1::AlertResponse>, Status> {
         let asked = request.into_inner();
         let hours =
             (asked.until_unix_ms - jiff::Timestamp::now().as_millisecond() + HOUR_MS / 2) / HOUR_MS;
@@ -30,7 +30,7 @@ impl Alerts for Words {
     async fn expire(
         &self,
         request: Request<v1::ExpireRequest>,
-    ) -> Result<Response<v1::AlertAnswer>, Status> {
+    ) -> Result<Response<v1::AlertResponse>, Status> {
         let id = request.into_inner().id;
         answer(id, &format!("silence {id} is over"))
     }
@@ -45,7 +45,7 @@ impl Alerts for Words {
         Ok(Response::new(v1::ListSilencesResponse {
             silences: vec![v1::Silence {
                 id: 3,
-                holds: true,
+                is_active: true,
                 sentence: "silence 3: rule bond-*: until then".to_owned(),
                 ..v1::Silence::default()
             }],
@@ -53,14 +53,13 @@ impl Alerts for Words {
                 sentence: "#7 is known to anna".to_owned(),
                 ..v1::Acknowledgement::default()
             }],
-            json: "{\"silences\":[]}".to_owned(),
         }))
     }
 
     async fn acknowledge(
         &self,
         request: Request<v1::AcknowledgeRequest>,
-    ) -> Result<Response<v1::AlertAnswer>, Status> {
+    ) -> Result<Response<v1::AlertResponse>, Status> {
         let asked = request.into_inner();
         let said = format!("#{} is known: {}", asked.incident, asked.reason);
         answer(asked.incident, &said)
@@ -71,34 +70,36 @@ impl Alerts for Words {
         request: Request<v1::ListReceiversRequest>,
     ) -> Result<Response<v1::ListReceiversResponse>, Status> {
         assert_eq!(request.into_inner().cluster, ID);
-        let receiver = |name: &str, failing_since_unix_ms, why: &str| v1::Receiver {
+        let receiver = |name: &str, failing_since_unix_ms, why: Option<&str>| v1::Receiver {
             name: name.to_owned(),
             kind: "slack".to_owned(),
-            owed: Some(3),
+            pending: Some(3),
             failing_since_unix_ms,
-            why: why.to_owned(),
+            last_error: why.map(str::to_owned),
         };
         Ok(Response::new(v1::ListReceiversResponse {
             receivers: vec![
-                receiver("well", 0, ""),
-                receiver("ops-slack", 1_000, "answered 403"),
+                receiver("well", None, None),
+                receiver("ops-slack", Some(1_000), Some("answered 403")),
             ],
             given_up: Some(2),
         }))
     }
 }
 
-fn answer(number: u64, sentence: &str) -> Result<Response<v1::AlertAnswer>, Status> {
-    let (outcome, sentence) = match number {
-        404 => (v1::Outcome::Refused, "there is no such thing"),
-        503 => (v1::Outcome::Unknown, "the ledger cannot be written"),
-        _ => (v1::Outcome::Done, sentence),
+fn answer(number: u64, sentence: &str) -> Result<Response<v1::AlertResponse>, Status> {
+    let (status, sentence) = match number {
+        404 => (v1::OutcomeStatus::Refused, "there is no such thing"),
+        503 => (v1::OutcomeStatus::Unknown, "the ledger cannot be written"),
+        _ => (v1::OutcomeStatus::Done, sentence),
     };
-    Ok(Response::new(v1::AlertAnswer {
-        outcome: outcome.into(),
-        sentence: sentence.to_owned(),
-        json: "{\"outcome\":\"as the collector wrote it\"}".to_owned(),
-        ..v1::AlertAnswer::default()
+    Ok(Response::new(v1::AlertResponse {
+        outcome: Some(v1::Outcome {
+            status: status.into(),
+            summary: sentence.to_owned(),
+            reasons: Vec::new(),
+        }),
+        ..v1::AlertResponse::default()
     }))
 }
 
@@ -154,14 +155,21 @@ fn a_silence_is_added_listed_and_ended() {
     check(
         &of(&["--incident", "404", "--until", "90m", "--json"]),
         2,
-        "{\"outcome\":\"as the collector wrote it\"}\n",
+        concat!(
+            r#"{"outcome":{"status":"refused","summary":"there is no such thing","reasons":[]},"#,
+            r#""silence":null,"acknowledgement":null}"#,
+            "\n"
+        ),
     );
     check(
         &["silence", "list"],
         0,
         "silence 3: rule bond-*: until then\n#7 is known to anna\n",
     );
-    check(&["silence", "list", "--json"], 0, "{\"silences\":[]}\n");
+    let dir = tempfile::tempdir().unwrap();
+    let list = ask_in(dir.path(), &["silence", "list", "--json"]);
+    let list: Value = serde_json::from_slice(&list.stdout).unwrap();
+    assert_eq!(list["silences"][0]["is_active"], true, "{list}");
     check(&["silence", "expire", "3"], 0, "DONE - silence 3 is over\n");
     check(
         &["silence", "expire", "503"],
@@ -207,7 +215,7 @@ fn without_a_collector_nothing_is_known_to_be_done() {
         let output = run(dir.path(), &[&words[..], &["--json"]].concat());
         assert_eq!(output.status.code(), Some(3), "{words:?}");
         let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
-        assert_eq!(answer["outcome"], "unknown");
+        assert!(answer["error"].as_str().unwrap().contains("/nowhere.json"));
     }
     let list = ["silence", "list", "--identity", "/nowhere.json"];
     let said = check_no_answer(&run(dir.path(), &list), &["/nowhere.json"]);
@@ -260,9 +268,9 @@ fn a_receiver_at_which_nothing_arrives_stands_in_the_status() {
     assert_eq!(
         cluster["receivers"],
         json!([
-            {"name": "well", "kind": "slack", "owed": 3, "failing_since": null, "why": null},
-            {"name": "ops-slack", "kind": "slack", "owed": 3, "failing_since": "1970-01-01T00:00:01Z",
-             "why": "answered 403"},
+            {"name": "well", "kind": "slack", "pending": 3, "failing_since": null, "last_error": null},
+            {"name": "ops-slack", "kind": "slack", "pending": 3, "failing_since": "1970-01-01T00:00:01Z",
+             "last_error": "answered 403"},
         ])
     );
     assert_eq!(cluster["given_up"], 2);

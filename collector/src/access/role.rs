@@ -94,11 +94,11 @@ pub const MATRIX: &[Row] = &[
         "quorate.v1.Gate/ListLeases",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
-    ("quorate.v1.Gate/Say", [No, OwnNode, OwnCluster, No]),
+    ("quorate.v1.Gate/AddNote", [No, OwnNode, OwnCluster, No]),
     ("quorate.v1.Gate/Accept", [No, No, OwnCluster, No]),
-    ("quorate.v1.Gate/TakeBack", [No, No, OwnCluster, No]),
+    ("quorate.v1.Gate/RevokeAcceptance", [No, No, OwnCluster, No]),
     (
-        "quorate.v1.Gate/ListAccepted",
+        "quorate.v1.Gate/ListAcceptances",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     (

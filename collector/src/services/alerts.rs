@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use model::alert::SilenceRequest;
-use model::gate::Verdict;
+use model::gate::Unavailable;
 use proto::v1;
 use proto::v1::alerts_server::{Alerts, AlertsServer};
 use tonic::{Request, Response, Status};
@@ -15,8 +15,7 @@ use crate::identity::node::KnownCluster;
 use crate::keeper::view::ClusterView;
 use crate::services::gate::GateService;
 use crate::services::lease::LeaseView;
-use crate::services::requests::RequestOutcome;
-use crate::services::silence;
+use crate::services::{lookup, silence};
 
 /// Two patterns and a reason fit well.
 const MESSAGE_BYTES: usize = 64 << 10;
@@ -61,20 +60,23 @@ impl AlertsService {
         cluster: &KnownCluster,
         verb: &str,
         ask: SilenceRequest,
-    ) -> Result<Response<v1::AlertAnswer>, Status> {
+    ) -> Result<Response<v1::AlertResponse>, Status> {
         let named = silence::named(&ask);
         let answer = match self.judge.serving_keeper(cluster).await {
-            Err(unknown) => silence::unknown(why(&unknown).to_owned())?,
+            Err(unknown) => silence::response(unknown.into()),
             Ok(keeper) => {
+                if let SilenceRequest::Silence(silence) = &ask
+                    && let Some(subject) = &silence.subject
+                {
+                    let declared = self.judge.keepers.declared();
+                    lookup::check_subject(&keeper, declared, subject.to_string()).await?;
+                }
                 let told = keeper.alerts(ask).await;
-                let answer = move |known: &LeaseView<'_>| silence::answer(known, told);
+                let answer = move |known: &LeaseView<'_>| Ok(silence::answer(known, told));
                 self.judge.at_leases(keeper, answer).await?
             }
         };
-        let outcome = RequestOutcome {
-            is_done: answer.outcome() == v1::Outcome::Done,
-            sentence: format!("{}: {}", silence::label(&answer), answer.sentence),
-        };
+        let outcome = (&answer.outcome.clone().unwrap_or_default()).into();
         self.judge.log(asker, verb, cluster, &named, outcome).await;
         Ok(Response::new(answer))
     }
@@ -85,7 +87,7 @@ impl Alerts for AlertsService {
     async fn silence(
         &self,
         request: Request<v1::SilenceRequest>,
-    ) -> Result<Response<v1::AlertAnswer>, Status> {
+    ) -> Result<Response<v1::AlertResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let cluster = self.judge.authorise(&asker, &request.cluster, &[])?;
@@ -96,7 +98,7 @@ impl Alerts for AlertsService {
     async fn expire(
         &self,
         request: Request<v1::ExpireRequest>,
-    ) -> Result<Response<v1::AlertAnswer>, Status> {
+    ) -> Result<Response<v1::AlertResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let cluster = self.judge.authorise(&asker, &request.cluster, &[])?;
@@ -110,11 +112,11 @@ impl Alerts for AlertsService {
     async fn acknowledge(
         &self,
         request: Request<v1::AcknowledgeRequest>,
-    ) -> Result<Response<v1::AlertAnswer>, Status> {
+    ) -> Result<Response<v1::AlertResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let cluster = self.judge.authorise(&asker, &request.cluster, &[])?;
-        let ask = silence::known(&request, asker.name())?;
+        let ask = silence::parse_acknowledgement(&request, asker.name())?;
         self.ask(&asker, &cluster, "acknowledge", ask).await
     }
 
@@ -146,26 +148,19 @@ impl Alerts for AlertsService {
     }
 }
 
-/// Only who decides tells anybody.
-fn not_known(what: &str, unknown: &Verdict) -> Status {
-    Status::failed_precondition(format!("{what} are unknown here: {}", why(unknown)))
-}
-
-/// Why this collector has no say, without the answer to what nobody asked.
-fn why(unknown: &Verdict) -> &str {
-    let sentence = unknown.sentence.as_str();
-    sentence.strip_prefix("UNKNOWN - ").unwrap_or(sentence)
+fn not_known(what: &str, why: &Unavailable) -> Status {
+    Status::failed_precondition(format!("{what} are unknown here: {why}"))
 }
 
 fn list_of(receivers: Vec<ReceiverHealth>, view: &ClusterView) -> v1::ListReceiversResponse {
     // All that is decided is read together: where leases are not known, what is owed is not either.
     let alerts = view.leases.as_ref().map(|_| &view.alerts);
     let message = |health: ReceiverHealth| v1::Receiver {
-        owed: alerts.map(|alerts| alerts.owed_to(&health.name).count() as u64),
+        pending: alerts.map(|alerts| alerts.owed_to(&health.name).count() as u64),
         name: health.name,
         kind: health.kind,
-        failing_since_unix_ms: health.failing_since_unix_ms,
-        why: health.why,
+        failing_since_unix_ms: Some(health.failing_since_unix_ms).filter(|since| *since != 0),
+        last_error: Some(health.why).filter(|why| !why.is_empty()),
     };
     v1::ListReceiversResponse {
         receivers: receivers.into_iter().map(message).collect(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use facts::identity::Role;
 use facts::name::NodeName;
 use facts::text::error_chain;
-use model::gate::{ReasonKind, Verdict};
+use model::gate::{ReasonKind, Unavailable, Verdict};
 use model::whatif::Part;
 use proto::v1;
 use proto::v1::gate_server::{Gate, GateServer};
@@ -18,17 +18,16 @@ use crate::clusters::keepers::Keepers;
 use crate::identity::Identities;
 use crate::identity::node::{KnownCluster, NodeError};
 use crate::identity::nodelist::MOST_NODES;
-use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::handle::Keeper;
-use crate::keeper::state::LeaseRequest;
+use crate::keeper::state::{LeaseAnswer, LeaseRequest};
 use crate::services::accepted;
 use crate::services::enrol::{bounded, node_name};
 use crate::services::judged_verdict::{self, JudgedVerdict, basis};
 use crate::services::lease::{self, LeaseView};
-use crate::services::node_questions;
 use crate::services::query::run_blocking;
-use crate::services::requests::{RequestOutcome, log_request};
+use crate::services::requests::{LoggedResult, log_request};
 use crate::services::tally::AnswerCounts;
+use crate::services::{lookup, node_questions};
 use crate::verdicts::VerdictRequest;
 
 /// The names of all nodes of a cluster, and a reason, fit well.
@@ -117,7 +116,10 @@ impl GateService {
     }
 
     /// The keeper of a cluster that this collector serves, even if its claim is contested.
-    pub(crate) async fn serving_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Verdict> {
+    pub(crate) async fn serving_keeper(
+        &self,
+        cluster: &KnownCluster,
+    ) -> Result<Keeper, Unavailable> {
         let keeper = match self.keepers.keeper(&cluster.id).await {
             Ok(keeper) => keeper,
             Err(error) => {
@@ -126,7 +128,7 @@ impl GateService {
                     cluster.name,
                     error_chain(&error)
                 );
-                return Err(Verdict::unknown(
+                return Err(Unavailable::new(
                     ReasonKind::NothingKnown,
                     sentence,
                     String::new(),
@@ -137,7 +139,7 @@ impl GateService {
         let view = keeper.view();
         if let Err(why) = self.keepers.confirm(&view).await {
             let remedy = "ask again in a moment; `quorate status` shows the members".to_owned();
-            return Err(Verdict::unknown(
+            return Err(Unavailable::new(
                 ReasonKind::AuthorityUnsettled,
                 why.to_owned(),
                 remedy,
@@ -147,7 +149,10 @@ impl GateService {
     }
 
     /// The keeper that gives verdicts and leases for the cluster, or why this collector gives none.
-    pub(crate) async fn judging_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Verdict> {
+    pub(crate) async fn judging_keeper(
+        &self,
+        cluster: &KnownCluster,
+    ) -> Result<Keeper, Unavailable> {
         let keeper = self.serving_keeper(cluster).await?;
         if keeper.view().is_authority() {
             return Ok(keeper);
@@ -155,7 +160,7 @@ impl GateService {
         let sentence = "it is not settled which collector decides for the cluster";
         let remedy = "only one can decide: `quorate status` shows which nodes know another one";
         let (sentence, remedy) = (sentence.to_owned(), remedy.to_owned());
-        Err(Verdict::unknown(
+        Err(Unavailable::new(
             ReasonKind::AuthorityUnsettled,
             sentence,
             remedy,
@@ -165,26 +170,9 @@ impl GateService {
     /// The same, where nothing but a list is asked for.
     async fn keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
         self.judging_keeper(cluster).await.map_err(|unknown| {
-            let why = format!("cannot list maintenance here: {}", unknown.sentence);
+            let why = format!("cannot list maintenance here: {unknown}");
             Status::failed_precondition(why)
         })
-    }
-
-    /// The same, and what nodes say at this moment. That may take seconds, in which another collector may have begun to
-    /// decide.
-    async fn just_said(
-        &self,
-        cluster: &KnownCluster,
-        request: &model::gate::Request,
-        is_watch: bool,
-    ) -> Result<(Keeper, FreshAnswers), Verdict> {
-        let keeper = self.judging_keeper(cluster).await?;
-        let just_said = if is_watch {
-            node_questions::ask_without_ceph(&keeper).await
-        } else {
-            node_questions::ask(&keeper, self.keepers.declared(), request).await
-        };
-        Ok((self.judging_keeper(cluster).await?, just_said))
     }
 
     async fn verdict(
@@ -192,13 +180,25 @@ impl GateService {
         cluster: &KnownCluster,
         check: v1::CheckRequest,
         asker: String,
-    ) -> Result<v1::Verdict, Status> {
+    ) -> Result<Verdict, Status> {
         let named = check.nodes.iter().cloned();
         let nodes = named.map(|name| node_name("nodes", name));
         let wanted = judged_verdict::request(nodes.collect::<Result<_, _>>()?, &check)?;
-        let (keeper, just_said) = match self.just_said(cluster, &wanted, check.is_watch).await {
-            Ok(known) => known,
-            Err(unknown) => return judged_verdict::message(unknown),
+        let keeper = match self.judging_keeper(cluster).await {
+            Ok(keeper) => keeper,
+            Err(why) => return Ok(Verdict::unknown(&wanted, why)),
+        };
+        let declared = self.keepers.declared();
+        lookup::check_parts(&keeper, declared, wanted.parts().collect()).await?;
+        let just_said = if check.is_watch {
+            node_questions::ask_without_ceph(&keeper).await
+        } else {
+            node_questions::ask(&keeper, declared, &wanted).await
+        };
+        // Asking the nodes can take seconds, in which another collector may have taken over.
+        let keeper = match self.judging_keeper(cluster).await {
+            Ok(keeper) => keeper,
+            Err(why) => return Ok(Verdict::unknown(&wanted, why)),
         };
         let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
         let judge = move || {
@@ -206,7 +206,7 @@ impl GateService {
             let basis = basis(&view, keepers.declared(), wanted, &asker, now, just_said);
             let verdict = basis.judge();
             if check.is_watch {
-                return judged_verdict::message(verdict);
+                return Ok(verdict);
             }
             let kept = JudgedVerdict {
                 asker,
@@ -214,7 +214,7 @@ impl GateService {
                 verdict,
                 basis,
             };
-            judged_verdict::message(kept.keep(&keepers, id, &view))
+            Ok(kept.keep(&keepers, id, &view))
         };
         run_blocking(judge).await
     }
@@ -243,67 +243,67 @@ impl GateService {
         what: &str,
         cluster: &KnownCluster,
         things: &[String],
-        outcome: RequestOutcome,
+        outcome: LoggedResult,
     ) {
         log_request(&self.identities, asker, what, cluster, things, outcome).await;
     }
 
-    /// Asks the one who keeps the cluster for something of the lease.
-    pub(crate) async fn lease(
+    /// Passes a request to the cluster's keeper, and logs the result as `verb` of `named`.
+    async fn change(
         &self,
+        asker: &Asker,
         cluster: &KnownCluster,
+        (verb, named): (&str, &[String]),
         ask: LeaseRequest,
-    ) -> Result<v1::LeaseAnswer, Status> {
-        let is_judged = matches!(ask, LeaseRequest::Begin(_));
-        let answer = self.ask(cluster, ask).await?;
-        if let Some(verdict) = answer.verdict.as_ref().filter(|_| is_judged) {
+    ) -> Result<v1::LeaseResponse, Status> {
+        let response = match self.judging_keeper(cluster).await {
+            Ok(keeper) => self.ask(keeper, cluster, ask).await?,
+            Err(why) => lease::response(LeaseAnswer::unknown(ask.to_judge(), why), None),
+        };
+        if let Some(verdict) = &response.verdict {
             self.given.count(verdict.answer());
         }
-        Ok(answer)
+        let result = (&response).into();
+        self.log(asker, verb, cluster, named, result).await;
+        Ok(response)
     }
 
     async fn ask(
         &self,
+        keeper: Keeper,
         cluster: &KnownCluster,
         mut ask: LeaseRequest,
-    ) -> Result<v1::LeaseAnswer, Status> {
-        let keeper = match self.judging_keeper(cluster).await {
-            Ok(keeper) => keeper,
-            Err(unknown) => return lease::unknown(unknown),
-        };
-        // Who grants it does so in one turn, in which nobody can be waited for.
+    ) -> Result<v1::LeaseResponse, Status> {
+        let declared = self.keepers.declared();
+        lookup::check_lease_request(&keeper, declared, &ask).await?;
+        // The keeper decides in one turn, in which it cannot wait for nodes.
         if let LeaseRequest::Begin(begin) = &mut ask {
-            begin.just_said =
-                node_questions::ask(&keeper, self.keepers.declared(), &begin.request).await;
+            begin.just_said = node_questions::ask(&keeper, declared, &begin.request).await;
         }
-        let asker = ask.asker().to_owned();
-        let told = keeper.lease(ask).await;
+        let (asker, to_judge) = (ask.asker().to_owned(), ask.to_judge().cloned());
+        let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {
+            let sentence = "the change might not be saved".to_owned();
+            let remedy = "check with `quorate maintenance list`".to_owned();
+            let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
+            LeaseAnswer::unknown(to_judge.as_ref(), why)
+        });
         let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
-        let answer = move |leases: &LeaseView<'_>| match told {
-            Some(told) => {
-                let verdict = match told.basis {
-                    Some(basis) => {
-                        let kept = JudgedVerdict {
-                            asker,
-                            asked: VerdictRequest::Begin,
-                            verdict: told.verdict,
-                            basis: *basis,
-                        };
-                        kept.keep(&keepers, id, leases.view)
-                    }
-                    None => told.verdict,
+        let respond = move |leases: &LeaseView<'_>| {
+            if let Some(basis) = answer.basis.take()
+                && let Some(verdict) = answer.verdict.take()
+            {
+                let judged = JudgedVerdict {
+                    asker,
+                    asked: VerdictRequest::Begin,
+                    verdict,
+                    basis: *basis,
                 };
-                leases.answer(verdict, told.lease.as_ref(), told.is_done)
+                answer.verdict = Some(judged.keep(&keepers, id, leases.view));
             }
-            None => {
-                let sentence = "the maintenance might not be saved".to_owned();
-                let remedy = "check with `quorate maintenance list`";
-                let verdict =
-                    Verdict::unknown(ReasonKind::NotRecorded, sentence, remedy.to_owned());
-                leases.answer(verdict, None, false)
-            }
+            let lease = answer.lease.as_ref().map(|lease| leases.message(lease));
+            Ok(lease::response(answer, lease))
         };
-        self.at_leases(keeper, answer).await
+        self.at_leases(keeper, respond).await
     }
 }
 
@@ -348,13 +348,11 @@ impl Gate for GateService {
         let named = named(&check)?;
         let is_watch = check.is_watch;
         let verdict = self.verdict(&cluster, check, asker.name()).await?;
+        let verdict = v1::Verdict::from(verdict);
         if !is_watch {
             self.given.count(verdict.answer());
         }
-        let outcome = RequestOutcome {
-            is_done: false,
-            sentence: verdict.sentence.clone(),
-        };
+        let outcome = (&verdict).into();
         self.log(&asker, "check", &cluster, &named, outcome).await;
         Ok(Response::new(verdict))
     }
@@ -362,7 +360,7 @@ impl Gate for GateService {
     async fn begin(
         &self,
         request: Request<v1::BeginRequest>,
-    ) -> Result<Response<v1::LeaseAnswer>, Status> {
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
         let asker = asker(&request)?;
         let begin = request.into_inner();
         let check = begin.check.clone().unwrap_or_default();
@@ -371,32 +369,28 @@ impl Gate for GateService {
         let nodes = check.nodes.iter().cloned();
         let nodes = nodes.map(|name| node_name("nodes", name));
         let ask = lease::begin(begin, nodes.collect::<Result<_, _>>()?, asker.name())?;
-        let answer = self.lease(&cluster, ask).await?;
-        self.log(&asker, "begin", &cluster, &named, (&answer).into())
-            .await;
-        Ok(Response::new(answer))
+        let response = self.change(&asker, &cluster, ("begin", &named), ask);
+        response.await.map(Response::new)
     }
 
     async fn end(
         &self,
         request: Request<v1::EndRequest>,
-    ) -> Result<Response<v1::LeaseAnswer>, Status> {
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
         let asker = asker(&request)?;
         let end = request.into_inner();
         let of = lease::leased_part(end.node, end.switch)?;
         let named = [of.to_string()];
         let cluster = self.authorise(&asker, &end.cluster, &nodes_of(&of))?;
         let ask = lease::end(of, asker.name(), end.not_rebooted);
-        let answer = self.lease(&cluster, ask).await?;
-        self.log(&asker, "end", &cluster, &named, (&answer).into())
-            .await;
-        Ok(Response::new(answer))
+        let response = self.change(&asker, &cluster, ("end", &named), ask);
+        response.await.map(Response::new)
     }
 
     async fn r#break(
         &self,
         request: Request<v1::BreakRequest>,
-    ) -> Result<Response<v1::LeaseAnswer>, Status> {
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let of = lease::leased_part(request.node, request.switch)?;
@@ -407,65 +401,59 @@ impl Gate for GateService {
             by: asker.name(),
             reason: lease::reason(&request.reason)?,
         };
-        let answer = self.lease(&cluster, ask).await?;
-        self.log(&asker, "break", &cluster, &named, (&answer).into())
-            .await;
-        Ok(Response::new(answer))
+        let response = self.change(&asker, &cluster, ("break", &named), ask);
+        response.await.map(Response::new)
     }
 
-    async fn say(
+    async fn add_note(
         &self,
-        request: Request<v1::SayRequest>,
-    ) -> Result<Response<v1::LeaseAnswer>, Status> {
+        request: Request<v1::AddNoteRequest>,
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let nodes = [request.node];
         let cluster = self.authorise(&asker, &request.cluster, &nodes)?;
-        let ask = LeaseRequest::Say {
+        let ask = LeaseRequest::AddNote {
             node: node_name("node", nodes[0].clone())?,
             by: asker.name(),
-            words: lease::line("words", &request.words)?,
+            text: lease::line("text", &request.text)?,
         };
-        let answer = self.lease(&cluster, ask).await?;
-        self.log(&asker, "speak of", &cluster, &nodes, (&answer).into())
-            .await;
-        Ok(Response::new(answer))
+        let response = self.change(&asker, &cluster, ("add a note to", &nodes), ask);
+        response.await.map(Response::new)
     }
 
     async fn accept(
         &self,
         request: Request<v1::AcceptRequest>,
-    ) -> Result<Response<v1::LeaseAnswer>, Status> {
+    ) -> Result<Response<v1::AcceptanceResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let cluster = self.authorise(&asker, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
         let ask = accepted::accept(&request, asker.name())?;
-        let answer = self.lease(&cluster, ask).await?;
-        self.log(&asker, "accept", &cluster, &named, (&answer).into())
-            .await;
-        Ok(Response::new(answer))
+        let response = self.change(&asker, &cluster, ("accept", &named), ask);
+        let outcome = response.await?.outcome;
+        Ok(Response::new(v1::AcceptanceResponse { outcome }))
     }
 
-    async fn take_back(
+    async fn revoke_acceptance(
         &self,
-        request: Request<v1::TakeBackRequest>,
-    ) -> Result<Response<v1::LeaseAnswer>, Status> {
+        request: Request<v1::RevokeAcceptanceRequest>,
+    ) -> Result<Response<v1::AcceptanceResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let cluster = self.authorise(&asker, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
-        let ask = accepted::take_back(&request, asker.name())?;
-        let answer = self.lease(&cluster, ask).await?;
-        self.log(&asker, "take back", &cluster, &named, (&answer).into())
-            .await;
-        Ok(Response::new(answer))
+        let ask = accepted::revoke(&request, asker.name())?;
+        let response = self.change(&asker, &cluster, ("revoke", &named), ask);
+        let outcome = response.await?.outcome;
+        Ok(Response::new(v1::AcceptanceResponse { outcome }))
     }
 
-    async fn list_accepted(
+    async fn list_acceptances(
         &self,
-        request: Request<v1::ListAcceptedRequest>,
-    ) -> Result<Response<v1::ListAcceptedResponse>, Status> {
+        request: Request<v1::ListAcceptancesRequest>,
+    ) -> Result<Response<v1::ListAcceptancesResponse>, Status> {
         let asker = asker(&request)?;
         let cluster = self.authorise(&asker, &request.into_inner().cluster, &[])?;
         let keeper = self.keeper(&cluster).await?;

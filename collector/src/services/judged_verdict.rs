@@ -86,11 +86,7 @@ impl JudgedVerdict {
             basis: self.basis,
             verdict: self.verdict.clone(),
         });
+        let id = Some(id).filter(|id| !id.is_empty());
         Verdict { id, ..self.verdict }
     }
-}
-
-pub(crate) fn message(verdict: Verdict) -> Result<v1::Verdict, Status> {
-    proto::verdict::message(verdict)
-        .map_err(|error| Status::internal(format!("cannot encode the verdict as JSON: {error}")))
 }

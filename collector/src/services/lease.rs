@@ -1,24 +1,22 @@
-//! Leases as messages: what was asked for of one, and which there are.
+//! Converts lease requests from messages, and leases to messages.
 
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
+use facts::power::ShutdownKind;
 use facts::text::is_unprintable;
-use model::gate::{Action, Verdict};
-use model::lease::{self, Lease, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
-use model::maintenance::{self, UnleasedShutdown};
-use model::recovery::Reboot;
+use model::lease::{self, Lease, LeaseState, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
+use model::maintenance::UnplannedShutdown;
+use model::recovery::{MissingSign, Reboot, missing};
 use model::scene::Scene;
 use model::whatif::Part;
 use proto::v1;
-use schemars::JsonSchema;
-use serde::Serialize;
 use tonic::Status;
 
 use crate::declarations::Declarations;
 use crate::keeper::Now;
 use crate::keeper::fresh_answers::FreshAnswers;
-use crate::keeper::state::{BeginLease, LeaseRequest};
+use crate::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};
 use crate::keeper::view::ClusterView;
 use crate::services::enrol::{bounded, node_name};
 use crate::services::judged_verdict;
@@ -126,36 +124,16 @@ fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
     ))
 }
 
-/// Who may not judge says so.
-pub(crate) fn unknown(verdict: Verdict) -> Result<v1::LeaseAnswer, Status> {
-    let json = json(&LeaseAnswerJson {
-        verdict: &verdict,
-        lease: None,
-        is_done: false,
-    })?;
-    Ok(v1::LeaseAnswer {
-        verdict: Some(judged_verdict::message(verdict)?),
-        lease: None,
-        json,
-        is_done: false,
-    })
+/// `lease` is the message for the lease of the answer: [`LeaseView::message`].
+pub(crate) fn response(answer: LeaseAnswer, lease: Option<v1::Lease>) -> v1::LeaseResponse {
+    v1::LeaseResponse {
+        outcome: Some(answer.outcome.into()),
+        verdict: answer.verdict.map(Into::into),
+        lease,
+    }
 }
 
-#[derive(Serialize)]
-struct LeaseAnswerJson<'a> {
-    verdict: &'a Verdict,
-    lease: Option<&'a maintenance::LeaseSummary>,
-    is_done: bool,
-}
-
-/// What `quorate maintenance list --json` prints.
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct LeaseListJson<'a> {
-    leases: &'a [maintenance::LeaseSummary],
-    unleased: &'a [UnleasedShutdown],
-}
-
-/// The leases of a cluster at one moment, ready to be told.
+/// The leases of a cluster at one moment.
 pub(crate) struct LeaseView<'a> {
     pub(crate) view: &'a ClusterView,
     pub(crate) declared: &'a Declarations,
@@ -163,26 +141,6 @@ pub(crate) struct LeaseView<'a> {
 }
 
 impl LeaseView<'_> {
-    pub(crate) fn answer(
-        &self,
-        verdict: Verdict,
-        lease: Option<&Lease>,
-        is_done: bool,
-    ) -> Result<v1::LeaseAnswer, Status> {
-        let told = lease.and_then(|lease| self.summaries([lease]).pop());
-        let json = json(&LeaseAnswerJson {
-            verdict: &verdict,
-            lease: told.as_ref(),
-            is_done,
-        })?;
-        Ok(v1::LeaseAnswer {
-            verdict: Some(judged_verdict::message(verdict)?),
-            lease: told.map(message),
-            json,
-            is_done,
-        })
-    }
-
     /// What is decided about them.
     pub(crate) fn decided(&self) -> Result<&lease::Leases, Status> {
         self.view.leases.as_deref().ok_or_else(|| {
@@ -195,17 +153,11 @@ impl LeaseView<'_> {
     pub(crate) fn list(&self) -> Result<v1::ListLeasesResponse, Status> {
         let leases = self.decided()?;
         let all = leases.current().into_iter().chain(leases.over().rev());
-        let told = self.summaries(all);
-        let unleased =
-            UnleasedShutdown::all(&self.view.incidents, leases, &self.view.seen, self.now);
-        let json = json(&LeaseListJson {
-            leases: &told,
-            unleased: &unleased,
-        })?;
+        let unplanned =
+            UnplannedShutdown::all(&self.view.incidents, leases, &self.view.seen, self.now);
         Ok(v1::ListLeasesResponse {
-            leases: told.into_iter().map(message).collect(),
-            json,
-            unleased: unleased.into_iter().map(unleased_message).collect(),
+            leases: all.map(|lease| self.message(lease)).collect(),
+            unplanned_shutdowns: unplanned.into_iter().map(unplanned_shutdown).collect(),
         })
     }
 
@@ -215,54 +167,64 @@ impl LeaseView<'_> {
             .with_leases(self.view.leases.as_deref())
     }
 
-    fn summaries<'b>(
-        &self,
-        leases: impl IntoIterator<Item = &'b Lease>,
-    ) -> Vec<maintenance::LeaseSummary> {
-        let scene = self.scene();
-        let since = self.view.well_since_ms;
-        let well_for_ms = since.map(|since| self.now.mono_ms.saturating_sub(since));
-        let told = |lease| maintenance::LeaseSummary::from_lease(lease, &scene, well_for_ms);
-        leases.into_iter().map(told).collect()
+    pub(crate) fn message(&self, lease: &Lease) -> v1::Lease {
+        let is_open = !lease.state.is_over();
+        let missing = is_open.then(|| missing(&self.scene(), lease, Reboot::AsPlanned));
+        let missing = missing.unwrap_or_default();
+        let healthy_since_ms = self.view.well_since_ms;
+        let healthy_since_ms = healthy_since_ms.filter(|_| is_open && missing.is_empty());
+        let grant = &lease.grant;
+        let overridden = grant.overrode.as_ref().map(|verdict| verdict.answer);
+        v1::Lease {
+            number: lease.number,
+            nodes: grant.nodes.iter().map(ToString::to_string).collect(),
+            switch: grant.switch.as_ref().map(|switch| switch.name.clone()),
+            action: v1::Action::from(grant.action).into(),
+            owner: grant.owner.clone(),
+            reason: grant.reason.clone(),
+            began_unix_ms: lease.began_unix_ms,
+            planned_s: grant.planned_s,
+            state: state(lease.state).into(),
+            is_overdue: lease.is_overdue,
+            overridden: overridden.map(|answer| v1::Answer::from(answer).into()),
+            sentence: lease.sentence(),
+            detail: lease.words.clone(),
+            waiting_for: missing.into_iter().map(pending_recovery).collect(),
+            healthy_for_ms: healthy_since_ms.map(|since| self.now.mono_ms.saturating_sub(since)),
+            settles_ms: lease.settles_ms(),
+        }
     }
 }
 
-fn json(value: &impl Serialize) -> Result<String, Status> {
-    serde_json::to_string(value)
-        .map_err(|error| Status::internal(format!("cannot encode the lease as JSON: {error}")))
-}
-
-fn unleased_message(told: UnleasedShutdown) -> v1::Unleased {
-    v1::Unleased {
-        node: told.node.to_string(),
-        kind: told.kind.to_string(),
-        since_unix_ms: told.since_unix_ms,
-        sentence: told.sentence,
+fn state(state: LeaseState) -> v1::LeaseState {
+    match state {
+        LeaseState::Granted => v1::LeaseState::Granted,
+        LeaseState::Withdrawn => v1::LeaseState::Withdrawn,
+        LeaseState::Departed => v1::LeaseState::Departed,
+        LeaseState::Back => v1::LeaseState::Back,
+        LeaseState::Settled => v1::LeaseState::Settled,
+        LeaseState::Ended => v1::LeaseState::Ended,
+        LeaseState::Broken => v1::LeaseState::Broken,
     }
 }
 
-fn message(told: maintenance::LeaseSummary) -> v1::Lease {
-    let action = match told.action {
-        Action::Reboot => v1::Action::Reboot,
-        Action::Shutdown => v1::Action::Shutdown,
-        Action::Upgrade => v1::Action::Upgrade,
-        Action::Network => v1::Action::Network,
+fn pending_recovery(sign: MissingSign) -> v1::PendingRecovery {
+    v1::PendingRecovery {
+        node: sign.node.to_string(),
+        sentence: sign.sentence,
+    }
+}
+
+fn unplanned_shutdown(shutdown: UnplannedShutdown) -> v1::UnplannedShutdown {
+    let kind = match shutdown.kind {
+        ShutdownKind::Reboot => v1::ShutdownKind::Reboot,
+        ShutdownKind::Shutdown => v1::ShutdownKind::Shutdown,
+        ShutdownKind::Unknown => v1::ShutdownKind::Unspecified,
     };
-    v1::Lease {
-        id: told.number.to_string(),
-        nodes: told.nodes.iter().map(ToString::to_string).collect(),
-        owner: told.owner,
-        reason: told.reason,
-        began_unix_ms: told.began_unix_ms,
-        state: told.state.to_string(),
-        action: action.into(),
-        planned_s: told.planned_s,
-        is_overdue: told.is_overdue,
-        sentence: told.sentence,
-        words: told.words,
-        switch: told.switch.unwrap_or_default(),
-        missing: told.missing.into_iter().map(|one| one.sentence).collect(),
-        well_for_ms: told.well_for_ms,
-        settles_ms: told.settles_ms,
+    v1::UnplannedShutdown {
+        node: shutdown.node.to_string(),
+        kind: kind.into(),
+        since_unix_ms: shutdown.since_unix_ms,
+        sentence: shutdown.sentence,
     }
 }

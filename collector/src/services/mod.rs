@@ -12,6 +12,7 @@ pub(crate) mod history;
 pub(crate) mod incidents;
 pub(crate) mod judged_verdict;
 pub(crate) mod lease;
+mod lookup;
 pub(crate) mod node_questions;
 pub mod query;
 pub mod registrar;

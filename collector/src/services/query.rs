@@ -9,6 +9,7 @@ use facts::report::{Fact, Family};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use model::fleet::{FleetFinding, Hearing};
+use model::unknown_name::UnknownName;
 use prost::Message as _;
 use proto::fact::ReadFact;
 use proto::v1;
@@ -93,7 +94,7 @@ impl Query for QueryService {
         let asker = asker(&request)?;
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
-        let name = node_name(&wanted.node)?;
+        let name = known_node(&keeper, &wanted.node)?;
         let view = keeper.view();
         let node = view
             .nodes
@@ -141,8 +142,8 @@ impl Query for QueryService {
             let why = format!("there is no verdict {id:?}; verdicts are kept for 30 days");
             Status::not_found(why)
         };
-        let json = json.ok_or_else(none)?;
-        Ok(Response::new(v1::GetVerdictResponse { json }))
+        let record_json = json.ok_or_else(none)?;
+        Ok(Response::new(v1::GetVerdictResponse { record_json }))
     }
 
     async fn list_verdicts(
@@ -156,7 +157,6 @@ impl Query for QueryService {
         let most = if most == 0 { VERDICTS_LISTED } else { most };
         let listed = self.keepers.verdicts().list(cluster, most).await;
         let lines = listed.map_err(|error| no_verdicts(&error))?;
-        let json = serde_json::json!({ "verdicts": lines }).to_string();
         let given = |line: VerdictLine| v1::GivenVerdict {
             id: line.id,
             at_unix_ms: line.at_unix_ms,
@@ -164,7 +164,7 @@ impl Query for QueryService {
             sentence: line.sentence,
         };
         let verdicts = lines.into_iter().map(given).collect();
-        Ok(Response::new(v1::ListVerdictsResponse { verdicts, json }))
+        Ok(Response::new(v1::ListVerdictsResponse { verdicts }))
     }
 
     async fn list_risks(
@@ -256,11 +256,8 @@ fn known_node(keeper: &Keeper, name: &str) -> Result<NodeName, Status> {
     if view.nodes.contains_key(&node) {
         return Ok(node);
     }
-    let names: Vec<&str> = view.nodes.keys().map(NodeName::as_str).collect();
-    Err(Status::not_found(format!(
-        "the cluster has no node {name}; it has {}",
-        names.join(", ")
-    )))
+    let unknown = UnknownName::new("node", name, view.nodes.keys());
+    Err(Status::not_found(unknown.to_string()))
 }
 
 struct EventListing {

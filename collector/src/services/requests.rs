@@ -11,30 +11,48 @@ use crate::identity::Identities;
 use crate::identity::audit::AuditActor;
 use crate::identity::node::KnownCluster;
 
-/// How a request ended.
+/// The end of a request's line in the log.
 #[derive(Debug)]
-pub(crate) struct RequestOutcome {
-    pub(crate) is_done: bool,
-    pub(crate) sentence: String,
+pub(crate) struct LoggedResult {
+    /// Only changes go into the audit log.
+    is_done: bool,
+    sentence: String,
 }
 
-impl From<&v1::LeaseAnswer> for RequestOutcome {
-    /// The verdict, and what was done: an override does it against the verdict, and a break has a reason.
-    fn from(answer: &v1::LeaseAnswer) -> Self {
-        let verdict = answer.verdict.as_ref();
-        let verdict = verdict.map_or("", |verdict| verdict.sentence.as_str());
-        let lease = answer.lease.as_ref().filter(|_| answer.is_done);
-        let sentence = match lease {
-            Some(lease) => format!(
-                "{verdict}; {}; now {}. {}",
-                lease.sentence, lease.state, lease.words
-            ),
-            None => verdict.to_owned(),
-        };
+impl From<&v1::Verdict> for LoggedResult {
+    fn from(verdict: &v1::Verdict) -> Self {
         Self {
-            is_done: answer.is_done,
-            sentence,
+            is_done: false,
+            sentence: verdict.sentence.clone(),
         }
+    }
+}
+
+impl From<&v1::Outcome> for LoggedResult {
+    fn from(outcome: &v1::Outcome) -> Self {
+        let reasons = outcome
+            .reasons
+            .iter()
+            .map(|reason| reason.text().attributed());
+        let parts: Vec<String> = [outcome.to_string()].into_iter().chain(reasons).collect();
+        Self {
+            is_done: outcome.is_done(),
+            sentence: parts.join("; "),
+        }
+    }
+}
+
+impl From<&v1::LeaseResponse> for LoggedResult {
+    /// Adds the verdict, which an override goes against, and the lease, which has the reason for a break.
+    fn from(response: &v1::LeaseResponse) -> Self {
+        let mut logged = Self::from(&response.outcome.clone().unwrap_or_default());
+        let verdict = response.verdict.iter().map(|it| it.sentence.clone());
+        let changed = response.lease.iter().filter(|_| response.is_done());
+        let lease = changed.map(|lease| format!("{}. {}", lease.sentence, lease.progress()));
+        for part in verdict.chain(lease) {
+            logged.sentence = format!("{}; {part}", logged.sentence);
+        }
+        logged
     }
 }
 
@@ -45,7 +63,7 @@ pub(crate) async fn log_request(
     what: &str,
     cluster: &KnownCluster,
     things: &[String],
-    outcome: RequestOutcome,
+    outcome: LoggedResult,
 ) {
     let actor = AuditActor::remote(asker.name(), asker.peer.address);
     let did = format!(

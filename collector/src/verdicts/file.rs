@@ -107,7 +107,8 @@ struct VerdictBody<'a> {
     version: &'a str,
     revision: u64,
     epoch: u64,
-    verdict: &'a model::gate::Verdict,
+    /// In the form of `quorate check --json`.
+    verdict: proto::v1::Verdict,
     basis: Value,
 }
 
@@ -303,7 +304,7 @@ fn write(
         version: given.version,
         revision: given.revision.0,
         epoch: given.epoch,
-        verdict: &given.verdict,
+        verdict: given.verdict.clone().into(),
         basis,
     })?;
     transaction
@@ -313,7 +314,7 @@ fn write(
             id,
             at_unix_ms,
             given.asker,
-            given.verdict.sentence,
+            given.verdict.sentence(),
             body
         ])?;
     Ok(pieces)

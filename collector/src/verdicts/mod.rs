@@ -76,7 +76,7 @@ pub struct GivenVerdict {
 }
 
 /// One of a list.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerdictLine {
     pub id: String,
     pub at_unix_ms: i64,

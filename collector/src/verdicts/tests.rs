@@ -93,12 +93,12 @@ fn what_is_kept_is_judged_again_with_the_same_answer() {
     let again = Basis::from_json(json["basis"].clone()).unwrap();
     assert_eq!(again, given.basis);
     assert_eq!(
-        serde_json::to_value(again.judge()).unwrap(),
+        serde_json::to_value(proto::v1::Verdict::from(again.judge())).unwrap(),
         json["verdict"]
     );
     assert_eq!(file.read(&cluster_id(), "b").unwrap(), None);
     let line = file.list(&cluster_id(), 9).unwrap();
-    assert_eq!(line[0].sentence, given.verdict.sentence);
+    assert_eq!(line[0].sentence, given.verdict.sentence());
 }
 
 #[test]

@@ -15,7 +15,7 @@ pub(super) fn hide_people(
         *lease = Lease {
             nodes: lease.nodes.clone(),
             switch: lease.switch.clone(),
-            state: lease.state.clone(),
+            state: lease.state,
             ..Lease::default()
         };
     }
@@ -26,7 +26,6 @@ pub(super) fn hide_people(
     }
     for take_down in take_downs {
         if let TakeDownAnswer::Verdict(verdict) = &mut take_down.answer {
-            verdict.json.clear();
             for reason in &mut verdict.reasons {
                 reason.people.clear();
             }

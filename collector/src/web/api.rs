@@ -157,15 +157,15 @@ async fn object(
                 let why = "name a node or a switch: `check?node=pve-01` or `check?switch=sw-a`";
                 return Err(Status::not_found(why));
             }
-            gate.check(request).await?.into_inner().json
+            json::to_line(gate.check(request).await?.get_ref())
         }
         "maintenance" => {
             let request = v1::ListLeasesRequest { cluster };
-            gate.list_leases(request).await?.into_inner().json
+            json::to_line(gate.list_leases(request).await?.get_ref())
         }
         "silences" => {
             let request = v1::ListSilencesRequest { cluster };
-            alerts.list_silences(request).await?.into_inner().json
+            json::to_line(alerts.list_silences(request).await?.get_ref())
         }
         _ => {
             let why = format!(
@@ -217,12 +217,6 @@ fn answer(code: StatusCode, text: String) -> Response {
     (code, [(CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-/// In place of an answer.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct ApiError<'a> {
-    error: &'a str,
-}
-
 fn failure(code: StatusCode, why: &str) -> Response {
-    answer(code, json::to_line(&ApiError { error: why }))
+    answer(code, json::error_line(why))
 }

@@ -6,7 +6,8 @@ use axum::Form;
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use jiff::{SignedDuration, Timestamp};
-use page::maintenance::Wanted;
+use page::form_target::FormTarget;
+use page::maintenance::BeginForm;
 use page::now::TakeDownTarget;
 use proto::v1;
 use serde::Deserialize;
@@ -21,8 +22,7 @@ use super::visitor::Visitor;
 #[serde(default)]
 pub(super) struct ActForm {
     token: String,
-    /// A node, or `switch:ID`.
-    of: String,
+    target: Option<FormTarget>,
     action: String,
     minutes: String,
     reason: String,
@@ -74,26 +74,31 @@ impl<'a> Acting<'a> {
         self.server.answer(&page, &self.visitor, "")
     }
 
-    /// The node or the switch that is meant; the other one is empty.
-    fn node_and_switch(&self) -> (String, String) {
-        match self.form.of.strip_prefix("switch:") {
-            Some(switch) => (String::new(), switch.to_owned()),
-            None => (self.form.of.clone(), String::new()),
+    /// Splits the target into the `node` and `switch` fields of a request.
+    fn node_and_switch(&self) -> (Option<String>, Option<String>) {
+        match self.form.target.clone() {
+            Some(FormTarget::Node(node)) => (Some(node), None),
+            Some(FormTarget::Switch(switch)) => (None, Some(switch)),
+            None => (None, None),
         }
     }
 
+    fn action(&self) -> v1::Action {
+        v1::Action::from_str_name(&self.form.action).unwrap_or(v1::Action::Reboot)
+    }
+
     /// What is done is shown by the page that stays true. What was refused can be mended in its form.
-    async fn maintenance(&self, answer: Result<v1::LeaseAnswer, Status>) -> Response {
+    async fn maintenance(&self, answer: Result<v1::LeaseResponse, Status>) -> Response {
         let answer = match answer {
-            Ok(answer) if answer.is_done => {
+            Ok(answer) if answer.is_done() => {
                 return Redirect::to(&self.maker.links.maintenance()).into_response();
             }
             Ok(answer) => answer,
             Err(status) => return self.refused(&status),
         };
-        let wanted = Wanted {
-            of: self.form.of.clone(),
-            action: self.form.action.clone(),
+        let wanted = BeginForm {
+            target: self.form.target.clone(),
+            action: self.action(),
             minutes: self.form.minutes.clone(),
             reason: self.form.reason.clone(),
         };
@@ -103,12 +108,12 @@ impl<'a> Acting<'a> {
     }
 
     /// Back to the incident, or why it was not done.
-    fn incident(&self, number: u64, answer: Result<v1::AlertAnswer, Status>) -> Response {
-        match answer {
-            Ok(answer) if answer.outcome() == v1::Outcome::Done => {
+    fn incident(&self, number: u64, answer: Result<v1::AlertResponse, Status>) -> Response {
+        match answer.map(|answer| answer.outcome.unwrap_or_default()) {
+            Ok(outcome) if outcome.is_done() => {
                 Redirect::to(&self.maker.links.incident(number)).into_response()
             }
-            Ok(answer) => self.refused(&Status::failed_precondition(answer.sentence)),
+            Ok(outcome) => self.refused(&Status::failed_precondition(outcome.to_string())),
             Err(status) => self.refused(&status),
         }
     }
@@ -125,13 +130,12 @@ pub(super) async fn begin_maintenance(
         Err(refused) => return refused,
     };
     let (node, switch) = acting.node_and_switch();
-    let given = |name: String| Some(name).filter(|name| !name.is_empty());
     let request = v1::BeginRequest {
         check: Some(v1::CheckRequest {
             cluster: acting.maker.cluster_id(),
-            nodes: given(node).into_iter().collect(),
-            switches: given(switch.clone()).into_iter().collect(),
-            action: action(&acting.form.action).into(),
+            nodes: node.into_iter().collect(),
+            switches: switch.clone().into_iter().collect(),
+            action: acting.action().into(),
             ..v1::CheckRequest::default()
         }),
         reason: acting.form.reason.clone(),
@@ -141,7 +145,7 @@ pub(super) async fn begin_maintenance(
             .parse()
             .unwrap_or(0_u32)
             .saturating_mul(60),
-        r#override: typed_again(&acting, &switch),
+        r#override: typed_again(&acting, &switch.unwrap_or_default()),
         ..v1::BeginRequest::default()
     };
     let answer = acting.maker.services.gate().begin(request).await;
@@ -161,15 +165,6 @@ fn typed_again(acting: &Acting<'_>, switch: &str) -> String {
     if is_named { switch } else { typed }.to_owned()
 }
 
-fn action(word: &str) -> v1::Action {
-    match word {
-        "shutdown" => v1::Action::Shutdown,
-        "upgrade" => v1::Action::Upgrade,
-        "network" => v1::Action::Network,
-        _ => v1::Action::Reboot,
-    }
-}
-
 pub(super) async fn end_maintenance(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
@@ -183,8 +178,8 @@ pub(super) async fn end_maintenance(
     let (node, switch) = acting.node_and_switch();
     let request = v1::EndRequest {
         cluster: acting.maker.cluster_id(),
-        node,
-        switch,
+        node: node.unwrap_or_default(),
+        switch: switch.unwrap_or_default(),
         not_rebooted: !acting.form.not_rebooted.is_empty(),
     };
     let answer = acting.maker.services.gate().end(request).await;

@@ -1,15 +1,13 @@
 //! `openapi.json`: all that programs can ask for, and what the answers look like. Their schemas are made of the types that write them.
 
-use model::gate::Verdict;
 use model::whatif::Outcome;
-use proto::json::{IncidentsJson, RisksJson, StatusJson};
+use proto::json::{ErrorJson, IncidentsJson, RisksJson, StatusJson};
+use proto::v1;
 use schemars::generate::SchemaSettings;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::api::{ApiError, GlanceJson};
-use crate::services::lease::LeaseListJson;
-use crate::services::silence::SilenceListJson;
+use super::api::GlanceJson;
 
 /// One answer, what it is, and what can be said in its address.
 struct ApiRow {
@@ -75,19 +73,19 @@ const ALL: &[ApiRow] = &[
         "check",
         "As `quorate check --json`, of all that is named together",
         &[("node", NODE), ("switch", SWITCH)],
-        SchemaGenerator::subschema_for::<Verdict>,
+        SchemaGenerator::subschema_for::<v1::Verdict>,
     ),
     row(
         "maintenance",
         "As `quorate maintenance list --json`",
         &[],
-        SchemaGenerator::subschema_for::<LeaseListJson<'static>>,
+        SchemaGenerator::subschema_for::<v1::ListLeasesResponse>,
     ),
     row(
         "silences",
         "As `quorate silence list --json`",
         &[],
-        SchemaGenerator::subschema_for::<SilenceListJson<'static>>,
+        SchemaGenerator::subschema_for::<v1::ListSilencesResponse>,
     ),
 ];
 
@@ -112,7 +110,7 @@ pub(super) fn document(base: &str) -> Value {
         settings.definitions_path = "/components/schemas".into();
     });
     let mut schemas = settings.into_generator();
-    let error = content(&schemas.subschema_for::<ApiError<'static>>());
+    let error = content(&schemas.subschema_for::<ErrorJson>());
     let paths = ALL.iter().map(|row| {
         let schema = (row.schema)(&mut schemas);
         (format!("/{}", row.name), path(row, &schema, &error))

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
-use model::gate::{Action, Answer, Reason, ReasonKind, Request, VALID_MS, Verdict, Weight};
+use model::gate::{
+    Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict, Weight,
+};
 use model::whatif::{Part, WhatIf};
 use page::cabling::Cabling;
 use page::corosync::NodeSetting;
@@ -27,7 +29,7 @@ use crate::keeper::Now;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::view::ClusterView;
 use crate::services::gate::GateService;
-use crate::services::judged_verdict::{basis, message};
+use crate::services::judged_verdict::basis;
 use crate::services::node_questions;
 use crate::services::query::run_blocking;
 use crate::services::what_if::risks;
@@ -172,7 +174,7 @@ impl Judging {
         now: Now,
         view: Arc<ClusterView>,
         just_said: FreshAnswers,
-        why_not: Option<Verdict>,
+        why_not: Option<Unavailable>,
     ) -> VerdictOutlook {
         let declared = self.judge.keepers.declared().clone();
         let judged = Instant::now();
@@ -184,11 +186,12 @@ impl Judging {
                 .map(|known| Cabling::of(known.topology(), &names))
                 .unwrap_or_default();
             let answer = |request| {
-                let judge = || {
-                    let basis = basis(&view, &declared, request, NOBODY, now, just_said.clone());
-                    basis.judge()
-                };
-                answer(why_not.clone().unwrap_or_else(judge))
+                answer(match &why_not {
+                    Some(why) => Verdict::unknown(&request, why.clone()),
+                    None => {
+                        basis(&view, &declared, request, NOBODY, now, just_said.clone()).judge()
+                    }
+                })
             };
             let nodes = view.nodes.keys().map(|node| TakeDown {
                 target: TakeDownTarget::Node(node.to_string()),
@@ -237,5 +240,5 @@ fn answer(verdict: Verdict) -> TakeDownAnswer {
     if verdict.answer == Answer::Unknown && has_only_cephs && is_any {
         return TakeDownAnswer::Ask;
     }
-    message(verdict).map_or(TakeDownAnswer::Unknown, TakeDownAnswer::Verdict)
+    TakeDownAnswer::Verdict(verdict.into())
 }

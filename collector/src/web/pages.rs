@@ -10,7 +10,7 @@ use page::failure;
 use page::incident::IncidentPage;
 use page::incidents::IncidentsPage;
 use page::links::Links;
-use page::maintenance::{MaintenancePage, Wanted};
+use page::maintenance::{BeginForm, MaintenancePage};
 use page::map::MapPage;
 use page::notice::ErrorPage;
 use page::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
@@ -190,10 +190,10 @@ impl PageMaker {
                 status: &self.status().await?,
             })),
             PagePlace::Incident(number) => self.incident(*number).await,
-            PagePlace::Maintenance(of) => {
-                let wanted = Wanted {
-                    of: of.clone(),
-                    ..Wanted::default()
+            PagePlace::Maintenance(target) => {
+                let wanted = BeginForm {
+                    target: target.clone(),
+                    ..BeginForm::default()
                 };
                 self.maintenance(&wanted, None).await
             }
@@ -393,8 +393,8 @@ impl PageMaker {
     /// `answer`: to the form that was just sent, with what stood in it.
     pub(super) async fn maintenance(
         &self,
-        wanted: &Wanted,
-        answer: Option<&v1::LeaseAnswer>,
+        wanted: &BeginForm,
+        answer: Option<&v1::LeaseResponse>,
     ) -> Result<RenderedPage, Status> {
         let request = v1::ListLeasesRequest {
             cluster: self.cluster_id(),

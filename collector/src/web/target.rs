@@ -1,5 +1,6 @@
 //! Which page an address means. A page that is open names itself by the same address when it asks for its changes.
 
+use page::form_target::FormTarget;
 use percent_encoding::percent_decode_str;
 
 /// What stands behind the base of an address.
@@ -22,8 +23,8 @@ pub(super) enum PagePlace {
     Switch(String),
     Incidents,
     Incident(u64),
-    /// The node or switch that the form is filled in for; it may be empty.
-    Maintenance(String),
+    /// The node or switch that the form is filled in for.
+    Maintenance(Option<FormTarget>),
     Rules,
     Rule(String),
     Wall(String),
@@ -50,7 +51,9 @@ impl Target {
             ["switch", id] => PagePlace::Switch((*id).to_owned()),
             ["incidents"] => PagePlace::Incidents,
             ["incidents", number] => PagePlace::Incident(number.parse().ok()?),
-            ["maintenance"] => PagePlace::Maintenance(value("of")),
+            ["maintenance"] => {
+                PagePlace::Maintenance(values(query, "target").pop().map(FormTarget::from))
+            }
             ["rules"] => PagePlace::Rules,
             ["rules", name] => PagePlace::Rule((*name).to_owned()),
             ["wall", key] => PagePlace::Wall((*key).to_owned()),

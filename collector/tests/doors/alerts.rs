@@ -59,6 +59,10 @@ async fn silences(alerts: &mut Alerts) -> v1::ListSilencesResponse {
     alerts.list_silences(list).await.unwrap().into_inner()
 }
 
+fn outcome(response: &v1::AlertResponse) -> v1::Outcome {
+    response.outcome.clone().unwrap()
+}
+
 #[track_caller]
 fn check_not_allowed<T: std::fmt::Debug>(asked: Result<T, Status>) {
     assert_eq!(asked.unwrap_err().code(), Code::PermissionDenied);
@@ -74,22 +78,27 @@ async fn an_operator_silences_everybody_sees_it_and_an_operator_ends_it() {
 
     let asked = anna.silence(silence("bond-*", "pve-0[1-3]")).await;
     let answer = asked.unwrap().into_inner();
-    assert_eq!(answer.outcome(), v1::Outcome::Done, "{answer:?}");
-    let made = answer.silence.clone().unwrap();
     assert_eq!(
-        (made.id, made.holds, made.rule.as_str()),
-        (1, true, "bond-*")
+        outcome(&answer).status(),
+        v1::OutcomeStatus::Done,
+        "{answer:?}"
     );
+    let made = answer.silence.clone().unwrap();
+    assert_eq!((made.id, made.is_active, made.rule()), (1, true, "bond-*"));
     assert_eq!(made.by, "quorate://all/operator/anna");
-    assert_eq!(answer.sentence, made.sentence);
+    assert_eq!(outcome(&answer).summary, made.sentence);
     for part in ["bond-*", "pve-0[1-3]", "anna", "new cables"] {
-        assert!(answer.sentence.contains(part), "{}", answer.sentence);
+        assert!(
+            outcome(&answer).summary.contains(part),
+            "{}",
+            outcome(&answer).summary
+        );
     }
-    let json: Value = serde_json::from_str(&answer.json).unwrap();
-    assert_eq!(json["outcome"], "done");
+    let json = serde_json::to_value(&answer).unwrap();
+    assert_eq!(json["outcome"]["status"], "done");
     assert_eq!(json["silence"]["id"], 1);
     assert_eq!(json["acknowledgement"], Value::Null);
-    let line = house.log.line(&answer.sentence).await;
+    let line = house.log.line(&outcome(&answer).summary).await;
     for part in ["audit=", "quorate://all/operator/anna", "127.0.0.1:"] {
         assert!(line.contains(part), "{line}");
     }
@@ -106,17 +115,21 @@ async fn an_operator_silences_everybody_sees_it_and_an_operator_ends_it() {
         ..v1::ExpireRequest::default()
     };
     let ended = anna.expire(expire(1)).await.unwrap().into_inner();
-    assert_eq!(ended.outcome(), v1::Outcome::Done, "{ended:?}");
+    assert_eq!(
+        outcome(&ended).status(),
+        v1::OutcomeStatus::Done,
+        "{ended:?}"
+    );
     let over = ended.silence.unwrap();
-    assert!(!over.holds);
-    assert_eq!(over.ended_by, "quorate://all/operator/anna");
+    assert!(!over.is_active);
+    assert_eq!(over.ended_by(), "quorate://all/operator/anna");
     let list = silences(&mut grafana).await;
-    assert!(!list.silences[0].holds, "{list:?}");
-    let json: Value = serde_json::from_str(&list.json).unwrap();
-    assert_eq!(json["silences"][0]["holds"], false);
+    assert!(!list.silences[0].is_active, "{list:?}");
+    let json = serde_json::to_value(&list).unwrap();
+    assert_eq!(json["silences"][0]["is_active"], false);
     let again = anna.expire(expire(1)).await.unwrap().into_inner();
-    assert_eq!(again.outcome(), v1::Outcome::Refused);
-    house.log.line(&again.sentence).await;
+    assert_eq!(outcome(&again).status(), v1::OutcomeStatus::Refused);
+    house.log.line(&outcome(&again).summary).await;
 }
 
 fn bond_with_one_port() -> v1::Fact {
@@ -180,21 +193,28 @@ async fn an_open_incident_is_acknowledged_and_silenced_and_says_so() {
     let mut anna = alerts(&house, &operator).await;
     let answer = anna.acknowledge(acknowledge(open.number)).await;
     let answer = answer.unwrap().into_inner();
-    assert_eq!(answer.outcome(), v1::Outcome::Done, "{answer:?}");
-    let known = answer.acknowledgement.unwrap();
+    assert_eq!(
+        outcome(&answer).status(),
+        v1::OutcomeStatus::Done,
+        "{answer:?}"
+    );
+    let known = answer.acknowledgement.clone().unwrap();
     assert_eq!(known.incident, open.number);
     // The name of a node is everything of it.
     for (rule, subject) in [("", "pve-01"), ("vlan-*", "")] {
         let made = anna.silence(silence(rule, subject)).await.unwrap();
-        assert_eq!(made.into_inner().outcome(), v1::Outcome::Done);
+        assert_eq!(
+            outcome(&made.into_inner()).status(),
+            v1::OutcomeStatus::Done
+        );
     }
     let said = incident(&house, &operator, &line, |one| one.silence.is_some()).await;
     assert_eq!(said.acknowledgement.as_ref(), Some(&known));
-    assert_eq!(said.silence.unwrap().subject, "pve-01");
+    assert_eq!(said.silence.unwrap().subject(), "pve-01");
     let list = silences(&mut anna).await;
     assert_eq!(list.acknowledgements, [known]);
     assert_eq!(list.silences.len(), 2);
-    house.log.line(&answer.sentence).await;
+    house.log.line(&outcome(&answer).summary).await;
 }
 
 #[tokio::test]
@@ -236,7 +256,7 @@ async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
     let mut anna = alerts(&house, &operator).await;
 
     let unknown = anna.acknowledge(acknowledge(7)).await.unwrap().into_inner();
-    assert_eq!(unknown.outcome(), v1::Outcome::Refused);
+    assert_eq!(outcome(&unknown).status(), v1::OutcomeStatus::Refused);
     let past = v1::SilenceRequest {
         until_unix_ms: now() - HOUR_MS,
         ..silence("bond-*", "")
@@ -251,7 +271,11 @@ async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
     };
     for refused in [silence("", " "), past, far, of_one] {
         let answer = anna.silence(refused.clone()).await.unwrap().into_inner();
-        assert_eq!(answer.outcome(), v1::Outcome::Refused, "{refused:?}");
+        assert_eq!(
+            outcome(&answer).status(),
+            v1::OutcomeStatus::Refused,
+            "{refused:?}"
+        );
         assert_eq!(answer.silence, None);
     }
 
@@ -276,7 +300,7 @@ async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
 }
 
 #[tokio::test]
-async fn receivers_are_listed_with_what_is_owed_to_them() {
+async fn receivers_are_listed_with_their_pending_messages() {
     let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let mut root = alerts(&house, &agent).await;
@@ -285,7 +309,7 @@ async fn receivers_are_listed_with_what_is_owed_to_them() {
     let told: Vec<(&str, Option<u64>, &str)> = list
         .receivers
         .iter()
-        .map(|one| (one.name.as_str(), one.owed, one.why.as_str()))
+        .map(|one| (one.name.as_str(), one.pending, one.last_error()))
         .collect();
     assert_eq!(
         told,
@@ -310,7 +334,10 @@ async fn contested_collector_accepts_silences() {
     let operator = house.person(Role::Operator, "anna");
     let mut anna = alerts(&house, &operator).await;
     let answer = anna.silence(silence("bond-*", "")).await.unwrap();
-    assert_eq!(answer.into_inner().outcome(), v1::Outcome::Done);
+    assert_eq!(
+        outcome(&answer.into_inner()).status(),
+        v1::OutcomeStatus::Done
+    );
     let list = anna.list_silences(v1::ListSilencesRequest::default()).await;
     assert_eq!(list.unwrap().into_inner().silences.len(), 1);
 }

@@ -46,7 +46,7 @@ async fn who_did_what_is_kept_in_a_chain_that_shows_a_change() {
         made the token _ for 1 nodes, until _
         enrolled in the cluster "pve" _ with the token _ _ until _
         made a certificate for quorate://all/operator/anna: _ until _
-        asked to silence rule bond-*, subject pve-01 of the cluster "pve": done: silence 1: rule bond-*, subject pve-01: until _ _ UTC, by anna: new cables
+        asked to silence rule bond-*, subject pve-01 of the cluster "pve": DONE - silence 1: rule bond-*, subject pve-01: until _ _ UTC, by anna: new cables
         revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n"));
     for (line, who) in [(lines[2], "/node/pve-01"), (lines[4], "/operator/anna")] {
         assert!(line.contains(who) && line.contains("127.0.0.1:"), "{line}");

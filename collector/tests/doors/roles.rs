@@ -200,12 +200,9 @@ async fn an_operator_may_break_a_lease_and_speaks_for_no_node() {
     };
     let answer = gate.r#break(asked).await.unwrap().into_inner();
     // Nobody heard of it yet.
-    let verdict = answer.verdict.unwrap();
-    assert_eq!(
-        (verdict.answer(), answer.is_done),
-        (v1::Answer::Unknown, false)
-    );
-    assert_eq!(verdict.reasons[0].kind, "no-such-node");
+    assert_eq!(answer.verdict, None);
+    expect!["UNKNOWN - the collector knows no node pve-01 in this cluster"]
+        .assert_eq(&answer.outcome.unwrap().to_string());
     house.log.line("quorate://all/operator/anna at ").await;
     let refused = house.stream(&operator).await.err().unwrap();
     assert_eq!(refused.code(), Code::PermissionDenied);

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
-use super::verdict::{Reason, Verdict, Weight};
+use super::outcome::RequestOutcome;
+use super::verdict::{Reason, Weight};
 use crate::finding::{Finding, Thing};
 use crate::incident::Causes;
 use crate::kind::ReasonKind;
@@ -53,25 +54,33 @@ pub fn accept(
     found: &[Finding],
     leases: &Leases,
     asked: &AcceptRequest,
-) -> Result<Acceptance, Verdict> {
+) -> Result<Acceptance, RequestOutcome> {
     let now_unix_ms = scene.now.unix_ms;
     let kind = kind(&asked.kind)?;
     let standing = standing(scene, found, kind);
     let named = |(subject, _): &(&Thing, _)| is_called(subject, &asked.subject);
     let Some((subject, findings)) = standing.iter().find(named) else {
-        return Err(refused(&not_there(kind, &asked.subject, standing.keys())));
+        let problem = format!(
+            "nothing to accept: {:?} has no {} now",
+            asked.subject,
+            kind.name()
+        );
+        return Err(RequestOutcome::refused(with_suggestions(
+            &problem,
+            standing.keys(),
+        )));
     };
     let longest_ms = now_unix_ms.saturating_add(MAX_ACCEPTED_S * 1_000);
     if asked.until_unix_ms <= now_unix_ms || asked.until_unix_ms > longest_ms {
-        return Err(refused(&format!(
+        return Err(RequestOutcome::refused(format!(
             "cannot accept until {}: --until must be in the future, at most {} days away",
             clock(asked.until_unix_ms),
             MAX_ACCEPTED_S / 86_400
         )));
     }
     if leases.accepted().is_full_for(kind, subject, now_unix_ms) {
-        return Err(refused(&format!(
-            "{MAX_ACCEPTED} conditions are accepted already; take one back first"
+        return Err(RequestOutcome::refused(format!(
+            "{MAX_ACCEPTED} conditions are accepted already; revoke one first"
         )));
     }
     Ok(Acceptance {
@@ -84,24 +93,28 @@ pub fn accept(
     })
 }
 
-/// The one that is meant, or that there is none.
-pub fn take_back<'a>(
+/// Finds the acceptance to revoke.
+pub fn revoke_acceptance<'a>(
     leases: &'a Leases,
     kind_named: &str,
     subject: &str,
     now_unix_ms: i64,
-) -> Result<&'a Acceptance, Verdict> {
+) -> Result<&'a Acceptance, RequestOutcome> {
     let kind = kind(kind_named)?;
     let mut accepted = leases.accepted().at(now_unix_ms);
     let is_meant = |one: &&Acceptance| one.kind == kind && is_called(&one.subject, subject);
     accepted.find(is_meant).ok_or_else(|| {
         let all = leases.accepted().at(now_unix_ms);
         let of_kind = all.filter(|one| one.kind == kind).map(|one| &one.subject);
-        refused(&not_there(kind, subject, of_kind))
+        let problem = format!(
+            "nothing to revoke: {} of {subject:?} is not accepted",
+            kind.name()
+        );
+        RequestOutcome::refused(with_suggestions(&problem, of_kind))
     })
 }
 
-fn kind(named: &str) -> Result<ReasonKind, Verdict> {
+fn kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
     let of_rules = rule::ALL.iter().copied().filter_map(acceptable_as);
     let kinds: BTreeSet<ReasonKind> = of_rules.chain(CONDITIONS).collect();
     kinds
@@ -110,7 +123,7 @@ fn kind(named: &str) -> Result<ReasonKind, Verdict> {
         .find(|kind| kind.name() == named)
         .ok_or_else(|| {
             let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
-            refused(&format!(
+            RequestOutcome::refused(format!(
                 "{named:?} cannot be accepted; choose from {}",
                 names.join(", ")
             ))
@@ -131,25 +144,12 @@ fn is_called(subject: &Thing, name: &str) -> bool {
     is_number || subject.to_string() == name
 }
 
-fn not_there<'a>(kind: ReasonKind, named: &str, there: impl Iterator<Item = &'a Thing>) -> String {
-    let there: Vec<String> = there.map(ToString::to_string).collect();
-    let instead = match there.as_slice() {
-        [] => String::new(),
-        some => format!(". Did you mean {}?", some.join(", ")),
-    };
-    format!(
-        "nothing to accept: {named:?} has no {} now{instead}",
-        kind.name()
-    )
-}
-
-fn refused(sentence: &str) -> Verdict {
-    let reason = Reason::blocker(
-        ReasonKind::NotAcceptable,
-        Thing::Cluster,
-        sentence.to_owned(),
-    );
-    Verdict::refused(sentence, vec![reason])
+fn with_suggestions<'a>(problem: &str, subjects: impl Iterator<Item = &'a Thing>) -> String {
+    let subjects: Vec<String> = subjects.map(ToString::to_string).collect();
+    match subjects.as_slice() {
+        [] => problem.to_owned(),
+        some => format!("{problem}. Did you mean {}?", some.join(", ")),
+    }
 }
 
 /// The subjects that have this kind of problem now, each with the findings that accepting it would cover.

@@ -95,7 +95,7 @@ impl<'a> Case<'a> {
         let held = node.node.held(family)?;
         Some(ReasonEvidence {
             node: node.name().clone(),
-            family: family.key(),
+            family,
             words: words.into(),
             age_ms: held.age_ms(self.scene.now),
         })

@@ -1,129 +1,108 @@
-//! May a lease be given back? Not before its nodes are back and healthy.
+//! Decides requests about an existing lease: end it, break it, add a note.
 
-use super::verdict::{Reason, Verdict};
+use super::outcome::RequestOutcome;
+use super::verdict::Reason;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
-use crate::lease::{Lease, LeaseState, Leases, MAX_SAID};
+use crate::lease::{Lease, LeaseState, Leases, MAX_NOTES};
 use crate::recovery::{Reboot, has_rebooted, missing};
 use crate::scene::Scene;
 use crate::text::Text;
 use crate::whatif::Part;
 use facts::name::NodeName;
 
-/// The request to give a lease back.
+/// A request to end a lease.
 #[derive(Debug, Clone, Copy)]
 pub struct LeaseEnding<'a> {
     pub by: &'a str,
     pub reboot: Reboot,
-    /// For how long nothing has kept it from its end.
+    /// How long everything has been healthy again.
     pub well_for_ms: Option<u64>,
 }
 
-/// GO, and then the lease of this node or switch is over; or what is still missing.
-pub fn end(scene: &Scene<'_>, leases: &Leases, part: &Part, ending: LeaseEnding<'_>) -> Verdict {
+/// Ending a lease is refused until its nodes are back and healthy. Without a lease there is nothing to do.
+pub fn end(
+    scene: &Scene<'_>,
+    leases: &Leases,
+    part: &Part,
+    ending: LeaseEnding<'_>,
+) -> RequestOutcome {
     let lease = match held_lease(scene, leases, part) {
         Ok(Some(lease)) => lease,
-        Ok(None) => {
-            let sentence = format!("{} is not in maintenance", called(part));
-            return Verdict::done(&sentence);
-        }
+        Ok(None) => return RequestOutcome::done(not_in_maintenance(part)),
         Err(refused) => return refused,
     };
     let mut reasons = against(scene, lease, ending.reboot, ending.well_for_ms);
     reasons.splice(0..0, not_its_owner(lease, ending.by));
     let names = lease.names();
-    match reasons.first() {
-        None => Verdict::done(&format!("the maintenance of {names} is over")),
-        Some(first) => {
-            let more = super::verdict::more_reasons(reasons.len() - 1);
-            let sentence = format!(
-                "cannot end the maintenance of {names} yet: {}{more}",
-                first.text
-            );
-            Verdict::refused(&sentence, reasons)
-        }
+    if reasons.is_empty() {
+        return RequestOutcome::done(format!("the maintenance of {names} is over"));
     }
+    RequestOutcome::refused(format!("cannot end the maintenance of {names} yet")).because(reasons)
 }
 
-/// GO, and then nobody holds the lease of this node or switch any more.
-pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> Verdict {
+/// Breaking a lease ends it whatever state its nodes are in.
+pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Part) -> RequestOutcome {
     match held_lease(scene, leases, part) {
-        Ok(Some(lease)) => {
-            let sentence = format!(
-                "the maintenance of {} was ended by force; run `quorate check` before any reboot",
-                lease.names()
-            );
-            Verdict::done(&sentence)
-        }
-        Ok(None) => {
-            let sentence = format!("{} is not in maintenance", called(part));
-            Verdict::done(&sentence)
-        }
+        Ok(Some(lease)) => RequestOutcome::done(format!(
+            "the maintenance of {} was ended by force; run `quorate check` before any reboot",
+            lease.names()
+        )),
+        Ok(None) => RequestOutcome::done(not_in_maintenance(part)),
         Err(refused) => refused,
     }
 }
 
-/// GO, and then what its owner says stands with the lease of this node.
-pub fn judge_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -> Verdict {
-    match held_lease(scene, leases, &Part::Node(node.clone())) {
-        Ok(Some(lease)) if lease.times_said >= MAX_SAID => {
-            let sentence = format!("a maintenance can have {MAX_SAID} notes at most");
-            Verdict::refused(&sentence, Vec::new())
+/// Only the owner of a lease can add a note to it.
+pub fn add_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -> RequestOutcome {
+    let part = Part::Node(node.clone());
+    match held_lease(scene, leases, &part) {
+        Ok(Some(lease)) if lease.notes >= MAX_NOTES => {
+            RequestOutcome::refused(format!("a maintenance can have {MAX_NOTES} notes at most"))
         }
         Ok(Some(lease)) => match not_its_owner(lease, by) {
-            None => Verdict::done(&format!("note added to maintenance {}", lease.number)),
-            Some(reason) => Verdict::refused(&reason.text.to_string(), vec![reason]),
+            None => RequestOutcome::done(format!("note added to maintenance {}", lease.number)),
+            Some(reason) => {
+                let summary = format!("cannot add a note to maintenance {}", lease.number);
+                RequestOutcome::refused(summary).because(vec![reason])
+            }
         },
-        Ok(None) => {
-            let sentence = format!("{node} is not in maintenance");
-            Verdict::refused(&sentence, Vec::new())
-        }
+        Ok(None) => RequestOutcome::refused(not_in_maintenance(&part)),
         Err(refused) => refused,
     }
 }
 
-/// `pve-02`, `switch sw-b`
-fn called(part: &Part) -> String {
+fn not_in_maintenance(part: &Part) -> String {
     match part {
-        Part::Node(node) => node.to_string(),
-        part => part.to_string(),
+        Part::Node(node) => format!("{node} is not in maintenance"),
+        part => format!("{part} is not in maintenance"),
     }
 }
 
-/// The lease that this node or switch is of, if any is held.
+/// Returns the current lease if it covers `part`. A lease of something else is a refusal.
 fn held_lease<'a>(
     scene: &Scene<'_>,
     leases: &'a Leases,
     part: &Part,
-) -> Result<Option<&'a Lease>, Verdict> {
+) -> Result<Option<&'a Lease>, RequestOutcome> {
     if let Part::Node(node) = part
         && !scene.cluster.nodes.contains_key(node)
         && leases.lease_of(node).is_none()
     {
-        let sentence = format!("the collector knows no node {node} in this cluster");
-        return Err(Verdict::unknown(
-            ReasonKind::NoSuchNode,
-            sentence,
-            String::new(),
-        ));
+        let summary = format!("the collector knows no node {node} in this cluster");
+        return Err(RequestOutcome::unknown(summary));
     }
     match leases.current() {
         Some(lease) if !lease.is_of(part) => {
-            let headline = format!(
-                "{} is not in maintenance, only {}",
-                called(part),
-                lease.names()
-            );
-            let text = lease.describe(headline, "");
-            let sentence = text.to_string();
+            let text = lease.describe(format!("the open maintenance is for {}", lease.names()), "");
             let reason = Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), text);
-            Err(Verdict::refused(&sentence, vec![reason]))
+            Err(RequestOutcome::refused(not_in_maintenance(part)).because(vec![reason]))
         }
         held => Ok(held),
     }
 }
 
-/// As long as its owner may still be at it, nobody else ends it: he would not know.
+/// Nobody else can end a lease, because its owner could still be working.
 fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
     let owner = &lease.grant.owner;
     if owner == by {

@@ -142,7 +142,7 @@ fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
     let held = power.and_then(|node| node.held(Family::Power));
     let seen = held.map(|held| ReasonEvidence {
         node: name.clone(),
-        family: Family::Power.key(),
+        family: Family::Power,
         words: PowerState::ShuttingDown.to_string(),
         age_ms: held.age_ms(case.scene.now),
     });

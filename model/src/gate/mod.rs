@@ -20,6 +20,7 @@ mod leases;
 mod local;
 mod members;
 mod next_boot;
+mod outcome;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -33,15 +34,17 @@ use case::Case;
 use facts::name::NodeName;
 use verdict::GoProof;
 
+pub use crate::answer::Answer;
 pub use crate::kind::ReasonKind;
 pub use crate::request::{Action, Request};
 pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
-pub use accepting::{AcceptRequest, accept, take_back};
+pub use accepting::{AcceptRequest, accept, revoke_acceptance};
 pub use basis::{Basis, BasisPiece};
 pub use ceph::{CephQuestions, MOST_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
-pub use lease_end::{LeaseEnding, break_lease, end, judge_note};
+pub use lease_end::{LeaseEnding, add_note, break_lease, end};
 pub use local::check_local;
-pub use verdict::{Answer, Reason, ReasonEvidence, VALID_MS, Verdict, Weight};
+pub use outcome::{OutcomeStatus, RequestOutcome};
+pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict, Weight};
 
 /// Judges without any effect. `found` is what the rules find: some of them compare with the past, which whoever looks at a
 /// view of the cluster alone has not.

@@ -96,7 +96,7 @@ fn expect(verdict: &Verdict, answer: Answer, kind: ReasonKind) {
         .iter()
         .map(|reason| reason.kind.name())
         .collect();
-    assert_eq!(verdict.answer, answer, "{}: {kinds:?}", verdict.sentence);
+    assert_eq!(verdict.answer, answer, "{}: {kinds:?}", verdict.sentence());
     assert!(
         verdict.reasons.iter().any(|reason| reason.kind == kind),
         "{kinds:?}"
@@ -126,10 +126,10 @@ fn each_of_eight_healthy_ordinary_nodes_may_be_rebooted() {
         );
     }
     expect!["GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed"]
-        .assert_eq(&reboot(&world, "pve-03").sentence);
+        .assert_eq(&reboot(&world, "pve-03").sentence());
     for action in [Action::Shutdown, Action::Network] {
         let verdict = judged(&world, &["pve-03"], action);
-        assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence);
+        assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
     }
 }
 
@@ -144,7 +144,7 @@ fn a_set_of_nodes_is_judged_as_a_set() {
     );
     let short = of(&["pve-01", "pve-02", "pve-03", "pve-04"]);
     expect(&short, Answer::NoGo, ReasonKind::VotesShort);
-    expect!["NO-GO - do not shut down pve-01, pve-02, pve-03 and pve-04: quorum would be lost, with 4 of 8 votes left and 5 needed"].assert_eq(&short.sentence);
+    expect!["NO-GO - do not shut down pve-01, pve-02, pve-03 and pve-04: quorum would be lost, with 4 of 8 votes left and 5 needed"].assert_eq(&short.sentence());
     let all: Vec<String> = world
         .cluster
         .nodes
@@ -176,7 +176,7 @@ fn one_witness_of_the_votes_is_not_enough_and_two_that_differ_are_none() {
     }
     world.hearing("pve-01", Hearing::Silent);
     let verdict = reboot(&world, "pve-01");
-    assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence);
+    assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence());
     let mut world = ordinary(8);
     world.edit("pve-05", |report| {
         value(&mut report.corosync).total_votes = Some(7)
@@ -453,7 +453,7 @@ fn a_service_that_cannot_move_holds_a_shutdown_up_only_where_it_would_be_moved()
             }];
         });
         let verdict = reboot(&world, "pve-03");
-        assert_eq!(verdict.answer, answer, "{}", verdict.sentence);
+        assert_eq!(verdict.answer, answer, "{}", verdict.sentence());
         assert_eq!(reboot(&world, "pve-04").answer, Answer::Go);
     }
     let mut world = ordinary(8);
@@ -530,7 +530,7 @@ fn a_switch_or_a_corosync_network_that_nobody_needs_may_be_taken_down() {
     let verdict = without_these(&world, &[Part::Network(0)]);
     expect(&verdict, Answer::Go, ReasonKind::PathsGone);
     expect!["GO - safe to take down corosync network 0: 8 of 8 votes remain, 5 needed"]
-        .assert_eq(&verdict.sentence);
+        .assert_eq(&verdict.sentence());
     let both = without_these(&world, &[Part::Network(0), Part::Network(1)]);
     expect(&both, Answer::NoGo, ReasonKind::VotesShort);
     let nowhere = without_these(&world, &[Part::Switch("sw-z".to_owned())]);

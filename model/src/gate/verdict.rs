@@ -2,49 +2,20 @@
 
 use std::fmt;
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
 use super::{Request, ceph, ha, leases, members, next_boot, tasks, votes};
+use crate::answer::Answer;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::rule::RuleId;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::report::Family;
 
 /// So long it may be acted on.
 pub const VALID_MS: u32 = 30_000;
 
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-pub enum Answer {
-    #[serde(rename = "GO")]
-    Go,
-    #[serde(rename = "WARN")]
-    Warn,
-    #[serde(rename = "UNKNOWN")]
-    Unknown,
-    #[serde(rename = "NO-GO")]
-    NoGo,
-}
-
-impl fmt::Display for Answer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Go => "GO",
-            Self::Warn => "WARN",
-            Self::Unknown => "UNKNOWN",
-            Self::NoGo => "NO-GO",
-        })
-    }
-}
-
 /// The effect of a reason on the answer, the lightest first.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Weight {
     /// What every such action does on a healthy cluster.
     Note,
@@ -56,26 +27,22 @@ pub enum Weight {
 }
 
 /// A reading that a reason rests on.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReasonEvidence {
     pub node: NodeName,
-    /// Its key in `quorate-agent snapshot --json`.
-    pub family: &'static str,
+    pub family: Family,
     pub words: String,
     /// On the collector's own clock.
     pub age_ms: u64,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reason {
     pub kind: ReasonKind,
     pub weight: Weight,
     pub subject: Thing,
     /// The rule that found it, where one did; its page is `docs/rules/RULE.md`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>")]
     pub rule: Option<RuleId>,
-    #[serde(flatten)]
     pub text: Text,
     pub evidence: Vec<ReasonEvidence>,
     /// What to do, step by step. Empty if nothing needs to be done.
@@ -205,19 +172,47 @@ impl WarnProof {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// By which it can be judged again; empty where it is not kept.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub id: String,
+    /// The id for `quorate replay`. `None` if the verdict is not saved.
+    pub id: Option<String>,
     pub answer: Answer,
-    /// The answer in words, without its reason: `safe to reboot pve-03`.
+    pub request: Request,
+    /// The answer in words: `safe to reboot pve-03`.
     pub headline: String,
-    /// `GO - safe to reboot pve-03: …`
-    pub sentence: String,
+    /// The main reason: `7 of 8 votes remain, 5 needed`.
+    pub summary: String,
     /// The heaviest first.
     pub reasons: Vec<Reason>,
     pub valid_ms: u32,
+}
+
+/// The reason why a collector can neither judge nor decide a request now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unavailable {
+    kind: ReasonKind,
+    sentence: String,
+    remedy: String,
+}
+
+impl Unavailable {
+    /// `remedy` can be empty.
+    pub fn new(kind: ReasonKind, sentence: String, remedy: String) -> Self {
+        Self {
+            kind,
+            sentence,
+            remedy,
+        }
+    }
+}
+
+impl fmt::Display for Unavailable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.remedy.as_str() {
+            "" => f.write_str(&self.sentence),
+            remedy => write!(f, "{}; {remedy}", self.sentence),
+        }
+    }
 }
 
 impl Verdict {
@@ -253,55 +248,31 @@ impl Verdict {
             (Some(Weight::Warning), Some(_)) => Answer::Warn,
             (Some(Weight::Note) | None, Some(_)) => Answer::Go,
         };
-        let text = summary(request, answer, votes, &reasons);
         Self {
-            id: String::new(),
+            id: None,
             answer,
-            sentence: format!("{answer} - {text}"),
-            headline: text.headline,
+            request: request.clone(),
+            headline: headline(request, answer),
+            summary: summary(answer, votes, &reasons),
             reasons,
             valid_ms: VALID_MS,
         }
     }
 
-    /// It is done, and nothing stood against it.
-    pub fn done(sentence: &str) -> Self {
+    /// The verdict of a collector that cannot judge.
+    pub fn unknown(request: &Request, why: Unavailable) -> Self {
+        let remedy = Some(why.remedy).filter(|remedy| !remedy.is_empty());
+        let reason =
+            Reason::missing(why.kind, Thing::Cluster, why.sentence).remedy_in_steps(remedy);
         Self {
-            id: String::new(),
-            answer: Answer::Go,
-            headline: sentence.to_owned(),
-            sentence: format!("GO - {sentence}"),
-            reasons: Vec::new(),
             valid_ms: 0,
+            ..Self::weighed(request, None, vec![reason])
         }
     }
 
-    /// It was not done, and this stands against it.
-    pub(super) fn refused(sentence: &str, reasons: Vec<Reason>) -> Self {
-        Self {
-            id: String::new(),
-            answer: Answer::NoGo,
-            headline: sentence.to_owned(),
-            sentence: format!("NO-GO - {sentence}"),
-            reasons,
-            valid_ms: 0,
-        }
-    }
-
-    /// Who may not judge, or cannot, says UNKNOWN and why.
-    pub fn unknown(kind: ReasonKind, sentence: String, remedy: String) -> Self {
-        let and_then = if remedy.is_empty() { "" } else { "; " };
-        let summary = format!("UNKNOWN - {sentence}{and_then}{remedy}");
-        let remedy = Some(remedy).filter(|remedy| !remedy.is_empty());
-        let reason = Reason::missing(kind, Thing::Cluster, sentence).remedy_in_steps(remedy);
-        Self {
-            id: String::new(),
-            answer: Answer::Unknown,
-            headline: reason.text.headline.clone(),
-            sentence: summary,
-            reasons: vec![reason],
-            valid_ms: 0,
-        }
+    /// `GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed`
+    pub fn sentence(&self) -> String {
+        format!("{} - {}: {}", self.answer, self.headline, self.summary)
     }
 
     /// What else is to be told, and changes nothing.
@@ -317,36 +288,32 @@ impl Verdict {
     }
 }
 
-/// The end of a sentence that names only the first reason.
-pub(super) fn more_reasons(count: usize) -> String {
-    match count {
-        0 => String::new(),
-        1 => " (and 1 more reason)".to_owned(),
-        _ => format!(" (and {count} more reasons)"),
+fn headline(request: &Request, answer: Answer) -> String {
+    let command = request.command();
+    match answer {
+        Answer::Go => format!("safe to {command}"),
+        Answer::Warn => format!("risky to {command}"),
+        Answer::NoGo => format!("do not {command}"),
+        Answer::Unknown => format!("cannot tell if it is safe to {command}"),
     }
 }
 
-fn summary(
-    request: &Request,
-    answer: Answer,
-    votes: Option<&votes::EnoughVotes>,
-    reasons: &[Reason],
-) -> Text {
-    let command = request.command();
-    let first = |weight| {
-        let mut of_weight = reasons.iter().filter(|reason| reason.weight == weight);
-        let first = of_weight.next().map(|reason| reason.text.to_string());
-        let more = more_reasons(of_weight.count());
-        first.map(|first| first + &more).unwrap_or_default()
+/// The remaining votes for a GO, else the first of the reasons that decide the answer.
+fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason]) -> String {
+    let weight = match answer {
+        Answer::Go => return votes.map_or_else(String::new, ToString::to_string),
+        Answer::Warn => Weight::Warning,
+        Answer::NoGo => Weight::Blocker,
+        Answer::Unknown => Weight::Missing,
     };
-    let votes = || votes.map_or_else(String::new, ToString::to_string);
-    match answer {
-        Answer::Go => Text::new(format!("safe to {command}"), votes()),
-        Answer::Warn => Text::new(format!("risky to {command}"), first(Weight::Warning)),
-        Answer::NoGo => Text::new(format!("do not {command}"), first(Weight::Blocker)),
-        Answer::Unknown => Text::new(
-            format!("cannot tell if it is safe to {command}"),
-            first(Weight::Missing),
-        ),
+    let mut deciding = reasons.iter().filter(|reason| reason.weight == weight);
+    let Some(first) = deciding.next() else {
+        return String::new();
+    };
+    let first = &first.text;
+    match deciding.count() {
+        0 => first.to_string(),
+        1 => format!("{first} (and 1 more reason)"),
+        more => format!("{first} (and {more} more reasons)"),
     }
 }

@@ -142,7 +142,7 @@ impl Acceptances {
         self.0.insert(key, acceptance.clone());
     }
 
-    pub(super) fn take_back(&mut self, kind: ReasonKind, subject: &Thing) {
+    pub(super) fn revoke(&mut self, kind: ReasonKind, subject: &Thing) {
         self.0.remove(&(kind, subject.clone()));
     }
 }
@@ -206,7 +206,7 @@ mod tests {
         };
         accepted.take(&next, 3_000);
         assert_eq!(accepted.0.len(), 1);
-        accepted.take_back(kind, &subject);
+        accepted.revoke(kind, &subject);
         assert_eq!(accepted, Acceptances::default());
     }
 }

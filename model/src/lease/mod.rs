@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::answer::Answer;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::request::{Action, Request};
@@ -36,14 +36,12 @@ const MAX_OVER: usize = 50;
 pub const PLANNED_S: u32 = 3_600;
 /// A week: longer than that nobody is away by plan.
 pub const MAX_PLANNED_S: u32 = 604_800;
-/// Each is a row of the ledger.
-pub const MAX_SAID: u32 = 8;
+/// The limit of notes on one lease. Each is a row of the ledger.
+pub const MAX_NOTES: u32 = 8;
 /// Letters of a reason.
 pub const MAX_REASON: usize = 500;
 
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeaseState {
     /// The nodes may be taken away.
@@ -81,6 +79,13 @@ impl LeaseState {
     }
 }
 
+/// The part of a verdict that is stored with a lease that overrode it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OverriddenVerdict {
+    pub answer: Answer,
+    pub sentence: String,
+}
+
 /// The request for a lease, and the state of its nodes then.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
@@ -93,9 +98,9 @@ pub struct Grant {
     pub owner: String,
     pub reason: String,
     pub planned_s: u32,
-    /// Against NO-GO or UNKNOWN: what stood against it.
+    /// The NO-GO or UNKNOWN that the owner overrode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub overrode: Option<String>,
+    pub overrode: Option<OverriddenVerdict>,
     /// What forbade it for what other nodes did, and was known when it was taken: it is no news.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub stood_against: BTreeSet<(ReasonKind, Thing)>,
@@ -138,14 +143,14 @@ pub enum LeaseStep {
         by: String,
         reason: String,
     },
-    /// What its owner wants to be known of it, such as that nobody waits for its nodes any more.
-    Said {
-        words: String,
+    /// A note from the owner, for example that the script behind the lease was interrupted.
+    NoteAdded {
+        text: String,
     },
     /// Of no lease: the number is 0.
     Accepted(Box<Acceptance>),
     /// Of no lease: the number is 0. `by` is nobody where what was accepted is over.
-    TakenBack {
+    AcceptanceRevoked {
         kind: ReasonKind,
         subject: Thing,
         by: Option<String>,
@@ -185,9 +190,9 @@ impl LeaseStep {
             Self::Overdue => "overdue",
             Self::Ended { .. } => "ended",
             Self::Broken { .. } => "broken",
-            Self::Said { .. } => "said",
+            Self::NoteAdded { .. } => "note added",
             Self::Accepted(_) => "accepted",
-            Self::TakenBack { .. } => "taken back",
+            Self::AcceptanceRevoked { .. } => "acceptance revoked",
         }
     }
 }
@@ -215,9 +220,9 @@ pub struct Lease {
     /// Empty if it was never withdrawn.
     pub withdrawn_because: String,
     pub broken_by: Option<Attribution>,
-    /// How often its owner said something.
+    /// The number of notes that its owner added.
     #[serde(default)]
-    pub times_said: u32,
+    pub notes: u32,
 }
 
 impl Lease {
@@ -294,9 +299,9 @@ impl Lease {
     fn take(&mut self, step: &LeaseStep, at_unix_ms: i64) {
         match step {
             LeaseStep::Overdue => self.is_overdue = true,
-            LeaseStep::Said { words } => {
-                self.words = format!("{words}, {}", clock(at_unix_ms));
-                self.times_said = self.times_said.saturating_add(1);
+            LeaseStep::NoteAdded { text } => {
+                self.words = format!("{text}, {}", clock(at_unix_ms));
+                self.notes = self.notes.saturating_add(1);
             }
             _ => {}
         }
@@ -379,9 +384,7 @@ impl Lease {
 
     /// `reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC`
     fn plan(&self) -> String {
-        // The first word of a verdict is its answer.
-        let overrode = self.grant.overrode.as_deref();
-        let answer = overrode.and_then(|verdict| verdict.split(' ').next());
+        let answer = self.grant.overrode.as_ref().map(|verdict| verdict.answer);
         let despite = answer.map_or_else(String::new, |answer| format!(" despite {answer}"));
         let work = match self.grant.action {
             _ if self.grant.switch.is_some() => "",
@@ -471,14 +474,16 @@ impl Leases {
                     words: String::new(),
                     withdrawn_because: String::new(),
                     broken_by: None,
-                    times_said: 0,
+                    notes: 0,
                 });
             }
             return;
         }
         match &transition.step {
             LeaseStep::Accepted(acceptance) => self.accepted.take(acceptance, at),
-            LeaseStep::TakenBack { kind, subject, .. } => self.accepted.take_back(*kind, subject),
+            LeaseStep::AcceptanceRevoked { kind, subject, .. } => {
+                self.accepted.revoke(*kind, subject)
+            }
             _ => self.go_on(transition),
         }
     }

@@ -71,3 +71,10 @@ pub(crate) fn step(world: &mut World, step: LeaseStep) {
     };
     leases.fold(&transition);
 }
+
+pub(crate) fn no_go(sentence: &str) -> Option<super::OverriddenVerdict> {
+    Some(super::OverriddenVerdict {
+        answer: crate::answer::Answer::NoGo,
+        sentence: sentence.to_owned(),
+    })
+}

@@ -17,8 +17,8 @@ fn steps() -> Vec<LeaseStep> {
         LeaseStep::Back,
         LeaseStep::Settled,
         LeaseStep::Overdue,
-        LeaseStep::Said {
-            words: private("note"),
+        LeaseStep::NoteAdded {
+            text: private("note"),
         },
         LeaseStep::Ended {
             by: Some(private("ender")),
@@ -49,7 +49,7 @@ fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
     };
     grant.owner = format!("quorate://all/operator/{PRIVATE}-owner");
     grant.reason = format!("{PRIVATE}-reason");
-    grant.overrode = is_forced.then(|| "NO-GO".to_owned());
+    grant.overrode = super::testing::no_go("NO-GO").filter(|_| is_forced);
     let mut leases = Leases::default();
     leases.fold(&first);
     for step in steps {

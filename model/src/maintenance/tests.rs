@@ -98,7 +98,7 @@ fn what_was_known_when_it_was_taken_withdraws_nothing_and_what_is_news_does() {
     let LeaseStep::Granted(grant) = &mut step.step else {
         panic!("it is a grant");
     };
-    grant.overrode = Some("NO-GO - do not reboot pve-02".to_owned());
+    grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02");
     grant.stood_against = BTreeSet::from([(ReasonKind::NodeDown, Thing::Node(name("pve-04")))]);
     world.leases.as_mut().unwrap().fold(&step);
     for _ in 0..3 {

@@ -99,7 +99,7 @@ impl LeaseWatch {
                 over.push(LeaseTransition {
                     number: 0,
                     at_unix_ms,
-                    step: LeaseStep::TakenBack { kind, subject, by },
+                    step: LeaseStep::AcceptanceRevoked { kind, subject, by },
                 });
             }
         }

@@ -5,9 +5,6 @@ mod switch;
 
 use std::collections::BTreeSet;
 
-use schemars::JsonSchema;
-use serde::Serialize;
-
 use crate::cluster::FreshNode;
 use crate::lease::{HealthBefore, Lease, LeaseState, Sign};
 use crate::request::Action;
@@ -23,7 +20,7 @@ use facts::report::Facts as _;
 use facts::tasks::TaskKind;
 
 /// A thing that still keeps a lease from its end.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingSign {
     pub node: NodeName,
     /// Finished.

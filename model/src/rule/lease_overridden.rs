@@ -28,7 +28,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             "maintenance of {} was forced against the verdict",
             lease.names()
         ),
-        verdict,
+        &verdict.sentence,
     );
     let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(&lease.grant.nodes)
         .is_loss_of([])
@@ -58,7 +58,7 @@ mod tests {
         let LeaseStep::Granted(grant) = &mut taken.step else {
             panic!("it is a grant");
         };
-        grant.overrode = Some("NO-GO - do not reboot pve-02: 1 of 3 votes".to_owned());
+        grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02: 1 of 3 votes");
         let mut leases = Leases::default();
         leases.fold(&taken);
         world.leases = Some(leases);

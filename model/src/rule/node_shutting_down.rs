@@ -125,14 +125,14 @@ fn sentence(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
     let has_lease = lease_of(scene, node).is_some_and(|lease| lease.covers(name, kind));
     // Where which leases are held cannot be read, nobody is said to have none.
-    let is_unleased = scene.leases.is_some() && !has_lease && is_announced(power(node));
+    let is_unplanned = scene.leases.is_some() && !has_lease && is_announced(power(node));
     let kind = match kind {
         ShutdownKind::Unknown => String::new(),
         kind => format!("{kind}, "),
     };
     let announced = format!("({kind}announced at {})", clock(since_ms));
     if node.is_speaking(scene.now) {
-        let going = if is_unleased {
+        let going = if is_unplanned {
             format!("{name} is going down outside maintenance {announced}")
         } else {
             format!("{name} is shutting down")
@@ -146,7 +146,7 @@ fn sentence(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     if silent_ms >= RETURNS_WITHIN_MS {
         return None;
     }
-    let went = if is_unleased {
+    let went = if is_unplanned {
         format!("{name} went down outside maintenance {announced}")
     } else {
         format!("{name} was shutting down at its last report")
@@ -180,7 +180,7 @@ mod tests {
     use crate::fleet::Hearing;
     use crate::incident::{IncidentWatch, Incidents};
     use crate::lease::testing::take;
-    use crate::maintenance::UnleasedShutdown;
+    use crate::maintenance::UnplannedShutdown;
     use crate::rule;
     use facts::power::{AnnouncedShutdown, Power, PowerState, ShutdownKind, ShutdownMode};
 
@@ -238,17 +238,17 @@ mod tests {
     }
 
     /// What the list of maintenance shows, once all that was found is written down.
-    fn unleased(
+    fn unplanned(
         world: &World,
         watch: &mut IncidentWatch,
         incidents: &mut Incidents,
-    ) -> Vec<UnleasedShutdown> {
+    ) -> Vec<UnplannedShutdown> {
         let found = rule::findings(&world.scene());
         for step in watch.update(incidents, &found, &world.scene()) {
             incidents.fold(&step);
         }
         let leases = world.leases.as_ref().unwrap();
-        UnleasedShutdown::all(incidents, leases, &world.cluster, world.now)
+        UnplannedShutdown::all(incidents, leases, &world.cluster, world.now)
     }
 
     #[test]
@@ -256,9 +256,9 @@ mod tests {
         let (mut world, mut incidents) = (World::with_nodes(3), Incidents::default());
         let mut watch = IncidentWatch::waiting(0);
         power(&mut world, PowerState::Running);
-        assert_eq!(unleased(&world, &mut watch, &mut incidents), []);
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), []);
         announce(&mut world, ShutdownMode::PowerOff);
-        let listed = unleased(&world, &mut watch, &mut incidents);
+        let listed = unplanned(&world, &mut watch, &mut incidents);
         assert_eq!(listed.len(), 1);
         assert_eq!(listed[0].kind, ShutdownKind::Shutdown);
         expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
@@ -266,7 +266,7 @@ mod tests {
 
         world.leave(2).hearing("pve-02", Hearing::Silent);
         world.advance_s(7_200);
-        assert_eq!(unleased(&world, &mut watch, &mut incidents), listed);
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), listed);
 
         // Nothing is left of what was seen, but what the ledger has.
         world.cluster = Cluster::default();
@@ -275,12 +275,12 @@ mod tests {
         world.cluster.recall(incidents.recalls());
         world.advance_s(1);
         let mut watch = IncidentWatch::default();
-        assert_eq!(unleased(&world, &mut watch, &mut incidents), listed);
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), listed);
 
         world.hearing("pve-02", Hearing::Connected).reboot("pve-02");
         power(&mut world, PowerState::Running);
         world.all_are_members();
-        assert_eq!(unleased(&world, &mut watch, &mut incidents), []);
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), []);
         let going = &world.cluster.nodes[&name("pve-02")].past.going_down;
         assert!(going.is_none());
         let mut recalls = incidents.recalls();

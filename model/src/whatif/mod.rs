@@ -26,10 +26,11 @@ use serde::Serialize;
 
 use crate::cluster::{Cluster, Now};
 use crate::topology::{PathState, ServicePlace, SharedService, Site, Topology, place};
+use crate::unknown_name::UnknownName;
 use facts::name::{LinkNumber, NodeName};
 
 pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
-pub use part::{Failure, FailureMode, Hypothesis, NoSuchPart, Part};
+pub use part::{Failure, FailureMode, Hypothesis, Part};
 pub use present::NotKnown;
 
 pub use rank::Risk;
@@ -101,7 +102,7 @@ impl WhatIf {
     }
 
     /// The outcome of a hypothesis; one about a thing that is not there is refused by its name.
-    pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, NoSuchPart> {
+    pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
         let failed = self.failed(hypothesis)?;
         let played = self.played(&failed);
         Ok(self.outcome(&played))
@@ -112,7 +113,7 @@ impl WhatIf {
         &mut self,
         node: &NodeName,
         hypothesis: &Hypothesis,
-    ) -> Result<Vec<(IpAddr, PathState)>, NoSuchPart> {
+    ) -> Result<Vec<(IpAddr, PathState)>, UnknownName> {
         let failed = self.failed(hypothesis)?;
         let mut addresses = Vec::new();
         for stack in self.topology.others.get(node).into_iter().flatten() {
@@ -144,7 +145,7 @@ impl WhatIf {
     pub(crate) fn failed(
         &self,
         hypothesis: &Hypothesis,
-    ) -> Result<Vec<(ItemId, FailureMode)>, NoSuchPart> {
+    ) -> Result<Vec<(ItemId, FailureMode)>, UnknownName> {
         let mut failed = Vec::new();
         for failure in &hypothesis.failures {
             let found = self.graph.find(&failure.part);
@@ -156,15 +157,16 @@ impl WhatIf {
         Ok(failed)
     }
 
-    fn no_such(&self, asked: &Part) -> NoSuchPart {
+    fn no_such(&self, asked: &Part) -> UnknownName {
         let kind = std::mem::discriminant(asked);
         let of_kind = |item: &&graph::GraphItem| std::mem::discriminant(&item.part) == kind;
         let named = |item: &graph::GraphItem| match &item.part {
-            Part::Switch(_) => format!("switch {}", item.label),
-            part => part.to_string(),
+            Part::Switch(_) => item.label.clone(),
+            part => part.kind_and_name().1,
         };
-        let known: Vec<String> = self.graph.items.iter().filter(of_kind).map(named).collect();
-        part::no_such(asked, &known)
+        let known = self.graph.items.iter().filter(of_kind).map(named);
+        let (kind, name) = asked.kind_and_name();
+        UnknownName::new(kind, &name, known)
     }
 
     fn name(&self, place: usize) -> Option<&NodeName> {

@@ -76,93 +76,27 @@ impl Hypothesis {
     }
 }
 
-/// A hypothesis about a thing that is not there.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("there is no {asked}{}", nearest_words(nearest))]
-pub struct NoSuchPart {
-    pub asked: String,
-    /// Things of that kind, the most alike first.
-    pub nearest: Vec<String>,
-}
-
-fn nearest_words(nearest: &[String]) -> String {
-    match nearest {
-        [] => String::new(),
-        [one] => format!("; the nearest is {one}"),
-        several => format!("; the nearest are {}", several.join(", ")),
+impl Part {
+    /// Returns the kind and the name: `("node", "pve-03")`. The name is empty for a part that exists only once.
+    pub(super) fn kind_and_name(&self) -> (&'static str, String) {
+        match self {
+            Self::Node(node) => ("node", node.to_string()),
+            Self::Iface(node, iface) => ("interface", format!("{node}/{iface}")),
+            Self::Switch(id) => ("switch", id.clone()),
+            Self::System(id) => ("LACP system", id.clone()),
+            Self::UnknownSwitches => ("unknown switch", String::new()),
+            Self::Vlan(id) => ("VLAN", id.to_string()),
+            Self::Network(link) => ("corosync network", link.to_string()),
+            Self::Qdevice => ("qdevice", String::new()),
+        }
     }
 }
 
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node) => write!(f, "node {node}"),
-            Self::Iface(node, iface) => write!(f, "interface {node}/{iface}"),
-            Self::Switch(id) => write!(f, "switch {id}"),
-            Self::System(id) => write!(f, "LACP system {id}"),
-            Self::UnknownSwitches => f.write_str("unknown switch"),
-            Self::Vlan(id) => write!(f, "VLAN {id}"),
-            Self::Network(link) => write!(f, "corosync network {link}"),
-            Self::Qdevice => f.write_str("qdevice"),
+        match self.kind_and_name() {
+            (kind, name) if name.is_empty() => f.write_str(kind),
+            (kind, name) => write!(f, "{kind} {name}"),
         }
-    }
-}
-
-/// How many names are proposed.
-const NEAREST: usize = 3;
-
-/// The things of that kind whose names are most alike.
-pub(super) fn no_such(asked: &Part, known: &[String]) -> NoSuchPart {
-    let asked = asked.to_string();
-    let mut nearest: Vec<(usize, &String)> = known
-        .iter()
-        .map(|name| (distance(&asked, name), name))
-        .collect();
-    nearest.sort();
-    NoSuchPart {
-        nearest: nearest
-            .into_iter()
-            .take(NEAREST)
-            .map(|(_, name)| name.clone())
-            .collect(),
-        asked,
-    }
-}
-
-/// Letters to put in, take out or change, to make one text of the other.
-fn distance(one: &str, other: &str) -> usize {
-    let other: Vec<char> = other.chars().collect();
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (index, letter) in one.chars().enumerate() {
-        let mut before = index;
-        let mut left = index + 1;
-        if let Some(first) = row.first_mut() {
-            *first = left;
-        }
-        for (slot, wanted) in row.iter_mut().skip(1).zip(&other) {
-            let changed = before + usize::from(letter != *wanted);
-            before = *slot;
-            left = changed.min(before + 1).min(left + 1);
-            *slot = left;
-        }
-    }
-    row.last().copied().unwrap_or(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use expect_test::expect;
-
-    #[test]
-    fn the_nearest_names_come_first() {
-        assert_eq!(distance("eno1", "eno1"), 0);
-        assert_eq!(distance("eno1", "enp1"), 1);
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("kitten", "sitting"), 3);
-        let known = ["node pve-01", "node pve-11", "node lab"].map(str::to_owned);
-        let asked = Part::Node(NodeName::new("pve-1").unwrap());
-        expect!["there is no node pve-1; the nearest are node pve-01, node pve-11, node lab"]
-            .assert_eq(&no_such(&asked, &known).to_string());
     }
 }

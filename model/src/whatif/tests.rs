@@ -464,8 +464,8 @@ fn a_thing_that_is_not_there_is_refused_with_the_nearest_names() {
             .unwrap_err()
             .to_string()
     };
-    expect!["there is no switch sw-c; the nearest are switch sw-a, switch sw-b"]
+    expect!["cannot find switch sw-c; did you mean sw-a or sw-b?"]
         .assert_eq(&refused(switch("sw-c")));
     expect!["there is no interface pve-03/eno9; the nearest are interface pve-03/eno1, interface pve-03/eno2, interface pve-03/eno3"].assert_eq(&refused(port("pve-03", "eno9")));
-    expect!["there is no qdevice"].assert_eq(&refused(Part::Qdevice));
+    expect!["cannot find qdevice"].assert_eq(&refused(Part::Qdevice));
 }

@@ -4,6 +4,7 @@ use proto::v1::{Answer, Reason, Verdict, Weight};
 
 use super::NowPage;
 use crate::causes;
+use crate::form_target::FormTarget;
 use crate::parts::{self, Html, Symbol};
 
 /// Reasons in the list; more are counted.
@@ -69,11 +70,10 @@ impl TakeDownTarget {
         }
     }
 
-    /// `pve-01`, `switch:sw-a`: the value of `of` in forms and addresses.
-    pub fn word(&self) -> String {
+    pub fn form_target(&self) -> FormTarget {
         match self {
-            Self::Node(name) => name.clone(),
-            Self::Switch { id, .. } => format!("switch:{id}"),
+            Self::Node(name) => FormTarget::Node(name.clone()),
+            Self::Switch { id, .. } => FormTarget::Switch(id.clone()),
         }
     }
 }

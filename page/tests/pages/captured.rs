@@ -104,7 +104,7 @@ fn take_down(basis: &Basis, name: &str) -> TakeDown {
     };
     TakeDown {
         target: TakeDownTarget::Node(name.to_owned()),
-        answer: TakeDownAnswer::Verdict(proto::verdict::message(basis.judge()).unwrap()),
+        answer: TakeDownAnswer::Verdict(basis.judge().into()),
     }
 }
 

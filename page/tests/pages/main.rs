@@ -21,7 +21,7 @@ use page::frame::Frame;
 use page::incident::IncidentPage;
 use page::incidents::IncidentsPage;
 use page::links::Links;
-use page::maintenance::{MaintenancePage, Wanted};
+use page::maintenance::{BeginForm, MaintenancePage};
 use page::map::MapPage;
 use page::notice::{ErrorPage, LoginPage};
 use page::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
@@ -145,7 +145,7 @@ impl Gallery<'_> {
             context,
             leases: &sample.leases,
             targets: &targets,
-            wanted: &Wanted::default(),
+            wanted: &BeginForm::default(),
             answer: None,
         };
         self.add("/maintenance", &maintenance);

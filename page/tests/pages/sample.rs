@@ -119,12 +119,10 @@ fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way:
     matrix.links[link].ways[from * count + to] = way.into();
 }
 
-fn verdict(answer: v1::Answer, sentence: &str, reasons: Vec<v1::Reason>) -> TakeDownAnswer {
-    let (_, words) = sentence.split_once(" - ").unwrap();
+fn verdict(answer: v1::Answer, headline: &str, reasons: Vec<v1::Reason>) -> TakeDownAnswer {
     TakeDownAnswer::Verdict(v1::Verdict {
         answer: answer.into(),
-        headline: parts(words).0,
-        sentence: sentence.to_owned(),
+        headline: headline.to_owned(),
         reasons,
         valid_ms: 30_000,
         ..v1::Verdict::default()
@@ -252,27 +250,26 @@ fn take_downs(nodes: &[String], switches: &[&str]) -> Vec<TakeDown> {
     );
     let of_node = |name: &String| {
         if count > 2 {
-            let sentence = format!("GO - safe to reboot {name}: {remain}");
+            let headline = format!("safe to reboot {name}");
             let reasons = vec![reason(v1::Weight::Note, &remain, "")];
-            return verdict(v1::Answer::Go, &sentence, reasons);
+            return verdict(v1::Answer::Go, &headline, reasons);
         }
         let why =
             format!("{remain}: guests on the other node keep running, but cannot start or change");
-        let sentence = format!("NO-GO - do not reboot {name}: {why}");
+        let headline = format!("do not reboot {name}");
         let to_do = "A QDevice gives the cluster the vote that it lacks.";
         let reasons = vec![reason(v1::Weight::Blocker, &why, to_do)];
-        verdict(v1::Answer::NoGo, &sentence, reasons)
+        verdict(v1::Answer::NoGo, &headline, reasons)
     };
     let of_switch = |name: &str| {
         if switches.len() > 1 {
-            let sentence =
-                format!("GO - safe to take down switch {name}: corosync has another link");
-            return verdict(v1::Answer::Go, &sentence, vec![]);
+            let headline = format!("safe to take down switch {name}");
+            return verdict(v1::Answer::Go, &headline, vec![]);
         }
         let why = "corosync has no other way";
-        let sentence = format!("NO-GO - do not take down switch {name}: {why}");
+        let headline = format!("do not take down switch {name}");
         let reasons = vec![reason(v1::Weight::Blocker, why, "")];
-        verdict(v1::Answer::NoGo, &sentence, reasons)
+        verdict(v1::Answer::NoGo, &headline, reasons)
     };
     let nodes = nodes.iter().map(|name| TakeDown {
         target: TakeDownTarget::Node(name.clone()),
@@ -391,12 +388,12 @@ fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
 
 fn past_leases(nodes: &[String]) -> v1::ListLeasesResponse {
     let lease = |name: &String, back: i64, owner: &str, reason: &str| v1::Lease {
-        id: "7".to_owned(),
+        number: 7,
         nodes: vec![name.clone()],
         owner: owner.to_owned(),
         reason: reason.to_owned(),
         began_unix_ms: ago(back),
-        state: "ended".to_owned(),
+        state: v1::LeaseState::Ended.into(),
         planned_s: 1_800,
         sentence: format!("{owner} works on {name} ({reason})"),
         ..v1::Lease::default()
@@ -583,33 +580,29 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
             let why = "pve-05 would not come back: /etc/network/interfaces names eno9, which is not there";
             let fix = "Put the name of the card that is there into /etc/network/interfaces: eno3.";
             let reasons = vec![reason(v1::Weight::Blocker, why, fix), one_path, note];
-            verdict(
-                v1::Answer::NoGo,
-                &format!("NO-GO - do not reboot {name}: {why}"),
-                reasons,
-            )
+            verdict(v1::Answer::NoGo, &format!("do not reboot {name}"), reasons)
         }
         6 => {
             let why = "the agent on pve-07 is silent for 9 s";
-            let sentence = format!("UNKNOWN - cannot tell if {name} is safe to reboot: {why}");
+            let headline = format!("cannot tell if {name} is safe to reboot");
             verdict(
                 v1::Answer::Unknown,
-                &sentence,
+                &headline,
                 vec![reason(v1::Weight::Missing, why, "")],
             )
         }
         8 => {
             let why = "without sw-a all 8 nodes lose each other: corosync has no other way";
-            let sentence = format!("NO-GO - do not take down switch {name}: {why}");
+            let headline = format!("do not take down switch {name}");
             verdict(
                 v1::Answer::NoGo,
-                &sentence,
+                &headline,
                 vec![reason(v1::Weight::Blocker, why, "")],
             )
         }
         _ => {
-            let sentence = format!("WARN - risky to reboot {name}: switch sw-b is down");
-            verdict(v1::Answer::Warn, &sentence, vec![one_path, note])
+            let headline = format!("risky to reboot {name}");
+            verdict(v1::Answer::Warn, &headline, vec![one_path, note])
         }
     }
 }
@@ -710,23 +703,26 @@ fn troubled_three() -> Sample {
         let why = "storage is already down or cut off; this would be the second node";
         take_down.answer = verdict(
             v1::Answer::NoGo,
-            &format!("NO-GO - do not reboot {name}: {why}"),
+            &format!("do not reboot {name}"),
             vec![reason(v1::Weight::Blocker, why, "")],
         );
     }
     sample.leases.leases.insert(
         0,
         v1::Lease {
-            id: "9".to_owned(),
+            number: 9,
             nodes: vec!["storage".to_owned()],
             owner: "anna".to_owned(),
             reason: "more memory".to_owned(),
             began_unix_ms: ago(5_000),
-            state: "departed".to_owned(),
+            state: v1::LeaseState::Departed.into(),
             planned_s: 3_600,
             is_overdue: true,
             sentence: "anna works on storage (more memory)".to_owned(),
-            missing: vec!["storage is not in the membership".to_owned()],
+            waiting_for: vec![v1::PendingRecovery {
+                node: "storage".to_owned(),
+                sentence: "storage is not in the membership".to_owned(),
+            }],
             ..v1::Lease::default()
         },
     );

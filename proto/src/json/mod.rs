@@ -37,6 +37,19 @@ pub fn to_line(answer: &impl Serialize) -> String {
     line.unwrap_or_else(|error| format!("{{\"error\": \"{error}\"}}")) + "\n"
 }
 
+/// The JSON object that stands in place of an answer, in every command and in the HTTP API.
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct ErrorJson {
+    /// What failed and why, in one line.
+    error: String,
+}
+
+/// Serializes an [`ErrorJson`] as one line.
+pub fn error_line(error: &str) -> String {
+    let error = error.to_owned();
+    to_line(&ErrorJson { error })
+}
+
 /// A severity that this program does not know is no small one.
 pub fn severity(severity: Severity) -> &'static str {
     match severity {

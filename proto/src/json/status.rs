@@ -55,22 +55,11 @@ struct ClusterStatusJson<'a> {
     /// Decided, and not on the collector's disk yet.
     incident_steps_waiting: u64,
     /// To whom alerts go; `null` if the collector does not tell.
-    receivers: Option<Vec<ReceiverJson<'a>>>,
+    receivers: Option<&'a [v1::Receiver]>,
     /// Messages that never arrived, to whomever.
     given_up: Option<u64>,
     nodes: Vec<NodeStatusJson<'a>>,
     findings: &'a [String],
-}
-
-#[derive(Debug, Serialize, JsonSchema)]
-struct ReceiverJson<'a> {
-    name: &'a str,
-    kind: &'a str,
-    /// Messages that have not arrived yet.
-    owed: Option<u64>,
-    /// `null`: all is well.
-    failing_since: Option<jiff::Timestamp>,
-    why: Option<&'a str>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -200,21 +189,10 @@ fn cluster<'a>(
         link_matrix: status.link_matrix.as_ref().map(matrix),
         incidents: open.map(incident).collect(),
         incident_steps_waiting: status.incident_steps_waiting,
-        receivers: told.map(|told| told.receivers.iter().map(receiver).collect()),
+        receivers: told.map(|told| told.receivers.as_slice()),
         given_up: told.and_then(|told| told.given_up),
         nodes: status.nodes.iter().map(node).collect(),
         findings: &status.findings,
-    }
-}
-
-fn receiver(one: &v1::Receiver) -> ReceiverJson<'_> {
-    let since = Some(one.failing_since_unix_ms).filter(|since| *since != 0);
-    ReceiverJson {
-        name: &one.name,
-        kind: &one.kind,
-        owed: one.owed,
-        failing_since: since.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok()),
-        why: stated(&one.why),
     }
 }
 

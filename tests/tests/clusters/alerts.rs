@@ -216,7 +216,7 @@ fn is_all_told(collector: &Collector, rack: &Rack) -> bool {
     clusters.iter().all(|cluster| {
         let mut incidents = cluster["incidents"].as_array().unwrap().iter();
         let mut receivers = cluster["receivers"].as_array().unwrap().iter();
-        !incidents.any(is_told) && receivers.all(|receiver| receiver["owed"] == 0)
+        !incidents.any(is_told) && receivers.all(|receiver| receiver["pending"] == 0)
     })
 }
 

@@ -207,7 +207,9 @@ fn nothing_is_restarted_while_somebody_else_has_the_lease(stage: &Stage) {
     nobody_is_told_to_reboot(stage);
 
     let back = ["maintenance", "end", "pve-03", "--not-rebooted"];
-    assert_eq!(ask(stage, &back).status.code(), Some(0));
+    let ended = ask(stage, &back);
+    assert_eq!(ended.status.code(), Some(0));
+    assert!(text(&ended).starts_with("DONE - "), "{}", text(&ended));
 }
 
 fn cron_restarts_its_own_node_on_a_go(stage: &mut Stage) {

@@ -123,7 +123,7 @@ fn a_node_with_ceph_may_be_rebooted_when_ceph_says_so_and_not_before() {
         "{text}"
     );
     let refused = begin(&stage);
-    assert_eq!(refused["is_done"], false, "{refused:#}");
+    assert_eq!(refused["outcome"]["status"], "refused", "{refused:#}");
     assert_eq!(kinds(&refused["verdict"], "blocker"), ["ceph-not-ok"]);
     the_page_asks_ceph_only_for_who_opens_the_node(&stage);
 
@@ -138,5 +138,5 @@ fn a_node_with_ceph_may_be_rebooted_when_ceph_says_so_and_not_before() {
     })
     .unwrap();
     let granted = begin(&stage);
-    assert_eq!(granted["is_done"], true, "{granted:#}");
+    assert_eq!(granted["outcome"]["status"], "done", "{granted:#}");
 }

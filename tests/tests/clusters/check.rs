@@ -42,6 +42,10 @@ fn the_gate_says_unknown_no_go_and_why_at_the_terminal() {
         (Some(3), &"UNKNOWN".into())
     );
     assert_eq!(verdict["sentence"], first);
+    assert_eq!(
+        (&verdict["action"], &verdict["targets"][0]["node"]),
+        (&"reboot".into(), &"pve-03".into())
+    );
     // Two of three votes are enough: nothing forbids it, and not all is known.
     assert_eq!(kinds(&verdict, "blocker"), Vec::<String>::new());
     assert!(kinds(&verdict, "missing").contains(&"return-unknown".to_owned()));
@@ -80,9 +84,42 @@ fn the_gate_says_unknown_no_go_and_why_at_the_terminal() {
     assert_eq!(gone.status.code(), Some(3));
     assert!(text(&gone).starts_with("UNKNOWN - "), "{}", text(&gone));
     let gone = check(&stage, &["pve-03", "--json"]);
-    let verdict: Value = serde_json::from_slice(&gone.stdout).unwrap();
-    assert_eq!(
-        (gone.status.code(), &verdict["answer"]),
-        (Some(3), &"UNKNOWN".into())
-    );
+    let answer: Value = serde_json::from_slice(&gone.stdout).unwrap();
+    assert_eq!(gone.status.code(), Some(3));
+    assert!(answer["error"].is_string(), "{answer}");
+}
+
+#[test]
+fn mistyped_names_get_one_line_and_exit_3() {
+    let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let (node, switch) = ("pve-3; did you mean pve-03?", "sw1; did you mean sw-1?");
+    for (line, expected) in [
+        ("check pve-3", node),
+        ("check pve-02 pve-3", node),
+        ("check --switch sw1", switch),
+        ("maintenance begin pve-3 --reason x --override pve-3", node),
+        ("maintenance begin --switch sw1 --reason x", switch),
+        ("maintenance end pve-3", node),
+        ("maintenance end --switch sw1", switch),
+        ("maintenance break pve-3 --reason x", node),
+        ("guard pve-3 -- true", node),
+        ("what-if --down pve-3", node),
+        ("what-if --switch sw1", switch),
+        ("why pve-3", node),
+        ("events --node pve-3", node),
+        ("silence add --subject pve-3 --until 1h --reason x", node),
+        ("accept node-down pve-3 --until 1h --reason x", node),
+        ("accept node-down pve-3 --revoke", node),
+    ] {
+        let mut args: Vec<&str> = line.split(' ').collect();
+        let output = super::ask(&stage, &args);
+        let printed = super::text(&output);
+        assert_eq!(output.status.code(), Some(3), "{line}: {printed}");
+        assert_eq!(printed.lines().count(), 1, "{line}: {printed}");
+        assert!(printed.trim_end().ends_with(expected), "{line}: {printed}");
+        args.insert(1, "--json");
+        let answer = super::json(&super::ask(&stage, &args));
+        let error = answer["error"].as_str().unwrap_or_default();
+        assert!(error.ends_with(expected), "{line}: {answer}");
+    }
 }

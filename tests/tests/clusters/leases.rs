@@ -66,7 +66,7 @@ fn told(askers: Vec<Asker>) -> Vec<u64> {
     let mut told = Vec::new();
     for asker in askers {
         let answer = json(&asker.process.wait_with_output().unwrap());
-        if answer["is_done"] == true {
+        if answer["outcome"]["status"] == "done" {
             assert_eq!(answer["lease"]["reason"], asker.reason.as_str());
             told.push(answer["lease"]["number"].as_u64().unwrap());
         }
@@ -134,8 +134,8 @@ fn one_gets_the_lease_it_outlives_the_collector_and_its_node_is_expected_to_be_a
 
     let taken = ask(&stage, &begin("pve-03", "new kernel"));
     assert_eq!(
-        (taken.status.code(), &json(&taken)["is_done"]),
-        (Some(3), &true.into())
+        (taken.status.code(), &json(&taken)["outcome"]["status"]),
+        (Some(3), &"done".into())
     );
     let lease = held(&stage).unwrap();
     stage.collector.kill().unwrap();
@@ -154,7 +154,7 @@ fn one_gets_the_lease_it_outlives_the_collector_and_its_node_is_expected_to_be_a
     assert!(text(&second).contains("new kernel"), "{}", text(&second));
     let early = ask(&stage, &["maintenance", "end", "pve-03", "--json"]);
     assert_eq!(early.status.code(), Some(2), "{}", text(&early));
-    assert_eq!(json(&early)["verdict"]["reasons"][0]["kind"], "not-back");
+    assert_eq!(json(&early)["outcome"]["reasons"][0]["kind"], "not-back");
 
     stage.rack.stop_node("pve-03").unwrap();
     wait_until("the node to have left", TIMEOUT, || {
@@ -193,9 +193,15 @@ fn a_switch_is_held_its_loss_calls_nobody_and_the_lease_ends_when_it_is_back() {
         )
     };
     let unknown = begin("nowhere");
-    assert_eq!(json(&unknown)["is_done"], false, "{}", text(&unknown));
+    assert!(json(&unknown)["error"].is_string(), "{}", text(&unknown));
+    assert_eq!((unknown.status.code(), held(&stage)), (Some(3), None));
     let taken = begin(&name);
-    assert_eq!(json(&taken)["is_done"], true, "{}", text(&taken));
+    assert_eq!(
+        json(&taken)["outcome"]["status"],
+        "done",
+        "{}",
+        text(&taken)
+    );
     let second = ask(&stage, &["check", "pve-02"]);
     assert_eq!(second.status.code(), Some(2), "{}", text(&second));
     assert!(text(&second).contains("new firmware"), "{}", text(&second));
@@ -295,7 +301,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
     let interrupted = process.wait_with_output().unwrap();
     assert_eq!(code(&interrupted), Some(70), "{}", text(&interrupted));
     let lease = held(&stage).unwrap();
-    let words = lease["words"].as_str().unwrap();
+    let words = lease["detail"].as_str().unwrap();
     assert!(words.contains("SIGTERM"), "{words}");
 }
 
@@ -338,7 +344,7 @@ fn a_node_that_is_away_for_good_can_be_accepted_until_it_is_there_again() {
     ];
     let accepted = ask(&stage, &args);
     assert_eq!(accepted.status.code(), Some(0), "{}", text(&accepted));
-    let list = |stage: &Stage| json(&ask(stage, &["accept", "--json"]))["accepted"].clone();
+    let list = |stage: &Stage| json(&ask(stage, &["accept", "--json"]))["acceptances"].clone();
     assert_eq!(list(&stage)[0]["reason"], "sold");
     stage.collector.kill().unwrap();
     stage.collector.run(&stage.rack).unwrap();

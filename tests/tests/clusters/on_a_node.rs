@@ -53,13 +53,12 @@ fn root_on_a_node_asks_over_its_agent_for_any_node_and_takes_the_lease_of_his_ow
     let foreign = ask(&stage, "pve-02", &begin("pve-01", "not mine"));
     assert_eq!(foreign.status.code(), Some(3), "{}", text(&foreign));
     let answer = crate::json(&foreign);
-    assert_eq!(answer["is_done"], false);
-    let sentence = answer["verdict"]["sentence"].as_str().unwrap();
+    let sentence = answer["error"].as_str().unwrap();
     expect!["pve-02 can do this only for itself, not for pve-01"]
         .assert_eq(sentence.rsplit(": ").next().unwrap());
     let own = ask(&stage, "pve-02", &begin("pve-02", "new kernel"));
     let answer: Value = serde_json::from_slice(&own.stdout).unwrap();
-    assert_eq!(answer["is_done"], true, "{answer:#}");
+    assert_eq!(answer["outcome"]["status"], "done", "{answer:#}");
     assert_eq!(answer["lease"]["owner"], "root@pve-02");
     let take = ["maintenance", "break", "pve-02", "--reason", "mine now"];
     let broken = ask(&stage, "pve-02", &take);

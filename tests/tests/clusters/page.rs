@@ -208,7 +208,7 @@ fn submit(browser: &Browser, form: &str, fields: &[(&str, &str)]) {
 
 fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
     let has_begun = || text(&ask(stage, &["maintenance", "list", "--json"])).contains("new fans");
-    let wanted = [("of", "pve-02"), ("reason", "new fans")];
+    let wanted = [("target", "pve-02"), ("reason", "new fans")];
     open(browser, "/maintenance");
     submit(
         browser,

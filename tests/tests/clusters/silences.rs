@@ -70,7 +70,7 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     expect!["REFUSED - there is no active silence 1: see `quorate silence list`"]
         .assert_eq(text(&again).trim_end());
     let list = json(&ask(&stage, &["silence", "list", "--json"]));
-    assert_eq!(list["silences"][0]["holds"], false, "{list:#}");
+    assert_eq!(list["silences"][0]["is_active"], false, "{list:#}");
     assert_eq!(list["acknowledgements"][0]["reason"], "on it", "{list:#}");
     incident(&stage, |one| {
         one["number"] == open["number"] && one["silenced"].is_null()

@@ -44,7 +44,7 @@ impl Asking {
     }
 
     pub(crate) fn hear(&mut self, told: &LeaseAnswer) {
-        let Some(lease) = told.lease.as_ref().filter(|_| told.is_done) else {
+        let Some(lease) = told.lease.as_ref().filter(|_| told.outcome.is_done()) else {
             return;
         };
         if lease.state == LeaseState::Broken {

@@ -58,8 +58,7 @@ pub(super) fn decide(said: Result<&LastVerdict, &str>, now: Instant) -> GuardDec
         }
     }
     let reasons = &said.verdict.reasons;
-    let is_doubtful =
-        |reason: &v1::Reason| VOTES_UNKNOWN.iter().any(|kind| reason.kind == kind.name());
+    let is_doubtful = |reason: &v1::Reason| VOTES_UNKNOWN.iter().any(|kind| reason.is(*kind));
     if reasons.iter().any(is_doubtful) {
         return let_go("the votes are unknown");
     }

@@ -173,14 +173,9 @@ async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
             .map_err(|status| status.message().to_owned())?
             .into_inner()
             .leases;
-        has_lease = leases.iter().any(|lease| {
-            let is_over = matches!(lease.state.as_str(), "ended" | "broken");
-            !is_over
-                && lease
-                    .nodes
-                    .iter()
-                    .any(|node| *node == *enrolled.node.as_str())
-        });
+        let own_name = enrolled.node.to_string();
+        let is_own = |lease: &v1::Lease| lease.is_held() && lease.nodes.contains(&own_name);
+        has_lease = leases.iter().any(is_own);
     }
     Ok(LastVerdict {
         verdict,

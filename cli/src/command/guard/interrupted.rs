@@ -18,7 +18,7 @@ use crate::terminal;
 /// The step that is being done, and the lease it is done with.
 #[derive(Debug, Clone, Default)]
 struct GuardStage {
-    lease: String,
+    lease: Option<u64>,
     doing: &'static str,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct GuardProgress(Arc<Mutex<GuardStage>>);
 
 impl GuardProgress {
     pub(super) fn has(&self, lease: &v1::Lease) {
-        self.lock().lease.clone_from(&lease.id);
+        self.lock().lease = Some(lease.number);
     }
 
     /// `while …`, as it is said of the lease.
@@ -103,18 +103,18 @@ fn leave(args: &Args, client: &Client, told: &GuardProgress, name: &str) -> ! {
         code: NOT_BACK,
         ..GuardOutcome::default()
     };
-    if lease.is_empty() {
+    if lease.is_none() {
         outcome.sentence = format!(
             "interrupted by {name} before the command was run; `quorate maintenance list` shows if the maintenance began"
         );
     } else {
-        let said = client.say(&v1::SayRequest {
+        let response = client.add_note(&v1::AddNoteRequest {
             cluster: args.cluster.clone(),
             node: node.clone(),
-            words: format!("its guard was interrupted by {name} while {doing}"),
+            text: format!("its guard was interrupted by {name} while {doing}"),
         });
-        let not_said = match said {
-            Ok(answer) if answer.is_done => String::new(),
+        let not_noted = match response {
+            Ok(answer) if answer.is_done() => String::new(),
             Ok(_) => "; the collector did not record that".to_owned(),
             Err(error) => format!(
                 "; the collector was not told: {}",
@@ -122,10 +122,10 @@ fn leave(args: &Args, client: &Client, told: &GuardProgress, name: &str) -> ! {
             ),
         };
         outcome.sentence = format!(
-            "interrupted by {name} while {doing}: the maintenance stays open and blocks other maintenance{not_said}. \
+            "interrupted by {name} while {doing}: the maintenance stays open and blocks other maintenance{not_noted}. \
              `quorate maintenance list` shows why {node} is not ready; `quorate maintenance end {node}` ends it"
         );
-        outcome.lease = Some(lease);
+        outcome.lease = lease;
         outcome.is_lease_held = Some(true);
     }
     let _ = end(args, &outcome);

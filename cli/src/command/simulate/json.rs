@@ -29,11 +29,6 @@ struct PartitionJson {
     reason: String,
 }
 
-#[derive(Serialize)]
-struct SimulationErrorJson<'a> {
-    error: &'a str,
-}
-
 pub(super) fn of_played(played: &Simulation) -> String {
     let notes = played
         .config
@@ -45,10 +40,6 @@ pub(super) fn of_played(played: &Simulation) -> String {
         steps: played.stages.iter().map(step).collect(),
         notes,
     })
-}
-
-pub(super) fn of_error(error: &str) -> String {
-    to_line(&SimulationErrorJson { error })
 }
 
 fn step(stage: &SimulationStage) -> SimulationStepJson<'_> {

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 
 use facts::parse::corosync_conf;
 use facts::text::{BadLine, Unreadable};
+use model::unknown_name::UnknownName;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 use quorum::event::ImpossibleEvent;
 use quorum::forecast::{Forecast, Outlook};
@@ -72,12 +73,8 @@ enum SimulationError {
         path: PathBuf,
         source: BadQuorumConfig,
     },
-    #[error("--{step}: there is no node {name:?} in the nodelist; it has {known}")]
-    NoSuchName {
-        step: String,
-        name: String,
-        known: String,
-    },
+    #[error("--{step}: {name}")]
+    NoSuchName { step: String, name: UnknownName },
     #[error("--{step}: {source}")]
     Impossible {
         step: String,
@@ -150,7 +147,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         Err(error) => {
             print_error(&error.to_string());
             if args.json {
-                let _ = print(&json::of_error(&error.to_string()));
+                let _ = print(&proto::json::error_line(&error.to_string()));
             }
             let usage = matches!(error, SimulationError::Usage(_));
             ExitCode::from(if usage { exit::USAGE } else { exit::UNKNOWN })

@@ -2,6 +2,7 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use facts::name::NodeId;
+use model::unknown_name::UnknownName;
 use quorum::config::QuorumConfig;
 use quorum::event::Event;
 use quorum::story::BadEvent;
@@ -135,8 +136,7 @@ impl StepArgs {
             if let Some(name) = unknown.take() {
                 return Err(SimulationError::NoSuchName {
                     step,
-                    name,
-                    known: known(config),
+                    name: UnknownName::new("node", &name, known(config)),
                 });
             }
             let event = read.map_err(|source| BadStep {
@@ -200,10 +200,10 @@ fn id_of(config: &QuorumConfig, word: &str) -> Option<String> {
     named.map(|(id, _)| id.to_string())
 }
 
-fn known(config: &QuorumConfig) -> String {
+fn known(config: &QuorumConfig) -> Vec<String> {
     let node = |id: &NodeId| match config.names.get(id) {
-        Some(name) => format!("{name} ({id})"),
+        Some(name) => name.to_string(),
         None => id.to_string(),
     };
-    config.votes.keys().map(node).collect::<Vec<_>>().join(", ")
+    config.votes.keys().map(node).collect()
 }

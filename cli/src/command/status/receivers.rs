@@ -39,7 +39,7 @@ pub(super) fn failing(receivers: Option<&ReceiverStates>, now: Timestamp) -> Vec
         }
         Some(ReceiverStates::Told(told)) => {
             let failing = told.receivers.iter();
-            let failing = failing.filter(|one| one.failing_since_unix_ms != 0);
+            let failing = failing.filter(|one| one.failing_since_unix_ms.is_some());
             failing.map(|one| line(one, now)).collect()
         }
     }
@@ -50,9 +50,9 @@ fn line(one: &v1::Receiver, now: Timestamp) -> String {
     // The clocks of two machines: what begins in the future begins now.
     let ms = now
         .as_millisecond()
-        .saturating_sub(one.failing_since_unix_ms);
+        .saturating_sub(one.failing_since_unix_ms());
     let age = terminal::age(u64::try_from(ms).unwrap_or_default());
-    let wait = match one.owed {
+    let wait = match one.pending {
         None => "an unknown number of messages waits".to_owned(),
         Some(0) => "no message waits".to_owned(),
         Some(1) => "1 message waits".to_owned(),
@@ -62,7 +62,7 @@ fn line(one: &v1::Receiver, now: Timestamp) -> String {
         "receiver {} ({}): nothing has arrived for {age}, {wait}",
         one.name, one.kind
     );
-    let why = match one.why.as_str() {
+    let why = match one.last_error() {
         "" => String::new(),
         why => format!(": {why}"),
     };
@@ -77,12 +77,12 @@ mod tests {
 
     #[test]
     fn only_what_fails_is_told() {
-        let receiver = |name: &str, failing_since_unix_ms, owed, why: &str| v1::Receiver {
+        let receiver = |name: &str, since_unix_ms: i64, pending, why: &str| v1::Receiver {
             name: name.to_owned(),
             kind: "slack".to_owned(),
-            owed,
-            failing_since_unix_ms,
-            why: why.to_owned(),
+            pending,
+            failing_since_unix_ms: Some(since_unix_ms).filter(|since| *since != 0),
+            last_error: Some(why.to_owned()).filter(|why| !why.is_empty()),
         };
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let since = now.as_millisecond() - 12 * 60_000;

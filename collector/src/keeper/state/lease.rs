@@ -11,9 +11,12 @@ use facts::name::NodeName;
 use facts::report::Facts as _;
 use model::finding::Thing;
 use model::gate::{
-    self, AcceptRequest, Answer, Basis, LeaseEnding, Reason, ReasonKind, Request, Verdict,
+    self, AcceptRequest, Basis, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request,
+    RequestOutcome, Unavailable, Verdict,
 };
-use model::lease::{Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases};
+use model::lease::{
+    Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, OverriddenVerdict,
+};
 use model::recovery::{Reboot, before, tells_of_ceph};
 use model::scene::Scene;
 use model::whatif::Part;
@@ -58,13 +61,13 @@ pub enum LeaseRequest {
         by: String,
         reason: String,
     },
-    Say {
+    AddNote {
         node: NodeName,
         by: String,
-        words: String,
+        text: String,
     },
     Accept(AcceptRequest),
-    TakeBack {
+    RevokeAcceptance {
         kind: String,
         subject: String,
         by: String,
@@ -77,49 +80,70 @@ impl LeaseRequest {
             Self::Begin(begin) => &begin.owner,
             Self::End { by, .. }
             | Self::Break { by, .. }
-            | Self::Say { by, .. }
-            | Self::TakeBack { by, .. } => by,
+            | Self::AddNote { by, .. }
+            | Self::RevokeAcceptance { by, .. } => by,
             Self::Accept(asked) => &asked.by,
         }
     }
 
-    /// Whether it is about what is accepted, and no lease.
-    fn is_of_accepting(&self) -> bool {
-        matches!(self, Self::Accept(_) | Self::TakeBack { .. })
+    /// The request to judge, if this begins a maintenance.
+    pub fn to_judge(&self) -> Option<&Request> {
+        match self {
+            Self::Begin(begin) => Some(&begin.request),
+            _ => None,
+        }
     }
 }
 
-/// The answer; the lease that it is about, if there is one.
+/// The answer to a [`LeaseRequest`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct LeaseAnswer {
-    pub verdict: Verdict,
-    pub lease: Option<Lease>,
-    /// What was asked for is so now.
-    pub is_done: bool,
-    /// Of a maintenance that somebody wants to begin: all that it was judged by.
+    pub outcome: RequestOutcome,
+    /// Only for a request to begin a maintenance.
+    pub verdict: Option<Verdict>,
+    /// The data behind a new verdict.
     pub basis: Option<Box<Basis>>,
+    /// The lease that was changed, or the one that is in the way.
+    pub lease: Option<Lease>,
 }
 
-/// The answer, and the step that is to be written if the verdict allows one.
-struct JudgedLease {
-    verdict: Verdict,
-    step: Option<LeaseStep>,
-    basis: Option<Box<Basis>>,
+impl LeaseAnswer {
+    /// The answer of a collector that cannot decide. `to_judge` is [`LeaseRequest::to_judge`].
+    pub fn unknown(to_judge: Option<&Request>, why: Unavailable) -> Self {
+        match to_judge {
+            Some(request) => Self::of_begin(Verdict::unknown(request, why), OutcomeStatus::Unknown),
+            None => Self::new(why.into()),
+        }
+    }
+
+    fn new(outcome: RequestOutcome) -> Self {
+        Self {
+            outcome,
+            verdict: None,
+            basis: None,
+            lease: None,
+        }
+    }
+
+    fn of_begin(verdict: Verdict, status: OutcomeStatus) -> Self {
+        let outcome = RequestOutcome::of_begin(&verdict, status);
+        Self {
+            verdict: Some(verdict),
+            ..Self::new(outcome)
+        }
+    }
 }
 
-/// An answer that waits for the ledger.
+/// An answer that is sent once its step is on the disk.
 #[derive(Debug)]
 pub(super) struct PendingLease {
     question: u64,
     step: LeaseTransition,
-    verdict: Verdict,
-    basis: Option<Box<Basis>>,
-    /// As it will be, if it is kept.
-    lease: Option<Lease>,
+    answer: LeaseAnswer,
 }
 
 impl KeeperState {
-    /// What is asked for of the lease; `Ok` is answered with an output that has the number of the question.
+    /// Decides a request. `Err` is an immediate answer; after `Ok`, the answer comes as an output with the question's number.
     pub fn lease(
         &mut self,
         question: u64,
@@ -127,14 +151,8 @@ impl KeeperState {
         now: Now,
     ) -> Result<(), Box<LeaseAnswer>> {
         self.refresh(now);
-        let leases = self.decides(now).map_err(|verdict| {
-            Box::new(LeaseAnswer {
-                verdict,
-                lease: None,
-                is_done: false,
-                basis: None,
-            })
-        })?;
+        let unknown = |why| Box::new(LeaseAnswer::unknown(ask.to_judge(), why));
+        let leases = self.decides(now).map_err(unknown)?;
         if let LeaseRequest::Begin(begin) = ask
             && let Some(lease) = leases.current().filter(|lease| is_of(lease, begin))
         {
@@ -144,26 +162,15 @@ impl KeeperState {
             let verdict = gate::check_as_holder(&scene, &found, &begin.request);
             return self.answer_again(question, lease, verdict);
         }
-        let JudgedLease {
-            verdict,
-            step,
-            basis,
-        } = self.judge(&leases, ask, now);
+        let (mut answer, step) = self.judge(&leases, ask, now);
         let Some(step) = step else {
-            // Where nothing is to be ended or broken, nothing is left to do.
-            let is_done = verdict.answer == Answer::Go && !matches!(ask, LeaseRequest::Begin(_));
-            let is_shown = !is_done && !ask.is_of_accepting();
-            let lease = leases.current().filter(|_| is_shown).cloned();
-            return Err(Box::new(LeaseAnswer {
-                verdict,
-                lease,
-                is_done,
-                basis,
-            }));
+            let is_refused = !answer.outcome.is_done();
+            answer.lease = leases.current().filter(|_| is_refused).cloned();
+            return Err(Box::new(answer));
         };
         let number = match &step {
             LeaseStep::Granted(_) => Some(leases.next_number()),
-            LeaseStep::Accepted(_) | LeaseStep::TakenBack { .. } => None,
+            LeaseStep::Accepted(_) | LeaseStep::AcceptanceRevoked { .. } => None,
             _ => leases.current().map(|lease| lease.number),
         };
         let step = LeaseTransition {
@@ -173,21 +180,19 @@ impl KeeperState {
         };
         self.events.decide_leases(vec![step.clone()]);
         let after = self.events.leases();
-        let lease = after.and_then(|leases| of_number(leases, step.number));
+        answer.lease = after.and_then(|leases| of_number(leases, step.number));
         self.leases_asked.push(PendingLease {
             question,
             step,
-            verdict,
-            basis,
-            lease,
+            answer,
         });
         self.ask_ledger(now);
         Ok(())
     }
 
-    /// What is decided so far, if more can be decided now.
-    fn decides(&self, now: Now) -> Result<Leases, Verdict> {
-        let not_now = |kind, sentence: String| Verdict::unknown(kind, sentence, String::new());
+    /// Returns the leases so far, if this collector can decide more now.
+    fn decides(&self, now: Now) -> Result<Leases, Unavailable> {
+        let not_now = |kind, sentence: String| Unavailable::new(kind, sentence, String::new());
         if self.claim() != Claim::Held {
             let sentence = "it is not settled which collector decides for the cluster".to_owned();
             return Err(not_now(ReasonKind::AuthorityUnsettled, sentence));
@@ -207,7 +212,7 @@ impl KeeperState {
         })
     }
 
-    /// To who has taken it already, and did not hear of it. It is promised only once it is on the disk.
+    /// Answers a retry of the request that got `lease`, once the lease is on the disk.
     fn answer_again(
         &mut self,
         question: u64,
@@ -217,29 +222,31 @@ impl KeeperState {
         let is_its_grant = |asked: &&PendingLease| {
             asked.step.number == lease.number && matches!(asked.step.step, LeaseStep::Granted(_))
         };
-        let lease = Some(lease.clone());
+        let answer = LeaseAnswer {
+            lease: Some(lease.clone()),
+            ..LeaseAnswer::of_begin(verdict, OutcomeStatus::Done)
+        };
         let Some(waiting) = self.leases_asked.iter().find(is_its_grant) else {
-            return Err(Box::new(LeaseAnswer {
-                verdict,
-                lease,
-                is_done: true,
-                basis: None,
-            }));
+            return Err(Box::new(answer));
         };
         let step = waiting.step.clone();
         self.leases_asked.push(PendingLease {
             question,
             step,
-            verdict,
-            basis: None,
-            lease,
+            answer,
         });
         Ok(())
     }
 
-    fn judge(&self, leases: &Leases, ask: &LeaseRequest, now: Now) -> JudgedLease {
+    /// Returns the answer, and the step to write if the request changes something.
+    fn judge(
+        &self,
+        leases: &Leases,
+        ask: &LeaseRequest,
+        now: Now,
+    ) -> (LeaseAnswer, Option<LeaseStep>) {
         let scene = self.rules.scene(leases, now);
-        let (verdict, step) = match ask {
+        let (outcome, step) = match ask {
             LeaseRequest::Begin(begin) => return self.judge_begin(leases, begin, now),
             LeaseRequest::End { of, by, reboot } => {
                 let ending = LeaseEnding {
@@ -247,52 +254,47 @@ impl KeeperState {
                     reboot: *reboot,
                     well_for_ms: self.rules.well_for_ms(now),
                 };
-                let verdict = gate::end(&scene, leases, of, ending);
-                let is_over = verdict.answer == Answer::Go && leases.of_part(of).is_some();
                 let words = match reboot {
                     Reboot::AsPlanned => format!("ended by {}", short_name(by)),
                     Reboot::NotDone => format!("ended by {} without a reboot", short_name(by)),
                 };
                 let by = Some(by.clone());
-                (verdict, is_over.then_some(LeaseStep::Ended { by, words }))
+                let step = leases.of_part(of).map(|_| LeaseStep::Ended { by, words });
+                (gate::end(&scene, leases, of, ending), step)
             }
             LeaseRequest::Break { of, by, reason } => {
-                let verdict = gate::break_lease(&scene, leases, of);
-                let is_broken = verdict.answer == Answer::Go && leases.of_part(of).is_some();
                 let (by, reason) = (by.clone(), reason.clone());
-                (
-                    verdict,
-                    is_broken.then_some(LeaseStep::Broken { by, reason }),
-                )
+                let step = leases.of_part(of).map(|_| LeaseStep::Broken { by, reason });
+                (gate::break_lease(&scene, leases, of), step)
             }
-            LeaseRequest::Say { node, by, words } => {
-                let verdict = gate::judge_note(&scene, leases, node, by);
-                let is_said = verdict.answer == Answer::Go;
-                let words = words.clone();
-                (verdict, is_said.then_some(LeaseStep::Said { words }))
+            LeaseRequest::AddNote { node, by, text } => {
+                let step = LeaseStep::NoteAdded { text: text.clone() };
+                (gate::add_note(&scene, leases, node, by), Some(step))
             }
             LeaseRequest::Accept(asked) => {
                 let found = self.rules.findings();
                 match gate::accept(&scene, &found, leases, asked) {
                     Ok(acceptance) => {
-                        let verdict = Verdict::done(&acceptance.sentence());
-                        (verdict, Some(LeaseStep::Accepted(Box::new(acceptance))))
+                        let outcome = RequestOutcome::done(acceptance.sentence());
+                        (outcome, Some(LeaseStep::Accepted(Box::new(acceptance))))
                     }
                     Err(refused) => (refused, None),
                 }
             }
-            LeaseRequest::TakeBack { kind, subject, by } => {
-                take_back(leases, (kind, subject), by, now.unix_ms)
+            LeaseRequest::RevokeAcceptance { kind, subject, by } => {
+                revoke_acceptance(leases, (kind, subject), by, now.unix_ms)
             }
         };
-        JudgedLease {
-            verdict,
-            step,
-            basis: None,
-        }
+        let step = step.filter(|_| outcome.is_done());
+        (LeaseAnswer::new(outcome), step)
     }
 
-    fn judge_begin(&self, leases: &Leases, begin: &BeginLease, now: Now) -> JudgedLease {
+    fn judge_begin(
+        &self,
+        leases: &Leases,
+        begin: &BeginLease,
+        now: Now,
+    ) -> (LeaseAnswer, Option<LeaseStep>) {
         let request = &begin.request;
         let scene = &self.rules.scene(leases, now);
         let basis = Basis {
@@ -303,7 +305,7 @@ impl KeeperState {
             ..self.rules.declared().basis(request.clone(), now)
         };
         let verdict = basis.judge();
-        let may = matches!(verdict.answer, Answer::Go | Answer::Warn);
+        let may = verdict.answer.allows_work();
         let is_wanted = leases.current().is_none() && (may || begin.overrides);
         let leased = is_wanted.then(|| leased(scene, request)).flatten();
         let step = leased.map(|(nodes, switch)| {
@@ -321,18 +323,25 @@ impl KeeperState {
                 owner: begin.owner.clone(),
                 reason: begin.reason.clone(),
                 planned_s: begin.planned_s,
-                overrode: (!may).then(|| verdict.sentence.clone()),
+                overrode: (!may).then(|| OverriddenVerdict {
+                    answer: verdict.answer,
+                    sentence: verdict.sentence(),
+                }),
                 stood_against: stood_against(&verdict, request),
                 waits_for_end: begin.waits_for_end || is_ceph_untold,
                 request_id: begin.request_id.clone(),
                 before,
             }))
         });
-        JudgedLease {
-            verdict,
-            step,
+        let status = match step {
+            Some(_) => OutcomeStatus::Done,
+            None => OutcomeStatus::Refused,
+        };
+        let answer = LeaseAnswer {
             basis: Some(Box::new(basis)),
-        }
+            ..LeaseAnswer::of_begin(verdict, status)
+        };
+        (answer, step)
     }
 
     /// Those whose step is on the disk now, or will never be.
@@ -352,22 +361,13 @@ impl KeeperState {
     fn tell_of_lease(&mut self, answered: Vec<PendingLease>, is_kept: bool) {
         for asked in answered {
             let told = if is_kept {
-                LeaseAnswer {
-                    verdict: asked.verdict,
-                    lease: asked.lease,
-                    is_done: true,
-                    basis: asked.basis,
-                }
+                asked.answer
             } else {
-                let sentence =
-                    "not saved, because another change came at the same moment: try again"
-                        .to_owned();
-                LeaseAnswer {
-                    verdict: Verdict::unknown(ReasonKind::NotRecorded, sentence, String::new()),
-                    lease: None,
-                    is_done: false,
-                    basis: None,
-                }
+                let sentence = "not saved, because another change came at the same moment";
+                let (sentence, remedy) = (sentence.to_owned(), "try again".to_owned());
+                let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
+                let verdict = asked.answer.verdict.as_ref();
+                LeaseAnswer::unknown(verdict.map(|verdict| &verdict.request), why)
             };
             self.outputs.push_back(Output::Leased {
                 question: asked.question,
@@ -382,19 +382,19 @@ impl KeeperState {
     }
 }
 
-fn take_back(
+fn revoke_acceptance(
     leases: &Leases,
     (kind, subject): (&str, &str),
     by: &str,
     now_unix_ms: i64,
-) -> (Verdict, Option<LeaseStep>) {
-    match gate::take_back(leases, kind, subject, now_unix_ms) {
+) -> (RequestOutcome, Option<LeaseStep>) {
+    match gate::revoke_acceptance(leases, kind, subject, now_unix_ms) {
         Ok(acceptance) => {
             let (kind, subject) = (acceptance.kind, acceptance.subject.clone());
             let by = Some(by.to_owned());
             let sentence = format!("{} of {subject} is not accepted any more", kind.name());
-            let step = LeaseStep::TakenBack { kind, subject, by };
-            (Verdict::done(&sentence), Some(step))
+            let step = LeaseStep::AcceptanceRevoked { kind, subject, by };
+            (RequestOutcome::done(sentence), Some(step))
         }
         Err(refused) => (refused, None),
     }

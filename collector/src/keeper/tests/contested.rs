@@ -52,11 +52,9 @@ fn contest_stops_leases_but_not_alerts() {
     });
     let refused = world.state.lease(1, &begin, world.now).unwrap_err();
     assert_eq!(refused.lease, None);
-    assert_eq!(refused.verdict.answer, Answer::Unknown);
-    assert_eq!(
-        refused.verdict.reasons[0].kind,
-        ReasonKind::AuthorityUnsettled
-    );
+    let verdict = refused.verdict.unwrap();
+    assert_eq!(verdict.answer, Answer::Unknown);
+    assert_eq!(verdict.reasons[0].kind, ReasonKind::AuthorityUnsettled);
 
     let views = [Arc::new(world.view())];
     let next = Outbox::new("mail").next(&views).unwrap();

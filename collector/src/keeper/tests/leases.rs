@@ -1,6 +1,7 @@
 //! The lease: to one of those who ask, from when it is on the disk, and over a restart.
 
-use model::gate::{Action, Answer, ReasonKind, Request};
+use expect_test::expect;
+use model::gate::{Action, Answer, OutcomeStatus, ReasonKind, Request};
 use model::lease::{Lease, LeaseState};
 use model::recovery::Reboot;
 use model::whatif::Part;
@@ -50,29 +51,27 @@ fn world() -> World {
 }
 
 fn kinds(told: &LeaseAnswer) -> Vec<ReasonKind> {
-    told.verdict
-        .reasons
-        .iter()
-        .map(|reason| reason.kind)
-        .collect()
+    let of_verdict = told.verdict.iter().flat_map(|verdict| &verdict.reasons);
+    let reasons = of_verdict.chain(&told.outcome.reasons);
+    reasons.map(|reason| reason.kind).collect()
+}
+
+fn answer(told: &LeaseAnswer) -> Answer {
+    told.verdict.as_ref().unwrap().answer
 }
 
 #[test]
 fn of_two_who_ask_one_gets_it_and_the_other_hears_who_has_it() {
     let mut world = world();
     let first = world.lease(&begin("pve-01", "root@pve-01")).unwrap();
+    expect!["you have reserved pve-01 despite UNKNOWN"].assert_eq(&first.outcome.summary);
     assert_eq!(first.lease.unwrap().grant.owner, "root@pve-01");
     let second = world.lease(&begin("pve-02", "root@pve-02")).unwrap();
-    assert_eq!(second.verdict.answer, Answer::NoGo);
+    assert_eq!(answer(&second), Answer::NoGo);
     assert!(kinds(&second).contains(&ReasonKind::LeaseHeld));
-    assert!(
-        second.verdict.reasons[0]
-            .text
-            .attributed()
-            .contains("root@pve-01"),
-        "{}",
-        second.verdict.sentence
-    );
+    expect!["you have not reserved pve-02"].assert_eq(&second.outcome.summary);
+    let sentence = second.verdict.unwrap().reasons[0].text.attributed();
+    assert!(sentence.contains("root@pve-01"), "{sentence}");
     // Also the same one again.
     let again = world.lease(&begin("pve-01", "root@pve-01")).unwrap();
     assert!(kinds(&again).contains(&ReasonKind::LeaseHeld));
@@ -99,25 +98,28 @@ fn who_was_not_answered_asks_again_by_the_same_id_and_has_the_one_lease() {
     let second = world.streams;
     world.unstick();
     let (one, other) = (world.told(first).unwrap(), world.told(second).unwrap());
-    assert!(one.is_done && other.is_done);
+    assert!(one.outcome.is_done() && other.outcome.is_done());
     assert_eq!(one.lease, other.lease);
     let later = world.lease(&of("a1", "anna")).unwrap();
     assert_eq!(later.lease, one.lease);
-    assert!(later.is_done);
+    assert!(later.outcome.is_done());
     for (id, owner) in [("a1", "berta"), ("a2", "anna"), ("", "anna")] {
         let told = world.lease(&of(id, owner)).unwrap();
         assert!(
             kinds(&told).contains(&ReasonKind::LeaseHeld),
             "{id} {owner}"
         );
-        assert!(!told.is_done);
+        assert!(!told.outcome.is_done());
     }
     let LeaseRequest::Begin(same) = of("a1", "anna") else {
         panic!("it is a beginning");
     };
     let request = Request::of_nodes([name("pve-02")], Action::Reboot);
     let other = world.lease(&LeaseRequest::Begin(BeginLease { request, ..same }));
-    assert!(!other.unwrap().is_done, "the id of another question");
+    assert!(
+        !other.unwrap().outcome.is_done(),
+        "the id of another question"
+    );
 }
 
 #[test]
@@ -132,7 +134,7 @@ fn without_an_override_what_is_not_known_gives_no_lease() {
             ..asked
         }))
         .unwrap();
-    assert_eq!((told.verdict.answer, told.lease), (Answer::Unknown, None));
+    assert_eq!((answer(&told), told.lease), (Answer::Unknown, None));
     let nobody = world.lease(&begin("pve-09", "anna")).unwrap();
     assert_eq!(nobody.lease, None, "an override makes no node");
     assert_eq!(world.held(), None);
@@ -162,7 +164,7 @@ fn a_ledger_in_trouble_gives_none_and_the_watching_goes_on() {
     world.advance(20_000);
     let told = world.lease(&begin("pve-02", "berta")).unwrap();
     assert_eq!(
-        (told.verdict.answer, kinds(&told)),
+        (answer(&told), kinds(&told)),
         (Answer::Unknown, vec![ReasonKind::NotRecorded])
     );
 }
@@ -189,8 +191,9 @@ fn a_second_writer_never_makes_a_second_lease() {
     one.lease(&begin("pve-01", "anna")).unwrap();
     // The other one has not read since.
     let told = other.lease(&begin("pve-02", "berta")).unwrap();
+    assert_eq!(told.outcome.status, OutcomeStatus::Unknown);
     assert_eq!(
-        (told.verdict.answer, kinds(&told), told.lease),
+        (answer(&told), kinds(&told), told.lease),
         (Answer::Unknown, vec![ReasonKind::NotRecorded], None)
     );
     assert_eq!(other.held().unwrap().grant.owner, "anna");
@@ -207,11 +210,14 @@ fn it_is_given_back_when_all_is_well_and_broken_with_a_reason() {
     };
     let told = world.lease(&end(Reboot::AsPlanned)).unwrap();
     assert_eq!(
-        (told.verdict.answer, kinds(&told)),
-        (Answer::NoGo, vec![ReasonKind::NotBack])
+        (told.outcome.status, kinds(&told)),
+        (OutcomeStatus::Refused, vec![ReasonKind::NotBack])
     );
     let told = world.lease(&end(Reboot::NotDone)).unwrap();
-    assert_eq!(told.verdict.answer, Answer::NoGo);
+    assert_eq!(
+        (told.outcome.status, told.verdict),
+        (OutcomeStatus::Refused, None)
+    );
     let told = world
         .lease(&LeaseRequest::Break {
             of: Part::Node(name("pve-01")),
@@ -219,7 +225,10 @@ fn it_is_given_back_when_all_is_well_and_broken_with_a_reason() {
             reason: "the mainboard is dead".to_owned(),
         })
         .unwrap();
-    assert_eq!(told.verdict.answer, Answer::Go);
+    assert_eq!(
+        (told.outcome.status, told.verdict),
+        (OutcomeStatus::Done, None)
+    );
     let lease = told.lease.unwrap();
     assert_eq!(lease.state, LeaseState::Broken);
     assert!(
@@ -249,7 +258,7 @@ fn a_certificate_that_is_sent_away_frees_nothing() {
         by: "operator berta".to_owned(),
         reason: "it is sold".to_owned(),
     };
-    assert!(world.lease(&berta).unwrap().is_done);
+    assert!(world.lease(&berta).unwrap().outcome.is_done());
     assert_eq!(world.held(), None);
 }
 
@@ -264,6 +273,6 @@ fn nobody_ends_what_another_is_at() {
             reboot: Reboot::NotDone,
         })
         .unwrap();
-    assert!(!told.is_done);
+    assert!(!told.outcome.is_done());
     assert_eq!(kinds(&told)[0], ReasonKind::LeaseHeld);
 }

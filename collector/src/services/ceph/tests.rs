@@ -253,7 +253,8 @@ async fn begin(stage: &Stage, ceph: Vec<CephAnswer>) -> LeaseAnswer {
 
 /// The other grounds tell nothing here; what is said of Ceph is looked at.
 fn of_ceph(told: &LeaseAnswer) -> Vec<ReasonKind> {
-    let kinds = told.verdict.reasons.iter().map(|reason| reason.kind);
+    let reasons = &told.verdict.as_ref().unwrap().reasons;
+    let kinds = reasons.iter().map(|reason| reason.kind);
     kinds
         .filter(|kind| kind.name().starts_with("ceph-"))
         .collect()

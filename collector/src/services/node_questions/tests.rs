@@ -83,7 +83,7 @@ async fn a_pmxcfs_that_began_to_hang_a_moment_ago_is_known_before_the_verdict() 
     assert_eq!(subjects, ["pve-03", "pve-04"]);
 
     let asked = LeaseRequest::Begin(begin(ask_without_ceph(&keeper).await));
-    let verdict = keeper.lease(asked).await.unwrap().verdict;
+    let verdict = keeper.lease(asked).await.unwrap().verdict.unwrap();
     let going = verdict
         .reasons
         .iter()

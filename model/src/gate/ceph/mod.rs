@@ -170,7 +170,7 @@ fn subject(case: &Case<'_>) -> Thing {
 fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence {
     ReasonEvidence {
         node: answer.node.clone(),
-        family: FAMILY.key(),
+        family: FAMILY,
         words: format!("{}: {words}", answer.question),
         age_ms: age_ms(case.scene, answer),
     }

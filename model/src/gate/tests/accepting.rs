@@ -1,7 +1,7 @@
 //! What operators accept is a note; what cannot be accepted stays what it is.
 
 use super::*;
-use crate::gate::{AcceptRequest, accept, take_back};
+use crate::gate::{AcceptRequest, OutcomeStatus, RequestOutcome, accept, revoke_acceptance};
 use crate::lease::{LeaseStep, LeaseTransition};
 use crate::maintenance::LeaseWatch;
 use expect_test::{Expect, expect};
@@ -27,7 +27,7 @@ fn step(world: &mut World, step: LeaseStep) {
     world.leases.as_mut().unwrap().fold(&transition);
 }
 
-fn tried(world: &World, asked: &AcceptRequest) -> Result<LeaseStep, Verdict> {
+fn tried(world: &World, asked: &AcceptRequest) -> Result<LeaseStep, RequestOutcome> {
     let scene = world.scene();
     let found = rule::findings(&scene);
     let leases = world.leases.as_ref().unwrap();
@@ -43,9 +43,9 @@ fn accepted(world: &mut World, kind: &str, subject: &str) {
 
 #[track_caller]
 fn refused(world: &World, asked: &AcceptRequest, expect: &Expect) {
-    let verdict = tried(world, asked).unwrap_err();
-    expect.assert_eq(&format!("{}\n", verdict.sentence));
-    assert_eq!(verdict.answer, Answer::NoGo);
+    let outcome = tried(world, asked).unwrap_err();
+    expect.assert_eq(&format!("{}\n", outcome.summary));
+    assert_eq!(outcome.status, OutcomeStatus::Refused);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn only_what_is_there_now_can_be_accepted() {
         &world,
         &asked,
         &expect![[r#"
-            NO-GO - nothing to accept: "pve-07" has no node-down now. Did you mean pve-08?
+            nothing to accept: "pve-07" has no node-down now. Did you mean pve-08?
         "#]],
     );
     let asked = wanted(&world, "redundancy", "pve-02/bond0");
@@ -119,7 +119,7 @@ fn only_what_is_there_now_can_be_accepted() {
         &world,
         &asked,
         &expect![[r#"
-            NO-GO - nothing to accept: "pve-02/bond0" has no redundancy now
+            nothing to accept: "pve-02/bond0" has no redundancy now
         "#]],
     );
     let asked = wanted(&world, "votes-short", "the cluster");
@@ -127,7 +127,7 @@ fn only_what_is_there_now_can_be_accepted() {
         &world,
         &asked,
         &expect![[r#"
-            NO-GO - "votes-short" cannot be accepted; choose from node-down, redundancy, fault, no-backup-seen
+            "votes-short" cannot be accepted; choose from node-down, redundancy, fault, no-backup-seen
         "#]],
     );
     for until_unix_ms in [0, world.now.unix_ms, i64::MAX] {
@@ -135,7 +135,10 @@ fn only_what_is_there_now_can_be_accepted() {
             until_unix_ms,
             ..wanted(&world, "node-down", "pve-08")
         };
-        assert_eq!(tried(&world, &asked).unwrap_err().answer, Answer::NoGo);
+        assert_eq!(
+            tried(&world, &asked).unwrap_err().status,
+            OutcomeStatus::Refused
+        );
     }
 }
 
@@ -220,7 +223,7 @@ fn a_guest_that_needs_no_backup_is_left_out_of_those_that_have_none() {
     accepted(&mut world, "no-backup-seen", "guest 105");
     assert_eq!(warned(&world), [""; 0]);
     let leases = world.leases.as_ref().unwrap();
-    let back = |subject| take_back(leases, "no-backup-seen", subject, world.now.unix_ms);
+    let back = |subject| revoke_acceptance(leases, "no-backup-seen", subject, world.now.unix_ms);
     assert_eq!(back("105").unwrap().subject, Thing::Guest(105));
     assert!(back("106").is_err());
 }

@@ -125,7 +125,7 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
     let mut world = with_ceph();
     let not_asked = reboot(&world, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
-    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not confirmed that monitor pve-03 can stop: it was not asked yet (ok-to-stop) (and 1 more reason)"].assert_eq(&not_asked.sentence);
+    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not confirmed that monitor pve-03 can stop: it was not asked yet (ok-to-stop) (and 1 more reason)"].assert_eq(&not_asked.sentence());
     yes(&mut world, CephDaemons::Osd, &["4", "5"]);
     expect(
         &reboot(&world, "pve-03"),
@@ -257,7 +257,7 @@ fn a_node_without_daemons_is_not_asked_about_and_one_whose_daemons_are_not_known
     let mut world = with_ceph();
     without(&mut world, "pve-04");
     let verdict = reboot(&world, "pve-04");
-    assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence);
+    assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
     // One OSD that nobody knows the place of may be anywhere.
     world.edit_all(|_, report| {
         value(&mut report.ceph).osdmap.as_mut().unwrap().num_osds = Some(9);

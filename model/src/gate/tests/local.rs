@@ -40,7 +40,7 @@ fn alone(world: &World) -> Verdict {
 fn by_its_own_word_alone_a_healthy_node_is_a_warn() {
     let verdict = alone(&ordinary(8));
     expect(&verdict, Answer::Warn, ReasonKind::OwnWordAlone);
-    expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked: it does not know if somebody works on another node"].assert_eq(&verdict.sentence);
+    expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked: it does not know if somebody works on another node"].assert_eq(&verdict.sentence());
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn a_member_that_is_missing_and_votes_that_are_short_stand_against_it_alone_too(
         world.leave(id);
     }
     let verdict = alone(&world);
-    assert_ne!(verdict.answer, Answer::Warn, "{}", verdict.sentence);
+    assert_ne!(verdict.answer, Answer::Warn, "{}", verdict.sentence());
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn what_it_does_not_know_of_itself_is_unknown() {
             report.replace(spoiled);
             let verdict = judged_alone(&report, world.now);
             let is_as_bad = matches!(verdict.answer, Answer::Unknown | Answer::NoGo);
-            assert!(is_as_bad, "{family:?}: {}", verdict.sentence);
+            assert!(is_as_bad, "{family:?}: {}", verdict.sentence());
         }
     }
 }
@@ -96,6 +96,6 @@ fn a_word_that_is_old_or_of_the_future_is_none() {
         let mut now = world.now;
         now.unix_ms += by_ms;
         let verdict = judged_alone(&report, now);
-        assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence);
+        assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence());
     }
 }

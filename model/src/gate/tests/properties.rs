@@ -76,12 +76,8 @@ fn named(verdict: &Verdict) -> String {
 /// The readings that the reasons quote, of nodes that are heard.
 fn rests_on(verdict: &Verdict) -> Vec<(u32, Family)> {
     let quoted = verdict.reasons.iter().flat_map(|reason| &reason.evidence);
-    let reading = |seen: &ReasonEvidence| {
-        let mut families = Family::ALL.iter();
-        let family = families.find(|family| family.key() == seen.family)?;
-        Some((id_of(&seen.node), *family))
-    };
-    quoted.filter_map(reading).collect()
+    let reading = |seen: &ReasonEvidence| (id_of(&seen.node), seen.family);
+    quoted.map(reading).collect()
 }
 
 /// The node whose reading is spoiled, how, and of whom it says something else than the others.
@@ -165,7 +161,7 @@ fn every_go_leaves_enough_votes_counted_by_hand_and_by_the_quorum_machine() {
         if !is_allowed(&verdict) {
             continue;
         }
-        let case = || format!("{}; {question:?}; {situation:?}", verdict.sentence);
+        let case = || format!("{}; {question:?}; {situation:?}", verdict.sentence());
         let is_enough = by_hand::enough_stay(&situation, &question.nodes);
         // Fewer votes than are needed, and the half that stays goes on all the same: what the fingers do not know.
         let by_tie = situation.rules == Rules::TieBreaker && verdict.answer == Answer::Warn;
@@ -233,7 +229,7 @@ fn where_nothing_is_wrong_every_node_may_be_rebooted() {
             let verdict = question.ask(&situation.world());
             let said = (verdict.answer, against(&verdict));
             let expect = (Answer::Go, BTreeSet::new());
-            assert_eq!(said, expect, "{situation:?}: {}", verdict.sentence);
+            assert_eq!(said, expect, "{situation:?}: {}", verdict.sentence());
             // Of three or four votes none can be spared, ever.
             let mut kinds = verdict.reasons.iter().map(|reason| reason.kind);
             let is_told = kinds.any(|kind| kind == ReasonKind::NoMargin);
@@ -309,7 +305,7 @@ fn of_two_nodes_one_may_go_only_where_the_other_keeps_quorum() {
             is_allowed(&verdict),
             is_kept,
             "{}; {situation:?}",
-            verdict.sentence
+            verdict.sentence()
         );
         answers.insert(format!("{device:?}, {rules:?}"), verdict.answer);
     }

@@ -167,7 +167,7 @@ fn with_ceph_on_all_nodes_and_its_yes_every_node_may_be_rebooted() {
         for node in 1..=nodes {
             let question = Question::of(node, crate::gate::Action::Reboot);
             let verdict = question.ask(&situation.world());
-            assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence);
+            assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
         }
     }
 }

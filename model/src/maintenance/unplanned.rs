@@ -2,9 +2,6 @@
 //!
 //! It comes of the incident, which stands in the ledger: a collector that starts anew while the node is away lists it too.
 
-use schemars::JsonSchema;
-use serde::Serialize;
-
 use crate::cluster::{Cluster, GoingDown, Now, RememberedValue};
 use crate::incident::Incidents;
 use crate::lease::{Leases, clock};
@@ -12,17 +9,16 @@ use crate::rule::node_shutting_down;
 use facts::name::NodeName;
 use facts::power::ShutdownKind;
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct UnleasedShutdown {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnplannedShutdown {
     pub node: NodeName,
     pub kind: ShutdownKind,
-    pub since: String,
     pub since_unix_ms: i64,
     /// All of it as one finished sentence.
     pub sentence: String,
 }
 
-impl UnleasedShutdown {
+impl UnplannedShutdown {
     /// Each, until it is heard with another kernel, says that it stays up after all, or leaves the cluster.
     pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
         let open = incidents
@@ -62,7 +58,6 @@ impl UnleasedShutdown {
                 "{node} is down or going down outside maintenance ({}), since {since}",
                 what(going.kind)
             ),
-            since,
             since_unix_ms: going.since_unix_ms,
         }
     }

@@ -1,0 +1,133 @@
+//! Checks the names in a request against the cluster, before anything is judged.
+//!
+//! A mistyped name is an error with a suggestion. It is never judged as if it were a node that does not report.
+
+use std::collections::BTreeSet;
+
+use facts::name::NodeName;
+use facts::report::Facts as _;
+
+use crate::finding::Thing;
+use crate::rule::membership::names;
+use crate::scene::Scene;
+use crate::topology::Topology;
+use crate::unknown_name::UnknownName;
+use crate::whatif::Part;
+
+/// The prefixes of the names of Ceph's daemons.
+const CEPH_DAEMONS: [&str; 4] = ["osd.", "mon.", "mgr.", "mds."];
+
+/// Checks that a node or a switch exists. Other parts pass.
+pub fn check_part(scene: &Scene<'_>, part: &Part) -> Result<(), UnknownName> {
+    let lease = scene.leases.and_then(|leases| leases.current());
+    match part {
+        // A maintenance can be ended even if its node or switch is gone.
+        _ if lease.is_some_and(|lease| lease.is_of(part)) => Ok(()),
+        Part::Node(node) => check_node(scene, node),
+        Part::Switch(name) => check_switch(scene, name),
+        _ => Ok(()),
+    }
+}
+
+/// Checks the node or switch in a subject that a person typed: `pve-03`, `pve-03/bond0`, `switch sw-a`.
+///
+/// Patterns and other kinds of subjects pass.
+pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> {
+    if typed.contains(['*', '?', '[']) {
+        return Ok(());
+    }
+    if let Some(switch) = typed.strip_prefix("switch ") {
+        return check_part(scene, &Part::Switch(switch.to_owned()));
+    }
+    let is_guest = typed.parse::<u32>().is_ok();
+    let is_ceph = CEPH_DAEMONS.iter().any(|kind| typed.starts_with(kind)) || typed.contains('_');
+    let is_other = is_guest || is_ceph || typed == Thing::Qdevice.to_string();
+    let node = match typed.split_once('/') {
+        Some((node, _)) => node,
+        None if is_other => return Ok(()),
+        None => typed,
+    };
+    NodeName::new(node).map_or(Ok(()), |node| check_part(scene, &Part::Node(node)))
+}
+
+/// A node of the nodelist exists even without an agent. As long as no node is known, no name is wrong.
+fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
+    if scene.cluster.nodes.contains_key(node) {
+        return Ok(());
+    }
+    let mut known: BTreeSet<NodeName> = scene.cluster.nodes.keys().cloned().collect();
+    for reporting in scene.nodes() {
+        let conf = reporting.corosync_conf().and_then(|it| it.local.as_ref());
+        known.extend(conf.into_iter().flat_map(names).map(|(_, name)| name));
+    }
+    if known.is_empty() || known.contains(node) {
+        return Ok(());
+    }
+    Err(UnknownName::new("node", node.as_str(), known))
+}
+
+fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
+    let switches = Topology::from_cluster(scene.cluster, scene.now, scene.site).switches;
+    let mut all = switches.iter();
+    if all.any(|(id, switch)| id.0 == name || switch.label == name) {
+        return Ok(());
+    }
+    let labels = switches.values().map(|switch| &switch.label);
+    Err(UnknownName::new("switch", name, labels))
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+    use crate::cluster::testing::{World, name};
+    use crate::lease::testing::take;
+
+    #[test]
+    fn mistyped_subjects_get_a_suggestion() {
+        let world = World::healthy();
+        let error = |typed| {
+            check_subject(&world.scene(), typed)
+                .unwrap_err()
+                .to_string()
+        };
+        expect![[r#"
+            cannot find node pve-3; did you mean pve-03?
+            cannot find node pve-3; did you mean pve-03?
+            cannot find switch swa; did you mean sw-a?"#]]
+        .assert_eq(&["pve-3", "pve-3/bond0", "switch swa"].map(error).join("\n"));
+    }
+
+    #[test]
+    fn known_names_patterns_and_other_subjects_pass() {
+        let world = World::healthy();
+        let names = ["pve-03", "pve-03/bond0", "switch sw-a", "pve-3*"];
+        let others = [
+            "104",
+            "vm:104",
+            "qdevice",
+            "the cluster",
+            "osd.3",
+            "OSD_DOWN",
+        ];
+        for typed in names.into_iter().chain(others) {
+            assert_eq!(check_subject(&world.scene(), typed), Ok(()), "{typed}");
+        }
+    }
+
+    #[test]
+    fn nodes_of_the_nodelist_and_of_the_lease_exist() {
+        let mut world = World::with_nodes(3);
+        let part = Part::Node(name("pve-02"));
+        take(&mut world, "pve-02");
+        let leases = world.leases.take();
+        world.cluster.nodes.remove(&name("pve-02"));
+        assert_eq!(check_part(&world.scene(), &part), Ok(()));
+        // The other nodes stop reporting, and the nodelist is unknown.
+        world.now.mono_ms += 86_400_000;
+        assert!(check_part(&world.scene(), &part).is_err());
+        world.leases = leases;
+        assert_eq!(check_part(&world.scene(), &part), Ok(()));
+    }
+}

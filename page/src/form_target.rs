@@ -1,0 +1,60 @@
+//! The node or switch that a form or an address names.
+
+use std::fmt;
+
+use proto::v1::Lease;
+use serde::Deserialize;
+
+const SWITCH_PREFIX: &str = "switch:";
+
+/// The target of a maintenance. In a form field it is encoded as `pve-01` or `switch:sw-a`; no node's name has a colon.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[serde(from = "String")]
+pub enum FormTarget {
+    Node(String),
+    /// By name or id.
+    Switch(String),
+}
+
+impl FormTarget {
+    /// Returns a target that identifies the lease.
+    pub(crate) fn of_lease(lease: &Lease) -> Self {
+        match &lease.switch {
+            Some(switch) => Self::Switch(switch.clone()),
+            None => Self::Node(lease.nodes.first().cloned().unwrap_or_default()),
+        }
+    }
+}
+
+impl fmt::Display for FormTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(name) => f.write_str(name),
+            Self::Switch(id) => write!(f, "{SWITCH_PREFIX}{id}"),
+        }
+    }
+}
+
+impl From<String> for FormTarget {
+    fn from(value: String) -> Self {
+        match value.strip_prefix(SWITCH_PREFIX) {
+            Some(id) => Self::Switch(id.to_owned()),
+            None => Self::Node(value),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn survives_its_encoding() {
+        for target in [
+            FormTarget::Node("switch".to_owned()),
+            FormTarget::Switch("aa:bb:cc:00:11:22".to_owned()),
+        ] {
+            assert_eq!(FormTarget::from(target.to_string()), target);
+        }
+    }
+}
