@@ -32,3 +32,160 @@ pub(super) fn hide_people(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+    use std::sync::Arc;
+
+    use facts::name::NodeName;
+    use model::gate::{Action, Answer, Basis, Request};
+    use model::lease::{Grant, LeaseStep, LeaseTransition, Leases, OverriddenVerdict};
+    use model::scene::Scene;
+    use page::links::Links;
+    use page::now::{NowPage, TakeDownTarget};
+    use page::region::{Page, PageContext};
+    use page::wall::WallPage;
+    use proto::v1;
+
+    use super::*;
+
+    /// Every name, reason and note below.
+    const PRIVATE: &str = "zebulon";
+
+    fn private() -> String {
+        PRIVATE.to_owned()
+    }
+
+    fn node(name: &str) -> NodeName {
+        NodeName::new(name).unwrap()
+    }
+
+    /// A healthy cluster after a forced maintenance of pve-02 took these steps, and the question whether pve-01 can reboot.
+    fn basis(steps: &[LeaseStep]) -> Basis {
+        let saved = include_str!("../../../model/testdata/verdicts/healthy.json");
+        let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
+        let mut basis = Basis::from_json(saved["basis"].take()).unwrap();
+        let granted = LeaseStep::Granted(Box::new(Grant {
+            nodes: BTreeSet::from([node("pve-02")]),
+            switch: None,
+            action: Action::Reboot,
+            owner: private(),
+            reason: private(),
+            planned_s: 600,
+            overrode: Some(OverriddenVerdict {
+                answer: Answer::NoGo,
+                sentence: "NO-GO".to_owned(),
+            }),
+            stood_against: BTreeSet::new(),
+            waits_for_end: false,
+            request_id: String::new(),
+            before: BTreeMap::new(),
+        }));
+        let mut leases = Leases::default();
+        for step in [granted].iter().chain(steps) {
+            leases.fold(&LeaseTransition {
+                number: 1,
+                at_unix_ms: basis.now.unix_ms,
+                step: step.clone(),
+            });
+        }
+        let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site);
+        basis.found = Arc::new(model::rule::findings(&scene.with_leases(Some(&leases))));
+        basis.leases = Some(Arc::new(leases));
+        basis.request = Request::of_nodes([node("pve-01")], Action::Reboot);
+        basis
+    }
+
+    fn incident(found: &model::finding::Finding) -> v1::Incident {
+        v1::Incident {
+            severity: v1::Severity::Warning.into(),
+            is_found: true,
+            headline: found.text.headline.clone(),
+            detail: found.text.detail.clone(),
+            people: proto::text::people(&found.text),
+            remedy: found.remedy.clone(),
+            acknowledgement: Some(v1::Acknowledgement {
+                by: private(),
+                reason: private(),
+                ..v1::Acknowledgement::default()
+            }),
+            silence: Some(v1::Silence {
+                by: private(),
+                reason: private(),
+                ..v1::Silence::default()
+            }),
+            ..v1::Incident::default()
+        }
+    }
+
+    /// The HTML of the wall, and the messages that it is made of.
+    fn wall(basis: &Basis, hides: bool) -> (String, String) {
+        let mut leases = [Lease {
+            nodes: vec!["pve-02".to_owned()],
+            state: v1::LeaseState::Granted.into(),
+            owner: private(),
+            reason: private(),
+            sentence: private(),
+            detail: private(),
+            ..Lease::default()
+        }];
+        let mut status = ClusterStatus {
+            incidents: basis.found.iter().map(incident).collect(),
+            ..ClusterStatus::default()
+        };
+        let mut take_downs = [TakeDown {
+            target: TakeDownTarget::Node("pve-01".to_owned()),
+            answer: TakeDownAnswer::Verdict(basis.judge().into()),
+        }];
+        if hides {
+            hide_people(&mut leases, &mut status, &mut take_downs);
+        }
+        let page = WallPage(NowPage {
+            context: PageContext {
+                links: &Links::default(),
+                now: jiff::Timestamp::UNIX_EPOCH,
+                can_act: false,
+            },
+            status: &status,
+            take_downs: &take_downs,
+            risks: None,
+            leases: &leases,
+            shows_people: false,
+        });
+        let html = page
+            .regions()
+            .into_iter()
+            .map(|region| region.html)
+            .collect();
+        (html, format!("{leases:?} {status:?} {take_downs:?}"))
+    }
+
+    #[test]
+    fn a_wall_names_nobody() {
+        let note = LeaseStep::NoteAdded { text: private() };
+        let withdrawn = LeaseStep::Withdrawn {
+            why: "pve-03 is down".to_owned(),
+        };
+        let broken = LeaseStep::Broken {
+            by: private(),
+            reason: private(),
+        };
+        for steps in [
+            vec![],
+            vec![LeaseStep::Overdue, note.clone()],
+            vec![LeaseStep::Departed, note.clone()],
+            vec![LeaseStep::Departed, LeaseStep::Back, LeaseStep::Settled],
+            // A note must not take the place of the reason for the withdrawal.
+            vec![withdrawn, note],
+            vec![broken],
+        ] {
+            let basis = basis(&steps);
+            assert!(wall(&basis, false).0.contains(PRIVATE), "{steps:?}");
+            let (html, messages) = wall(&basis, true);
+            assert!(html.contains("maintenance of pve-02"), "{html}");
+            assert!(!html.contains(PRIVATE), "{html}");
+            assert!(!messages.contains(PRIVATE), "{messages}");
+        }
+    }
+}

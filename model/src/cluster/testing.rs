@@ -23,6 +23,7 @@ use crate::gate::CephAnswer;
 use crate::lease::Leases;
 use crate::rule::RuleId;
 use crate::scene::{Scene, Thresholds};
+use crate::text::Text;
 use crate::topology::Site;
 use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, Lacp, LacpRate, MiiStatus};
 use facts::bridge::{Bridge, BridgePort, VlanRange};
@@ -49,6 +50,16 @@ pub struct World {
     facts: BTreeMap<NodeName, Vec<(Family, Arc<Fact>)>>,
     hearing: BTreeMap<NodeName, Hearing>,
     boot_ids: BTreeMap<NodeName, String>,
+}
+
+/// Fails unless the headline is one short statement. A name or a number counts as a word.
+#[track_caller]
+pub fn assert_short(text: &Text) {
+    let words = text.headline.split_whitespace().count();
+    assert!(
+        (1..=14).contains(&words) && !text.headline.contains(';'),
+        "{text:?}"
+    );
 }
 
 pub fn name(text: &str) -> NodeName {
@@ -206,7 +217,9 @@ impl World {
     }
 
     fn findings(&self, rule: RuleId) -> Vec<Finding> {
-        crate::rule::findings_of(rule, &self.scene())
+        let findings = crate::rule::findings_of(rule, &self.scene());
+        findings.iter().for_each(|found| assert_short(&found.text));
+        findings
     }
 
     /// The node says what its report is now. What is the same stays the same piece.

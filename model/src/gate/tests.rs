@@ -82,7 +82,11 @@ fn request(nodes: &[&str], action: Action) -> Request {
 
 fn judged(world: &World, nodes: &[&str], action: Action) -> Verdict {
     let scene = world.scene();
-    check(&scene, &rule::findings(&scene), &request(nodes, action))
+    let verdict = check(&scene, &rule::findings(&scene), &request(nodes, action));
+    for reason in &verdict.reasons {
+        crate::cluster::testing::assert_short(&reason.text);
+    }
+    verdict
 }
 
 fn reboot(world: &World, node: &str) -> Verdict {

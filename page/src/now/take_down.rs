@@ -53,15 +53,6 @@ pub(super) struct SharedReason {
     pub(super) sentence: String,
 }
 
-impl SharedReason {
-    /// Without the name that stands before it.
-    pub(super) fn words(&self) -> &str {
-        let rest = self.sentence.strip_prefix(&self.who);
-        rest.filter(|rest| rest.starts_with(' '))
-            .unwrap_or(&self.sentence)
-    }
-}
-
 impl TakeDownTarget {
     /// As a person calls it.
     pub fn name(&self) -> &str {
