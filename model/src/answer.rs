@@ -33,3 +33,10 @@ impl Answer {
         matches!(self, Self::Go | Self::Warn)
     }
 }
+
+/// The part of a verdict that is stored with a lease that overrode it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OverriddenVerdict {
+    pub answer: Answer,
+    pub sentence: String,
+}

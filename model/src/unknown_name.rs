@@ -4,7 +4,7 @@ use std::fmt;
 
 use facts::name_list::listed;
 
-/// More equally close names than this are not a suggestion.
+/// More equally close names than this are listed as ranges.
 const MAX_SUGGESTIONS: usize = 3;
 /// The most typing errors between a name and a suggestion.
 const MAX_TYPOS: usize = 2;
@@ -33,7 +33,7 @@ impl UnknownName {
         Self { kind, name, known }
     }
 
-    /// Returns the closest names, or none if no name stands out.
+    /// Returns the closest names, or none if no name is close.
     fn suggestions(&self) -> Vec<&str> {
         let typed = normalized(&self.name);
         let typos = |known: &str| strsim::osa_distance(&typed, &normalized(known));
@@ -45,11 +45,7 @@ impl UnknownName {
             .map(typos)
             .filter(|typos| *typos <= limit)
             .min();
-        let closest: Vec<&str> = known.filter(|known| Some(typos(known)) == fewest).collect();
-        match closest.len() {
-            0..=MAX_SUGGESTIONS => closest,
-            _ => Vec::new(),
-        }
+        known.filter(|known| Some(typos(known)) == fewest).collect()
     }
 }
 
@@ -62,6 +58,7 @@ impl fmt::Display for UnknownName {
         match self.suggestions().as_slice() {
             [] if self.known.is_empty() => Ok(()),
             [] => write!(f, "; choose from {}", listed(&self.known)),
+            many if many.len() > MAX_SUGGESTIONS => write!(f, "; choose from {}", listed(many)),
             [one] => write!(f, "; did you mean {one}?"),
             [others @ .., last] => write!(f, "; did you mean {} or {last}?", others.join(", ")),
         }
@@ -97,7 +94,7 @@ mod tests {
         let mut known: Vec<String> = (1..=13).map(|number| format!("pve-{number:02}")).collect();
         known.extend(["nas-a", "nas-b"].map(str::to_owned));
         let typed = [
-            "pve-3", "PVE03", "pev-10", "nas-c", "pve-99x", "x", "backup",
+            "pve-3", "PVE03", "pev-10", "nas-c", "pve-99x", "pve-1x", "x", "backup",
         ];
         let lines = typed.map(|name| UnknownName::new("node", name, &known).to_string());
         expect![[r#"
@@ -106,6 +103,7 @@ mod tests {
             cannot find node pev-10; did you mean pve-10?
             cannot find node nas-c; did you mean nas-a or nas-b?
             cannot find node pve-99x; did you mean pve-09?
+            cannot find node pve-1x; choose from pve-01, pve-10..13
             cannot find node x; choose from nas-a, nas-b, pve-01..13
             cannot find node backup; choose from nas-a, nas-b, pve-01..13"#]]
         .assert_eq(&lines.join("\n"));

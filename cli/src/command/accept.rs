@@ -32,7 +32,7 @@ Exit codes:
    3  UNKNOWN: no collector answers, or there is no such node
   64  wrong usage")]
 pub(crate) struct Args {
-    /// The kind of warning: node-down, redundancy or no-backup-seen
+    /// The kind of warning: node-down, redundancy, fault or no-backup-seen
     #[arg(requires = "subject", value_name = "KIND")]
     kind: Option<String>,
     /// The node, interface or guest: pve-08, pve-02/bond0, 104

@@ -14,7 +14,6 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::answer::Answer;
 use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::request::{Action, Request};
@@ -25,6 +24,7 @@ use facts::identity::short_name;
 use facts::name::{NodeName, enumerated};
 use facts::power::ShutdownKind;
 
+pub use crate::answer::OverriddenVerdict;
 pub use before::{HealthBefore, LeasedSwitch, Sign};
 
 /// Counts up within its cluster.
@@ -77,13 +77,6 @@ impl LeaseState {
     pub fn is_over(self) -> bool {
         matches!(self, Self::Ended | Self::Broken)
     }
-}
-
-/// The part of a verdict that is stored with a lease that overrode it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OverriddenVerdict {
-    pub answer: Answer,
-    pub sentence: String,
 }
 
 /// The request for a lease, and the state of its nodes then.

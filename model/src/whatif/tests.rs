@@ -466,6 +466,9 @@ fn a_thing_that_is_not_there_is_refused_with_the_nearest_names() {
     };
     expect!["cannot find switch sw-c; did you mean sw-a or sw-b?"]
         .assert_eq(&refused(switch("sw-c")));
-    expect!["there is no interface pve-03/eno9; the nearest are interface pve-03/eno1, interface pve-03/eno2, interface pve-03/eno3"].assert_eq(&refused(port("pve-03", "eno9")));
+    expect![
+        "cannot find interface pve-03/eno9; did you mean pve-03/eno1, pve-03/eno2 or pve-03/eno3?"
+    ]
+    .assert_eq(&refused(port("pve-03", "eno9")));
     expect!["cannot find qdevice"].assert_eq(&refused(Part::Qdevice));
 }
