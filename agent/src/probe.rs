@@ -1,5 +1,5 @@
 //! What a collector may ask of this node: a closed list, read-only, one question at a time and each kind only so often.
-//! A collector that asks for anything else, or too much, gets a sentence.
+//! A collector that asks for anything else, or too much, gets an error.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use facts::ceph::DaemonKind;
 use facts::name::NodeName;
 use facts::parse::ceph;
-use facts::reading::NO_ANSWER;
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
-use facts::text::error_chain;
 use proto::v1;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -48,7 +47,7 @@ enum ProbeRefusal {
     HowMany,
     #[error("{id:?} is not the name or number of a daemon")]
     Id { id: String },
-    #[error("/etc/pve {NO_ANSWER} within {} s", ETC_PVE_WITHIN.as_secs())]
+    #[error("/etc/pve did not answer within {} s", ETC_PVE_WITHIN.as_secs())]
     EtcPveHangs,
     #[error("ceph is not set up on this node")]
     NoCeph,
@@ -56,8 +55,25 @@ enum ProbeRefusal {
     NoSuchDaemon { id: String },
     #[error("ceph says yes, but exits with an error")]
     Contradicts,
-    #[error("{why}")]
-    Failed { why: String },
+    #[error(transparent)]
+    Failed(#[from] ReadError),
+}
+
+impl From<ProbeRefusal> for ReadError {
+    fn from(refusal: ProbeRefusal) -> Self {
+        let kind = match &refusal {
+            ProbeRefusal::Failed(error) => error.kind,
+            ProbeRefusal::EtcPveHangs => ReadErrorKind::Timeout,
+            ProbeRefusal::Contradicts => ReadErrorKind::Malformed,
+            ProbeRefusal::Unknown
+            | ProbeRefusal::TooOften { .. }
+            | ProbeRefusal::HowMany
+            | ProbeRefusal::Id { .. }
+            | ProbeRefusal::NoCeph
+            | ProbeRefusal::NoSuchDaemon { .. } => ReadErrorKind::Other,
+        };
+        Self::caused_by(kind, &refusal)
+    }
 }
 
 /// A kind of question. One verdict on a node with Ceph takes one of monitors, one of OSDs and one of MDS.
@@ -104,7 +120,7 @@ impl Prober {
         let id = probe.id;
         let answer = match self.found(probe).await {
             Ok(json) => v1::probe_answer::Answer::Json(json),
-            Err(why) => v1::probe_answer::Answer::Failed(why.to_string()),
+            Err(refusal) => v1::probe_answer::Answer::Failed(ReadError::from(refusal).into()),
         };
         v1::ProbeAnswer {
             id,
@@ -145,8 +161,8 @@ async fn etc_pve(
 ) -> Result<String, ProbeRefusal> {
     let look = timeout(ETC_PVE_WITHIN, looks.now()).await;
     let look = look.map_err(|_| ProbeRefusal::EtcPveHangs)?;
-    if let Some(why) = look.failed {
-        return Err(ProbeRefusal::Failed { why });
+    if let Some(error) = look.failed {
+        return Err(error.into());
     }
     let told = async {
         for (kind, family) in [(Wake::Pve, Family::Ha), (Wake::Guests, Family::Guests)] {
@@ -261,7 +277,7 @@ fn ok_to_stop(host: &Host, what: DaemonKind, ids: &[String]) -> Result<String, P
     args.extend(ids.iter().map(String::as_str));
     let said = ceph(host, &args)?;
     // Which daemons it speaks of is left to its own words: a yes that names none is not one for those asked about.
-    let answer = ceph::ok_to_stop::parse(what, &said.text).map_err(|error| failed(&error))?;
+    let answer = ceph::ok_to_stop::parse(what, &said.text).map_err(ReadError::from)?;
     // Its own yes, and an exit code that says something else: one of them is wrong.
     if answer.ok == Some(true) && !said.is_success {
         return Err(ProbeRefusal::Contradicts);
@@ -277,7 +293,7 @@ fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRef
         _ => &["node", "ls", "-f", "json"],
     };
     let said = ceph(host, args)?;
-    let said = ceph::parse(&said.text).map_err(|error| failed(&error))?;
+    let said = ceph::parse(&said.text).map_err(ReadError::from)?;
     if *what == DaemonKind::Mon {
         let mons = said.monmap.and_then(|map| map.mons).into_iter().flatten();
         return Ok(mons.map(|mon| mon.name).collect());
@@ -292,14 +308,12 @@ fn ceph(host: &Host, args: &[&str]) -> Result<CephOutput, ProbeRefusal> {
     let args = before.iter().chain(args).map(|arg| (*arg).to_owned());
     let answer = host.ask_ceph(&args.collect::<Vec<String>>());
     answer
-        .map_err(|error| failed(&error))?
+        .map_err(|error| ReadError::from(&error))?
         .ok_or(ProbeRefusal::NoCeph)
 }
 
 fn failed(error: &dyn std::error::Error) -> ProbeRefusal {
-    ProbeRefusal::Failed {
-        why: error_chain(error),
-    }
+    ReadError::caused_by(ReadErrorKind::Other, error).into()
 }
 
 #[cfg(test)]

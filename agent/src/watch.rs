@@ -102,7 +102,7 @@ fn ready(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
         let problems = standing.problems.iter().take(MAX_PROBLEMS);
         failed.extend(problems.map(|problem| Change::problem(family, problem)));
         match standing.failed {
-            Some(why) => failed.push(Change::failed(family, why)),
+            Some(error) => failed.push(Change::failed(family, error)),
             None if standing.known => seen.push(family.key()),
             None => absent.push(family.key()),
         }

@@ -78,7 +78,7 @@ fn a_captured_node_says_what_the_live_one_says() {
             continue;
         }
         // A tool's error holds a time.
-        if !NEVER_THE_SAME.contains(&family.as_str()) && !reading["failed"].is_string() {
+        if !NEVER_THE_SAME.contains(&family.as_str()) && !reading["failed"].is_object() {
             assert_eq!(facts(reading), facts(&from_tree[family]), "{family}");
         }
         assert_eq!(

@@ -79,7 +79,7 @@ fn where_everything_failed_the_report_is_printed_and_is_no_answer() {
     )]);
     let output = check(&["snapshot", "--json", "--root", path(dir.path())], 3);
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let why = report["corosync"]["failed"].as_str().unwrap();
+    let why = report["corosync"]["failed"]["detail"].as_str().unwrap();
     assert!(why.contains("Cannot initialize QUORUM service"), "{why}");
     check(&["snapshot", "--root", path(dir.path())], 3);
 }
@@ -267,7 +267,7 @@ fn no_file_of_a_tree_can_hang_or_break_the_program() {
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     for family in ["links", "corosync", "bridges", "journal"] {
         assert!(
-            report[family]["failed"].is_string(),
+            report[family]["failed"].is_object(),
             "{family}: {}",
             report[family]
         );

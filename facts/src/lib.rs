@@ -6,6 +6,7 @@
 pub mod identity;
 pub mod name;
 pub mod name_list;
+pub mod read_error;
 pub mod reading;
 pub mod text;
 pub mod word;

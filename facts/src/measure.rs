@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::reading::{Reading, is_same_reason};
+use crate::reading::Reading;
 use crate::report::{Fact, Family};
 
 /// How long a reading may wait until it is told.
@@ -115,7 +115,7 @@ pub fn send_delay(before: &Fact, now: &Fact) -> Option<SendDelay> {
                 ..
             },
         ) if before == problems => return difference(now.family(), &was, &is),
-        (Reading::Failed { why: was }, Reading::Failed { why: is }) => !is_same_reason(&was, &is),
+        (Reading::Failed(was), Reading::Failed(is)) => !is.repeats(&was),
         (Reading::Absent, Reading::Absent) | (_, Reading::NeverHeard) => false,
         _ => true,
     };

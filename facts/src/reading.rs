@@ -7,11 +7,12 @@ use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
+use crate::read_error::ReadError;
 use crate::text::BadLine;
 
 /// One fact family of one node, as last read.
 ///
-/// In JSON: `{"known": …, "at": …}`, `{"failed": why}`, `"absent"`, `"never_heard"`.
+/// In JSON: `{"known": …, "at": …}`, `{"failed": {"kind": …, "detail": …}}`, `"absent"`, `"never_heard"`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reading<T> {
     /// It was read. Single values in it that could not be read are unknown (`null`), and `problems` says why.
@@ -21,7 +22,7 @@ pub enum Reading<T> {
         problems: Vec<Problem>,
     },
     /// It is there, but could not be read, or reading it failed.
-    Failed { why: String },
+    Failed(ReadError),
     /// It is not there: no bonding on this node, no ceph.
     Absent,
     /// Nobody has told us yet.
@@ -66,15 +67,12 @@ impl Problem {
     }
 }
 
-/// So it is said of what hangs, and a rule knows it by these words.
-pub const NO_ANSWER: &str = "did not answer";
-
 impl<T> Reading<T> {
     /// The value, if it is known. Everything else is unknown, for whatever reason.
     pub fn known(&self) -> Option<&T> {
         match self {
             Self::Known { value, .. } => Some(value),
-            Self::Failed { .. } | Self::Absent | Self::NeverHeard => None,
+            Self::Failed(_) | Self::Absent | Self::NeverHeard => None,
         }
     }
 
@@ -90,7 +88,7 @@ impl<T> Reading<T> {
                 at: *at,
                 problems: problems.clone(),
             },
-            Self::Failed { why } => Reading::Failed { why: why.clone() },
+            Self::Failed(error) => Reading::Failed(error.clone()),
             Self::Absent => Reading::Absent,
             Self::NeverHeard => Reading::NeverHeard,
         }
@@ -108,7 +106,7 @@ impl<T> Reading<T> {
                 at,
                 problems,
             },
-            Self::Failed { why } => Reading::Failed { why },
+            Self::Failed(error) => Reading::Failed(error),
             Self::Absent => Reading::Absent,
             Self::NeverHeard => Reading::NeverHeard,
         }
@@ -119,7 +117,7 @@ impl<T> Reading<T> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadingState<'a> {
     pub known: bool,
-    pub failed: Option<&'a str>,
+    pub failed: Option<&'a ReadError>,
     pub at: Option<Timestamp>,
     pub problems: &'a [Problem],
 }
@@ -138,7 +136,7 @@ impl<'a> ReadingState<'a> {
                 standing.at = Some(*at);
                 standing.problems = problems;
             }
-            Reading::Failed { why } => standing.failed = Some(why),
+            Reading::Failed(error) => standing.failed = Some(error),
             Reading::Absent | Reading::NeverHeard => {}
         }
         standing
@@ -167,9 +165,9 @@ impl<T: Serialize> Serialize for Reading<T> {
                 }
                 object.end()
             }
-            Self::Failed { why } => {
+            Self::Failed(error) => {
                 let mut object = serializer.serialize_map(Some(1))?;
-                object.serialize_entry("failed", why)?;
+                object.serialize_entry("failed", error)?;
                 object.end()
             }
             Self::Absent => serializer.serialize_str("absent"),
@@ -189,7 +187,7 @@ enum Wire {
         problems: Vec<Problem>,
     },
     Failed {
-        failed: String,
+        failed: ReadError,
     },
     Word(ReadingWord),
 }
@@ -214,17 +212,11 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Reading<T> {
                 at,
                 problems,
             },
-            Wire::Failed { failed } => Self::Failed { why: failed },
+            Wire::Failed { failed } => Self::Failed(failed),
             Wire::Word(ReadingWord::Absent) => Self::Absent,
             Wire::Word(ReadingWord::NeverHeard) => Self::NeverHeard,
         })
     }
-}
-
-/// Tools write times and process ids into their complaints: the same complaint in the next minute is not news.
-pub fn is_same_reason(was: &str, is: &str) -> bool {
-    let words = |why: &str| why.replace(|c: char| c.is_ascii_digit(), "");
-    words(was) == words(is)
 }
 
 #[cfg(test)]
@@ -252,10 +244,8 @@ mod tests {
             r#"{"known":0,"at":"1970-01-01T00:00:00Z"}"#,
         );
         check(
-            &Reading::Failed {
-                why: "timed out".into(),
-            },
-            r#"{"failed":"timed out"}"#,
+            &Reading::Failed(ReadError::timeout("timed out")),
+            r#"{"failed":{"kind":"timeout","detail":"timed out"}}"#,
         );
         check(&Reading::Absent, r#""absent""#);
         check(&Reading::NeverHeard, r#""never_heard""#);
@@ -265,6 +255,6 @@ mod tests {
     fn only_known_has_a_value() {
         assert_eq!(Reading::<u32>::Absent.known(), None);
         assert_eq!(Reading::<u32>::NeverHeard.known(), None);
-        assert_eq!(Reading::<u32>::Failed { why: String::new() }.known(), None);
+        assert_eq!(Reading::<u32>::Failed(ReadError::other("")).known(), None);
     }
 }

@@ -29,6 +29,7 @@ use crate::members::Members;
 use crate::ovs::Ovs;
 use crate::packages::Packages;
 use crate::power::Power;
+use crate::read_error::ReadError;
 use crate::reading::{Problem, Reading, ReadingState};
 use crate::storage::Storage;
 use crate::tasks::Tasks;
@@ -121,9 +122,9 @@ macro_rules! families {
             }
 
             /// What is to be said of a family that could not be read at all.
-            pub fn failed(self, why: String) -> Fact {
+            pub fn failed(self, error: ReadError) -> Fact {
                 match self {
-                    $(Self::$family => Fact::$family(Reading::Failed { why }),)+
+                    $(Self::$family => Fact::$family(Reading::Failed(error)),)+
                 }
             }
         }

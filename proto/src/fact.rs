@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::{Problem, Reading};
 use facts::report::{BadValue, Fact, Family};
 use jiff::Timestamp;
 
 use crate::v1;
+use crate::v1::read_error::Kind;
 
 /// A fact that makes no sense.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +46,7 @@ impl TryFrom<v1::Fact> for ReadFact {
                     .known(&known.json, at, problems)
                     .map_err(|source| BadFact::Value { family, source })?
             }
-            v1::fact::State::Failed(why) => family.failed(why),
+            v1::fact::State::Failed(error) => family.failed(error.into()),
             v1::fact::State::Absent(v1::Absent {}) => family.absent(),
         };
         Ok(Self {
@@ -67,7 +69,7 @@ impl ReadFact {
                 at_unix_ms: at.as_millisecond(),
                 problems: problems.into_iter().map(problem_to_wire).collect(),
             }),
-            Reading::Failed { why } => v1::fact::State::Failed(why),
+            Reading::Failed(error) => v1::fact::State::Failed(error.into()),
             Reading::Absent => v1::fact::State::Absent(v1::Absent {}),
             Reading::NeverHeard => return None,
         };
@@ -76,6 +78,35 @@ impl ReadFact {
             read_at_boottime_ms: self.read_at_boottime_ms,
             state: Some(state),
         })
+    }
+}
+
+impl From<v1::ReadError> for ReadError {
+    fn from(wire: v1::ReadError) -> Self {
+        let kind = match wire.kind() {
+            Kind::Unspecified => ReadErrorKind::Other,
+            Kind::Malformed => ReadErrorKind::Malformed,
+            Kind::TooLarge => ReadErrorKind::TooLarge,
+            Kind::Denied => ReadErrorKind::Denied,
+            Kind::Timeout => ReadErrorKind::Timeout,
+        };
+        Self::new(kind, wire.detail)
+    }
+}
+
+impl From<ReadError> for v1::ReadError {
+    fn from(error: ReadError) -> Self {
+        let kind = match error.kind {
+            ReadErrorKind::Other => Kind::Unspecified,
+            ReadErrorKind::Malformed => Kind::Malformed,
+            ReadErrorKind::TooLarge => Kind::TooLarge,
+            ReadErrorKind::Denied => Kind::Denied,
+            ReadErrorKind::Timeout => Kind::Timeout,
+        };
+        Self {
+            kind: kind.into(),
+            detail: error.detail,
+        }
     }
 }
 
@@ -148,7 +179,7 @@ mod tests {
     #[test]
     fn every_family_and_every_standing_comes_back() {
         for family in Family::ALL.iter().copied() {
-            for fact in [family.absent(), family.failed("gone".to_owned())] {
+            for fact in [family.absent(), family.failed(ReadError::other("gone"))] {
                 let read = ReadFact {
                     fact: Arc::new(fact),
                     read_at_boottime_ms: 7,
@@ -199,5 +230,19 @@ mod tests {
                 family: Family::Bonds
             }
         ));
+    }
+
+    #[test]
+    fn read_errors_keep_their_kind() {
+        use ReadErrorKind::{Denied, Malformed, Other, Timeout, TooLarge};
+        for kind in [Other, Malformed, TooLarge, Denied, Timeout] {
+            let error = ReadError::new(kind, "detail");
+            assert_eq!(ReadError::from(v1::ReadError::from(error.clone())), error);
+        }
+        let newer = v1::ReadError {
+            kind: 99,
+            detail: "detail".to_owned(),
+        };
+        assert_eq!(ReadError::from(newer), ReadError::other("detail"));
     }
 }

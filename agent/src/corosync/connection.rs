@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use facts::cmap::Cmap;
 use facts::corosync::Corosync;
+use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
-use facts::text::error_chain;
 use jiff::Timestamp;
 use rust_corosync::{CsError, DispatchFlags, NodeId, TrackFlags, cfg, cmap, quorum, votequorum};
 
@@ -108,16 +108,16 @@ pub(crate) fn read_once(host: &Host) -> CorosyncReadings {
             corosync: Reading::Absent,
             cmap: Reading::Absent,
         },
-        Ok(Err(away)) => CorosyncReadings::failed(error_chain(&away)),
-        Err(error) => CorosyncReadings::failed(error_chain(&error)),
+        Ok(Err(away)) => CorosyncReadings::failed(ReadError::from(&away)),
+        Err(error) => CorosyncReadings::failed(ReadError::from(&error)),
     }
 }
 
 impl CorosyncReadings {
-    fn failed(why: String) -> Self {
+    fn failed(error: ReadError) -> Self {
         Self {
-            corosync: Reading::Failed { why: why.clone() },
-            cmap: Reading::Failed { why },
+            corosync: Reading::Failed(error.clone()),
+            cmap: Reading::Failed(error),
         }
     }
 }

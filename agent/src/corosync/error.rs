@@ -1,5 +1,6 @@
 //! Why corosync does not answer, in words.
 
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::text::error_chain;
 use rust_corosync::CsError;
 
@@ -67,5 +68,20 @@ impl CorosyncError {
         Self::Here {
             why: error_chain(error),
         }
+    }
+}
+
+impl From<&CorosyncError> for ReadError {
+    fn from(error: &CorosyncError) -> Self {
+        let kind = match error {
+            CorosyncError::NotAllowed { .. } => ReadErrorKind::Denied,
+            CorosyncError::NotRunning { .. }
+            | CorosyncError::NotReady { .. }
+            | CorosyncError::NoRoom { .. }
+            | CorosyncError::Lost { .. }
+            | CorosyncError::NoMembership
+            | CorosyncError::Here { .. } => ReadErrorKind::Other,
+        };
+        Self::caused_by(kind, error)
     }
 }

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use facts::read_error::ReadError;
 use facts::report::{Fact, Family};
 use mio::{Poll, Waker};
 
@@ -72,14 +73,17 @@ impl Supervisor {
         if self.life.silent.swap(true, Ordering::AcqRel) {
             return None;
         }
-        let why = if has_ended {
-            "the agent's corosync thread stopped; this is a bug in quorate-agent".to_owned()
+        let error = if has_ended {
+            ReadError::other("the agent's corosync thread stopped; this is a bug in quorate-agent")
         } else {
-            format!("corosync has not answered for {} s", TIMEOUT.as_secs())
+            ReadError::timeout(format!(
+                "corosync has not answered for {} s",
+                TIMEOUT.as_secs()
+            ))
         };
         Some([
-            Family::Corosync.failed(why.clone()),
-            Family::Cmap.failed(why),
+            Family::Corosync.failed(error.clone()),
+            Family::Cmap.failed(error),
         ])
     }
 }

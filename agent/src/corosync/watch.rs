@@ -95,11 +95,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         let (said, cmap) = if away.is_absence(&Host::live(&self.timeouts)) {
             (Reading::Absent, Reading::Absent)
         } else {
-            let why = away.to_string();
-            (
-                Reading::Failed { why: why.clone() },
-                Reading::Failed { why },
-            )
+            (Reading::Failed(away.into()), Reading::Failed(away.into()))
         };
         if self.life.was_silent() || said != self.said {
             self.said = said.clone();

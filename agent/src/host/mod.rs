@@ -19,8 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::reading::NO_ANSWER;
-use facts::text::error_chain;
+use facts::read_error::{ReadError, ReadErrorKind};
 use jiff::Timestamp;
 
 pub(crate) use command::HostCommand;
@@ -38,9 +37,9 @@ pub(crate) enum HostError {
     Write { path: PathBuf, source: io::Error },
     #[error("{path} is larger than {} MiB", file::MAX_TEXT_BYTES >> 20)]
     TooLarge { path: PathBuf },
-    #[error("{what} {NO_ANSWER} within {} s", after.as_secs_f32())]
+    #[error("{what} did not answer within {} s", after.as_secs_f32())]
     Deadline { what: String, after: Duration },
-    #[error("{what} was skipped, because {on} {NO_ANSWER} before")]
+    #[error("{what} was skipped, because {on} did not answer before")]
     Hangs { what: String, on: &'static str },
     #[error("/etc/pve is empty: pmxcfs has not mounted it (`systemctl status pve-cluster`)")]
     NotMounted,
@@ -49,8 +48,23 @@ pub(crate) enum HostError {
     #[error("{command} cannot be run")]
     Run { command: String, source: io::Error },
     /// The same command was asked before, with this error.
-    #[error("{said}")]
-    SameAsBefore { said: String },
+    #[error(transparent)]
+    SameAsBefore(ReadError),
+}
+
+impl From<&HostError> for ReadError {
+    fn from(error: &HostError) -> Self {
+        let kind = match error {
+            HostError::Deadline { .. } | HostError::Hangs { .. } => ReadErrorKind::Timeout,
+            HostError::TooLarge { .. } => ReadErrorKind::TooLarge,
+            HostError::Read { source, .. }
+            | HostError::Write { source, .. }
+            | HostError::Run { source, .. } => source.kind().into(),
+            HostError::NotMounted | HostError::Busy { .. } => ReadErrorKind::Other,
+            HostError::SameAsBefore(earlier) => earlier.kind,
+        };
+        Self::caused_by(kind, error)
+    }
 }
 
 /// An answer of ceph.
@@ -112,8 +126,8 @@ pub(crate) struct LongFile<R> {
     pub(crate) at: Timestamp,
 }
 
-/// What a command answered before, or in words why it did not.
-type Remembered = Result<Option<Arc<Text>>, String>;
+/// The earlier result of a command.
+type Remembered = Result<Option<Arc<Text>>, ReadError>;
 
 /// A node, live or captured, for the time of one report: a command that was run once is not run again, and what was
 /// waited for in vain is not waited for again. It can be made anew for each source and asked in threads: what hangs is
@@ -338,9 +352,7 @@ impl Host {
     ) -> Result<Option<Arc<Text>>, HostError> {
         let name = command.capture_name();
         if let Some(before) = self.answers.borrow().get(&name) {
-            return before
-                .clone()
-                .map_err(|said| HostError::SameAsBefore { said });
+            return before.clone().map_err(HostError::SameAsBefore);
         }
         let service = HostService::of_program(command.program());
         let on = service.map_or(command.path, HostService::name);
@@ -357,7 +369,7 @@ impl Host {
         });
         let kept = match &answer {
             Ok(text) => Ok(text.clone()),
-            Err(error) => Err(error_chain(error)),
+            Err(error) => Err(error.into()),
         };
         self.answers.borrow_mut().insert(name, kept);
         answer

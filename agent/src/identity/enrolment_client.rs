@@ -352,14 +352,9 @@ fn addresses(told: Vec<String>) -> Result<Vec<String>, BadAnswer> {
 
 fn refused(status: Status) -> ExchangeError {
     let said = status.message().trim_end_matches('.');
-    // A collector that says itself what to do is not talked over.
-    let or_else = |todo: String| match said.contains("quorate-collector") {
-        true => said.to_owned(),
-        false => format!("{said}; {todo}"),
-    };
     match status.code() {
         Code::Unauthenticated => ExchangeError::Refused {
-            why: or_else("make a new one with `quorate-collector token create`".to_owned()),
+            why: said.to_owned(),
         },
         Code::FailedPrecondition | Code::InvalidArgument | Code::PermissionDenied => {
             ExchangeError::NotNow {

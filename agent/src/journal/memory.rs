@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use facts::journal::{Journal, JournalEvent};
+use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 use jiff::Timestamp;
 
@@ -19,7 +20,7 @@ pub(super) const SOURCE: &str = "journal";
 enum JournalStatus {
     NeverHeard,
     Absent,
-    Failed(String),
+    Failed(ReadError),
     Known(Timestamp),
 }
 
@@ -120,7 +121,7 @@ impl JournalMemory {
     }
 
     pub(super) fn fail(&mut self, why: String) {
-        self.state = JournalStatus::Failed(why);
+        self.state = JournalStatus::Failed(ReadError::other(why));
     }
 
     /// What journalctl complained of although it answered: a journal file that it cannot read.
@@ -140,12 +141,12 @@ impl JournalMemory {
                 "reading the journal is stuck for {} s: check for a hanging disk",
                 hangs_for.as_secs()
             );
-            return Reading::Failed { why };
+            return Reading::Failed(ReadError::timeout(why));
         }
         match &self.state {
             JournalStatus::NeverHeard => Reading::NeverHeard,
             JournalStatus::Absent => Reading::Absent,
-            JournalStatus::Failed(why) => Reading::Failed { why: why.clone() },
+            JournalStatus::Failed(error) => Reading::Failed(error.clone()),
             JournalStatus::Known(at) => {
                 let mut value = self.journal.clone();
                 value.events = self.events.iter().cloned().collect();
@@ -179,7 +180,7 @@ mod tests {
             assert_eq!(shown.reading(now), before);
             let late = now + TIMEOUT;
             assert!(
-                matches!(shown.reading(late), Reading::Failed { why } if why.contains("hanging"))
+                matches!(shown.reading(late), Reading::Failed(error) if error.detail.contains("hanging"))
             );
             shown.rests();
             assert_eq!(

@@ -71,7 +71,7 @@ async fn a_question_of_a_newer_collector_gets_a_sentence() {
     };
     let answer = prober.answer(probe).await;
     assert_eq!(answer.id, 7);
-    let unknown = v1::probe_answer::Answer::Failed(ProbeRefusal::Unknown.to_string());
+    let unknown = v1::probe_answer::Answer::Failed(ReadError::from(ProbeRefusal::Unknown).into());
     assert_eq!(answer.answer, Some(unknown));
 }
 
@@ -113,7 +113,9 @@ async fn what_was_changed_below_etc_pve_is_told_before_the_answer() {
 #[tokio::test(start_paused = true)]
 async fn an_etc_pve_that_hangs_is_told_in_time() {
     let told = ask_etc_pve(&LatestFacts::default(), &CounterChecks::default()).await;
-    assert!(matches!(told, Some(v1::probe_answer::Answer::Failed(why)) if why.contains(NO_ANSWER)));
+    assert!(
+        matches!(told, Some(v1::probe_answer::Answer::Failed(error)) if error.kind() == v1::read_error::Kind::Timeout)
+    );
 }
 
 const CONF: &str = "etc/ceph/ceph.conf";
@@ -286,7 +288,7 @@ fn a_ceph_that_does_not_answer_is_ended_and_not_asked_twice_in_one_look() {
     let why = node.answer(DaemonKind::Mon, &["pve-01"], Duration::from_millis(300));
     let why = why.unwrap_err();
     assert!(
-        ["ceph", NO_ANSWER, "0.3 s"]
+        ["ceph", "did not answer", "0.3 s"]
             .iter()
             .all(|part| why.contains(part)),
         "{why}"

@@ -150,7 +150,7 @@ mod tests {
     fn what_changed_while_it_could_not_be_read_is_told_when_it_can() {
         let mut hub = Hub::new();
         assert!(told(&mut hub, corosync(true)).is_empty());
-        let failed = Family::Corosync.failed("gone".to_owned());
+        let failed = Family::Corosync.failed(facts::read_error::ReadError::other("gone"));
         assert_eq!(told(&mut hub, failed), ["corosync cannot be read: gone"]);
         let back = told(&mut hub, corosync(false));
         expect!["corosync can be read again"].assert_eq(&back[0]);

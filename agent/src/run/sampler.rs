@@ -4,7 +4,8 @@
 
 use std::time::{Duration, Instant};
 
-use facts::reading::{NO_ANSWER, ReadingState};
+use facts::read_error::ReadError;
+use facts::reading::ReadingState;
 use facts::report::{Fact, MISSING_EVERY_S};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
@@ -95,7 +96,10 @@ impl SourceLoop {
         let (fact, cost) = match timeout(source.deadline, &mut asked).await {
             Ok(Ok(answer)) => answer,
             // It did not even come to an end of its own.
-            Ok(Err(error)) => (source.family.failed(error.to_string()), Duration::ZERO),
+            Ok(Err(error)) => (
+                source.family.failed(ReadError::other(error.to_string())),
+                Duration::ZERO,
+            ),
             Err(_) => {
                 let failed = self.late();
                 let pause = self.pause_after(&failed.standing());
@@ -115,8 +119,8 @@ impl SourceLoop {
 
     fn late(&self) -> Fact {
         let deadline = self.source.deadline.as_secs_f32();
-        let why = format!("it {NO_ANSWER} within {deadline} s; still waiting");
-        self.source.family.failed(why)
+        let why = format!("it did not answer within {deadline} s; still waiting");
+        self.source.family.failed(ReadError::timeout(why))
     }
 
     async fn hand_on(
@@ -245,8 +249,9 @@ mod tests {
         let release = Release(&MAY_COME_BACK);
         sampler.begin(&HANGING);
         let first = next(&mut news, Family::Ceph).await;
-        let why = first.standing().failed.unwrap().to_owned();
-        expect!["it did not answer within 0.02 s; still waiting"].assert_eq(&why);
+        let error = first.standing().failed.unwrap();
+        assert_eq!(error.kind, facts::read_error::ReadErrorKind::Timeout);
+        expect!["it did not answer within 0.02 s; still waiting"].assert_eq(&error.detail);
         assert_eq!(ASKED.load(Ordering::SeqCst), 1);
         drop(release);
         // The late answer itself is not taken for a new one.
@@ -270,7 +275,7 @@ mod tests {
             sampler.begin(source);
         }
         let panicked = next(&mut news, Family::Lldp).await;
-        let why = panicked.standing().failed.unwrap().to_owned();
+        let why = panicked.standing().failed.unwrap().to_string();
         expect!["the source panicked: a panic in a source; this is a bug in quorate-agent"]
             .assert_eq(&why);
         let well = Fact::Ovs(Reading::Absent);

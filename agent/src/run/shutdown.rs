@@ -83,15 +83,10 @@ impl ShutdownWatch {
             }
             Fact::Power(Reading::Known { value, .. }) => value.announce(self.announced.clone()),
             // On its way down systemd does not answer for long, and what was announced still holds.
-            Fact::Power(Reading::Failed { why }) if self.announced.is_some() => {
+            Fact::Power(Reading::Failed(error)) if self.announced.is_some() => {
                 let mut power = Power::default();
                 power.announce(self.announced.clone());
-                let problem = Problem {
-                    source: "systemd".to_owned(),
-                    line_number: None,
-                    line: None,
-                    why: why.clone(),
-                };
+                let problem = Problem::whole("systemd", error.to_string());
                 *fact = Fact::Power(known(power, vec![problem]));
             }
             _ => {}
@@ -162,8 +157,8 @@ mod tests {
         let mut asked = Fact::Power(running().power);
         shutdown.complete(&mut asked);
         assert_eq!(state(&asked), PowerState::ShuttingDown);
-        let why = "it did not answer".to_owned();
-        let mut mute = Fact::Power(Reading::Failed { why });
+        let error = facts::read_error::ReadError::timeout("it did not answer");
+        let mut mute = Fact::Power(Reading::Failed(error));
         shutdown.complete(&mut mute);
         assert_eq!(state(&mute), PowerState::ShuttingDown);
 

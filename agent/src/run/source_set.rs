@@ -8,6 +8,7 @@ mod pmxcfs;
 use std::io;
 use std::time::{Duration, Instant};
 
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use jiff::Timestamp;
@@ -106,8 +107,13 @@ impl SourceSet {
 /// What is switched off has failed as far as anybody knows: it is not absent.
 async fn say_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
     for family in disabled {
-        let why = "it is switched off in the agent's configuration (sources.disabled)".to_owned();
-        if news.send(fact_now(family.failed(why), None)).await.is_err() {
+        let error =
+            ReadError::other("it is switched off in the agent's configuration (sources.disabled)");
+        if news
+            .send(fact_now(family.failed(error), None))
+            .await
+            .is_err()
+        {
             return;
         }
     }

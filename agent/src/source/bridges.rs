@@ -111,8 +111,8 @@ fn captured(host: &Host) -> Reading<Vec<Bridge>> {
                 .take_from("links", at, Ok(Parsed::whole(value)))
                 .unwrap_or_default()
         }
-        Reading::Failed { why } if table.is_none() => return Reading::Failed { why },
-        Reading::Failed { .. } | Reading::Absent | Reading::NeverHeard => Vec::new(),
+        Reading::Failed(error) if table.is_none() => return Reading::Failed(error),
+        Reading::Failed(_) | Reading::Absent | Reading::NeverHeard => Vec::new(),
     };
     let bridges = join(&links, table.unwrap_or_default());
     builder.finish((!bridges.is_empty()).then_some(bridges))
@@ -280,7 +280,7 @@ mod tests {
         check(
             &[("bridge_vlan_show", "Dump terminated\n")],
             &expect![[
-                r#"{"failed":"commands/bridge_vlan_show: the tool answered: Dump terminated"}"#
+                r#"{"failed":{"kind":"other","detail":"commands/bridge_vlan_show: the tool answered: Dump terminated"}}"#
             ]],
         );
     }

@@ -4,6 +4,7 @@
 
 use facts::ceph::Ceph;
 use facts::parse::ceph;
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::text::Parsed;
 
@@ -56,9 +57,10 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     }
     match (builder.finish(None), configuration) {
         // An error that was said on the way says more than this.
-        (Reading::Absent, Some(text)) => Reading::Failed {
-            why: format!("{} exists, but {CEPH} gave no output", text.source),
-        },
+        (Reading::Absent, Some(text)) => Reading::Failed(ReadError::other(format!(
+            "{} exists, but {CEPH} gave no output",
+            text.source
+        ))),
         (reading, _) => reading,
     }
 }
@@ -135,16 +137,16 @@ mod tests {
     fn without_ceph_there_is_nothing_and_a_silent_ceph_has_failed() {
         assert_eq!(tree(&[]), Reading::Absent);
         let silent = tree(&[("etc/pve/ceph.conf", "[global]\n")]);
-        assert!(matches!(silent, Reading::Failed { .. }), "{silent:?}");
+        assert!(matches!(silent, Reading::Failed(_)), "{silent:?}");
     }
 
     #[test]
     fn an_error_of_the_tool_fails_with_its_words() {
         let said = "[errno 110] RADOS timed out (error connecting to the cluster)\n";
-        let Reading::Failed { why } = tree(&[("commands/ceph_-s_-f_json", said)]) else {
+        let Reading::Failed(error) = tree(&[("commands/ceph_-s_-f_json", said)]) else {
             panic!("it has not failed");
         };
-        assert!(why.contains("RADOS timed out"), "{why}");
+        assert!(error.detail.contains("RADOS timed out"), "{error}");
     }
 
     #[test]

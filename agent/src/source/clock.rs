@@ -85,10 +85,13 @@ mod tests {
         std::fs::create_dir(dir.path().join("commands")).unwrap();
         std::fs::write(dir.path().join("commands").join(TRACKED), said).unwrap();
         let reading = collect(&Host::captured(dir.path()).unwrap());
-        let Reading::Failed { why } = reading else {
+        let Reading::Failed(error) = reading else {
             panic!("{reading:?} has not failed");
         };
-        assert!(why.contains("506 Cannot talk to daemon"), "{why}");
+        assert!(
+            error.detail.contains("506 Cannot talk to daemon"),
+            "{error}"
+        );
         assert_eq!(captured(&[]), Reading::Absent);
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use facts::guests::{Guest, GuestConfig, GuestKind, GuestList, Guests};
 use facts::parse::guests;
 use facts::reading::Reading;
-use facts::text::{Parsed, error_chain};
+use facts::text::Parsed;
 use jiff::Timestamp;
 
 use crate::host::Host;
@@ -160,7 +160,7 @@ fn read(
                 Ok(Some(text)) => Some((guests::config::parse(&file.kind, &text.text), text.at)),
                 Err(error) => {
                     failures += 1;
-                    builder.remark(&file.path, error_chain(&error));
+                    builder.error(&file.path, &error);
                     if failures == MAX_FAILURES {
                         builder.remark(
                             &file.path,

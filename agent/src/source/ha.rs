@@ -284,7 +284,7 @@ mod tests {
             assert_eq!(ha.lrm[&node("pve7")].state, Some(LrmState::Active));
         }
         let nobodys = read(&[("etc/pve/local/lrm_status", ACTIVE)]);
-        assert!(matches!(nobodys, Reading::Failed { .. }));
+        assert!(matches!(nobodys, Reading::Failed(_)));
     }
 
     #[test]
@@ -324,6 +324,6 @@ mod tests {
     fn an_error_is_not_taken_for_a_node_without_ha() {
         assert_eq!(read(&[]), Reading::Absent);
         let broken = read(&[("etc/pve/nodes/pve1/lrm_status", "{\"mode\":")]);
-        assert!(matches!(broken, Reading::Failed { .. }));
+        assert!(matches!(broken, Reading::Failed(_)));
     }
 }

@@ -93,7 +93,7 @@ fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilde
     let named = match in_sysfs() {
         Ok(named) => named,
         Err(error) => {
-            builder.remark(SYSFS, error_chain(&error));
+            builder.error(SYSFS, &error);
             return true;
         }
     };
@@ -172,14 +172,14 @@ impl Sysfs<'_> {
             Ok(text) => text?,
             Err(error) if is_unknown_now(&error) => return None,
             Err(error) => {
-                self.builder.remark(&path, error_chain(&error));
+                self.builder.error(&path, &error);
                 return None;
             }
         };
         match parse(&text.text) {
             Ok(parsed) => parsed.value,
             Err(unreadable) => {
-                self.builder.remark(&path, unreadable.to_string());
+                self.builder.error(&path, unreadable);
                 None
             }
         }
@@ -252,6 +252,6 @@ mod tests {
         std::fs::create_dir(&commands).unwrap();
         let error = "Cannot open netlink socket: Permission denied\n";
         std::fs::write(commands.join("ip_-j_addr"), error).unwrap();
-        assert!(matches!(collect(&host), Reading::Failed { .. }));
+        assert!(matches!(collect(&host), Reading::Failed(_)));
     }
 }

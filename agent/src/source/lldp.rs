@@ -56,10 +56,10 @@ mod tests {
     fn an_error_of_the_tool_is_never_an_empty_list() {
         let said = "2026-01-01T00:00:00 [WARN/control] unable to connect to socket \
                     /run/lldpd.socket: No such file or directory\n";
-        let Reading::Failed { why } = reading(&[("lldpcli_-f_json0_show_neighbors_details", said)])
+        let Reading::Failed(error) = reading(&[("lldpcli_-f_json0_show_neighbors_details", said)])
         else {
             panic!("it has not failed");
         };
-        assert!(why.contains("unable to connect"), "{why}");
+        assert!(error.detail.contains("unable to connect"), "{error}");
     }
 }

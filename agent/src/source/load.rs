@@ -1,6 +1,7 @@
 //! How busy the node is, as the library sysinfo reads it, and what it does not: for how long processes waited.
 
 use facts::host::{HostLoad, LoadAverage, Memory, Pressure};
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use jiff::Timestamp;
 use sysinfo::{MemoryRefreshKind, System};
@@ -21,9 +22,7 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
             at: Timestamp::now(),
             problems: Vec::new(),
         },
-        Err(error) => Reading::Failed {
-            why: error.to_string(),
-        },
+        Err(error) => Reading::Failed(ReadError::other(error.to_string())),
     }
 }
 

@@ -30,6 +30,7 @@ mod tasks;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
@@ -133,7 +134,7 @@ impl Source {
                 .or_else(|| panic.downcast_ref::<&str>().copied())
                 .unwrap_or("no message");
             let why = format!("the source panicked: {said}; this is a bug in quorate-agent");
-            self.family.failed(why)
+            self.family.failed(ReadError::other(why))
         })
     }
 }
@@ -236,7 +237,7 @@ mod tests {
         let broken = source(Family::Ovs, |_| panic!("no {}", "bridge"));
         let fact = broken.ask(&Host::here());
         let _ = std::panic::take_hook();
-        let why = fact.standing().failed.unwrap().to_owned();
+        let why = fact.standing().failed.unwrap().to_string();
         expect!["the source panicked: no bridge; this is a bug in quorate-agent"].assert_eq(&why);
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use facts::parse::pve_version;
 use facts::pve_version::PveVersion;
+use facts::read_error::ReadError;
 use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
 
@@ -26,7 +27,7 @@ pub(crate) struct CounterChecks {
 pub(crate) struct CounterCheck {
     /// When it began, on the clock of the boot.
     pub(crate) began_ms: u64,
-    pub(crate) failed: Option<String>,
+    pub(crate) failed: Option<ReadError>,
     /// By whom it is waked: the look that saw the last change of it.
     pub(crate) changed_ms: BTreeMap<Wake, u64>,
 }
@@ -42,7 +43,7 @@ impl CounterChecks {
         look.map(|look| look.clone()).unwrap_or_default()
     }
 
-    pub(crate) fn publish(&self, began_ms: u64, found: &Result<BTreeSet<Wake>, String>) {
+    pub(crate) fn publish(&self, began_ms: u64, found: &Result<BTreeSet<Wake>, ReadError>) {
         self.last.send_modify(|look| {
             look.began_ms = began_ms;
             look.failed = found.as_ref().err().cloned();

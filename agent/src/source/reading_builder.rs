@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::{Problem, Reading};
-use facts::text::{BadLine, Parsed, Unreadable, error_chain};
+use facts::text::{BadLine, Parsed, Unreadable};
 use jiff::Timestamp;
 
 use crate::host::{Host, HostCommand, HostError, Text};
@@ -18,6 +19,8 @@ pub(crate) struct ReadingBuilder {
     /// The oldest of the texts: a fact is as old as the oldest thing it stands on.
     at: Option<Timestamp>,
     problems: Vec<Problem>,
+    /// The greatest kind among the errors so far. It is used if the whole reading fails.
+    error_kind: Option<ReadErrorKind>,
 }
 
 impl ReadingBuilder {
@@ -49,7 +52,7 @@ impl ReadingBuilder {
                 None
             }
             Err(unreadable) => {
-                self.remark(source, unreadable.to_string());
+                self.error(source, unreadable);
                 None
             }
         }
@@ -64,7 +67,7 @@ impl ReadingBuilder {
     /// Takes what the host found; an error is kept as a problem.
     pub(crate) fn found<T: Default>(&mut self, source: &str, found: Result<T, HostError>) -> T {
         found.unwrap_or_else(|error| {
-            self.remark(source, error_chain(&error));
+            self.error(source, &error);
             T::default()
         })
     }
@@ -76,7 +79,7 @@ impl ReadingBuilder {
         found: Result<T, HostError>,
     ) -> Result<T, NotRead> {
         found.map_err(|error| {
-            self.remark(source, error_chain(&error));
+            self.error(source, &error);
             NotRead
         })
     }
@@ -101,7 +104,7 @@ impl ReadingBuilder {
         let readable = answers.into_iter().filter_map(|answer| match answer {
             Ok(text) => Some(text),
             Err((source, error)) => {
-                self.remark(&source, error_chain(&error));
+                self.error(&source, &error);
                 None
             }
         });
@@ -123,7 +126,15 @@ impl ReadingBuilder {
 
     /// A line that was read, but leads to nothing.
     pub(crate) fn refuse(&mut self, source: &str, bad_line: BadLine) {
+        self.error_kind = self.error_kind.max(Some(ReadErrorKind::Malformed));
         self.problems.push(Problem::line(source, bad_line));
+    }
+
+    /// Records that a source could not be read.
+    pub(crate) fn error(&mut self, source: &str, error: impl Into<ReadError>) {
+        let ReadError { kind, detail } = error.into();
+        self.error_kind = self.error_kind.max(Some(kind));
+        self.remark(source, detail);
     }
 
     /// Something that is wrong with a text as a whole, or with several of them together.
@@ -147,9 +158,8 @@ impl ReadingBuilder {
     /// Failed, whatever else could be read.
     pub(crate) fn fail<T>(self) -> Reading<T> {
         let problems: Vec<String> = self.problems.iter().map(describe).collect();
-        Reading::Failed {
-            why: problems.join("; "),
-        }
+        let kind = self.error_kind.unwrap_or(ReadErrorKind::Other);
+        Reading::Failed(ReadError::new(kind, problems.join("; ")))
     }
 }
 
@@ -163,5 +173,40 @@ fn describe(problem: &Problem) -> String {
             )
         }
         _ => format!("{}: {}", problem.source, problem.why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    fn kind_of(errors: &[&HostError]) -> ReadErrorKind {
+        let mut builder = ReadingBuilder::default();
+        for error in errors {
+            builder.error("etc/pve/.members", *error);
+        }
+        match builder.finish::<()>(None) {
+            Reading::Failed(error) => error.kind,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn no_other_error_hides_a_timeout() {
+        let denied = HostError::Read {
+            path: "/etc/pve/.members".into(),
+            source: io::ErrorKind::PermissionDenied.into(),
+        };
+        let hangs = HostError::Hangs {
+            what: "/etc/pve/.members".to_owned(),
+            on: "/etc/pve",
+        };
+        let remembered = HostError::SameAsBefore(ReadError::from(&hangs));
+        assert_eq!(kind_of(&[&HostError::NotMounted]), ReadErrorKind::Other);
+        assert_eq!(kind_of(&[&denied]), ReadErrorKind::Denied);
+        assert_eq!(kind_of(&[&denied, &hangs, &denied]), ReadErrorKind::Timeout);
+        assert_eq!(kind_of(&[&remembered]), ReadErrorKind::Timeout);
     }
 }

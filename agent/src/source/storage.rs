@@ -75,6 +75,6 @@ mod tests {
         let storage = reading.known().unwrap();
         assert_eq!((&storage.seen, &storage.replication), (&None, &None));
         assert_eq!(read(&[]), Reading::Absent);
-        assert!(matches!(read(&[(JOBS, "\0\0")]), Reading::Failed { .. }));
+        assert!(matches!(read(&[(JOBS, "\0\0")]), Reading::Failed(_)));
     }
 }

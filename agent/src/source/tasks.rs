@@ -5,7 +5,6 @@ use facts::name::NodeName;
 use facts::parse::tasks;
 use facts::reading::Reading;
 use facts::tasks::{Backups, Task, Tasks};
-use facts::text::error_chain;
 
 use crate::host::Host;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
@@ -87,7 +86,7 @@ fn is_alive(host: &Host, task: &Task, builder: &mut ReadingBuilder) -> Option<bo
         Ok(None) => Some(false),
         Ok(Some(stat)) => tasks::start_ticks(&stat.text).map(|ticks| ticks == task.pid_start),
         Err(error) => {
-            builder.remark(&path, error_chain(&error));
+            builder.error(&path, &error);
             None
         }
     }
@@ -130,7 +129,7 @@ mod tests {
     fn a_list_that_cannot_be_read_is_not_an_empty_one() {
         let ended = format!("{BACKUP} 655A0100 OK\n");
         let without_active = read(&[(ACTIVE, "what\n"), (INDEX, &ended)]);
-        assert!(matches!(without_active, Reading::Failed { .. }));
+        assert!(matches!(without_active, Reading::Failed(_)));
         let backups = |files: &[(&str, &str)]| read(files).known().unwrap().backups.clone();
         let running = format!("{BACKUP} 0\n");
         let broken_index = [
@@ -206,10 +205,7 @@ mod tests {
     #[test]
     fn a_node_without_the_lists_has_no_tasks_and_a_broken_list_has_failed() {
         assert_eq!(read(&[]), Reading::Absent);
-        assert!(matches!(
-            read(&[(ACTIVE, "what\n")]),
-            Reading::Failed { .. }
-        ));
+        assert!(matches!(read(&[(ACTIVE, "what\n")]), Reading::Failed(_)));
         assert!(read(&[(ACTIVE, "")]).known().is_some());
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::measure::{self, SendDelay};
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
 use prost::Message as _;
 use proto::fact::{ReadFact, family_to_wire};
@@ -138,9 +139,10 @@ impl LastSent {
         let mut fact = self.latest.to_wire()?;
         let bytes = fact.encoded_len();
         if bytes > MAX_FACT_BYTES {
-            fact.state = Some(v1::fact::State::Failed(format!(
-                "too large to send: {bytes} bytes, and the limit is {MAX_FACT_BYTES}"
-            )));
+            let detail =
+                format!("too large to send: {bytes} bytes, and the limit is {MAX_FACT_BYTES}");
+            let error = ReadError::new(ReadErrorKind::TooLarge, detail);
+            fact.state = Some(v1::fact::State::Failed(error.into()));
         }
         Some(fact)
     }

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::read_error::ReadError;
 use proto::fact::ReadFact;
 use proto::v1;
 use proto::v1::agent_message::Message;
@@ -277,7 +278,9 @@ impl Session {
             let why = format!("{MAX_PROBES} questions are open; ask again when they are answered");
             self.answers.push_back(v1::ProbeAnswer {
                 id: probe.id,
-                answer: Some(v1::probe_answer::Answer::Failed(why)),
+                answer: Some(v1::probe_answer::Answer::Failed(
+                    ReadError::other(why).into(),
+                )),
             });
         }
         None

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use facts::read_error::ReadError;
 use proto::dial::dial;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
@@ -26,7 +27,7 @@ pub(super) async fn answer(
     let answer = match timeout(TIMEOUT, ask(address, enrolled)).await {
         Ok(Ok(json)) => Answer::Json(json),
         // Why is not told: a collector is not to explore this node's network.
-        _ => Answer::Failed("no member answers there".to_owned()),
+        _ => Answer::Failed(ReadError::other("no member answers there").into()),
     };
     v1::ProbeAnswer {
         id,

@@ -7,6 +7,7 @@
 use std::error::Error as _;
 use std::sync::Arc;
 
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
 use facts::text::is_unprintable;
 use prost::Message as _;
@@ -43,7 +44,7 @@ pub enum DecodedMessage {
     Events(Vec<NewEvent>),
     Answer {
         id: u64,
-        answer: Result<String, String>,
+        answer: Result<String, ReadError>,
     },
     /// Something of a newer agent, or a delta that does not fit.
     Nothing,
@@ -134,8 +135,8 @@ impl Intake {
                 id: answer.id,
                 answer: match answer.answer {
                     Some(v1::probe_answer::Answer::Json(json)) => Ok(json),
-                    Some(v1::probe_answer::Answer::Failed(why)) => Err(why),
-                    None => Err("the answer is empty".to_owned()),
+                    Some(v1::probe_answer::Answer::Failed(error)) => Err(error.into()),
+                    None => Err(malformed("the answer is empty")),
                 },
             },
             // What it trusts is for whoever keeps the identities. What is still packed was packed twice.
@@ -220,7 +221,7 @@ impl Intake {
         if read_ms > sent_ms {
             let why =
                 format!("{about} was read at {read_ms} ms, after it was sent, at {sent_ms} ms");
-            return failed(family, why, sent_ms);
+            return failed(family, malformed(why), sent_ms);
         }
         match ReadFact::try_from(wire) {
             Ok(read) => DecodedFact {
@@ -236,7 +237,11 @@ impl Intake {
                     (BadFact::Value { .. }, Some(source)) => source.to_string(),
                     _ => error.to_string(),
                 };
-                failed(family, format!("{about} is not understood: {why}"), read_ms)
+                failed(
+                    family,
+                    malformed(format!("{about} is not understood: {why}")),
+                    read_ms,
+                )
             }
         }
     }
@@ -335,7 +340,11 @@ impl DecodedFact {
     pub(super) fn too_large(family: Family, why: String, read_at_boottime_ms: u64) -> Self {
         Self {
             is_understood: true,
-            ..failed(family, why, read_at_boottime_ms)
+            ..failed(
+                family,
+                ReadError::new(ReadErrorKind::TooLarge, why),
+                read_at_boottime_ms,
+            )
         }
     }
 }
@@ -348,10 +357,14 @@ fn check_count(field: &'static str, facts: &[v1::Fact]) -> Result<(), StreamRefu
     Ok(())
 }
 
-fn failed(family: Family, why: String, read_at_boottime_ms: u64) -> DecodedFact {
-    let bytes = why.len();
+fn malformed(detail: impl Into<String>) -> ReadError {
+    ReadError::new(ReadErrorKind::Malformed, detail)
+}
+
+fn failed(family: Family, error: ReadError, read_at_boottime_ms: u64) -> DecodedFact {
+    let bytes = error.detail.len();
     let fact = ReadFact {
-        fact: Arc::new(family.failed(why)),
+        fact: Arc::new(family.failed(error)),
         read_at_boottime_ms,
     };
     DecodedFact {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use facts::name::NodeName;
+use facts::read_error::ReadError;
 use proto::v1;
 
 use super::{ANSWER_WITHIN_MS, MAX_QUESTIONS, Now, StreamId};
@@ -18,8 +19,8 @@ pub enum QuestionError {
     Late { node: NodeName, seconds: u64 },
     #[error("the stream of {node} ended before it answered")]
     Ended { node: NodeName },
-    #[error("{node} cannot answer: {why}")]
-    Failed { node: NodeName, why: String },
+    #[error("{node} cannot answer: {error}")]
+    Failed { node: NodeName, error: ReadError },
     #[error("the collector is stopping")]
     Ends,
 }
@@ -73,7 +74,7 @@ impl PendingQuestions {
         &mut self,
         stream: StreamId,
         id: u64,
-        answer: Result<String, String>,
+        answer: Result<String, ReadError>,
     ) -> Option<Answered> {
         self.waiting
             .get(&id)
@@ -81,7 +82,7 @@ impl PendingQuestions {
         let PendingQuestion { node, .. } = self.waiting.remove(&id)?;
         Some((
             id,
-            answer.map_err(|why| QuestionError::Failed { node, why }),
+            answer.map_err(|error| QuestionError::Failed { node, error }),
         ))
     }
 

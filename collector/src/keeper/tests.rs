@@ -488,7 +488,7 @@ fn what_was_read_after_it_was_sent_is_refused_by_name() {
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS + 500)]),
     );
     let fact = world.node("pve-01").facts[&Family::Lldp].fact.clone();
-    let why = fact.standing().failed.unwrap();
+    let why = &fact.standing().failed.unwrap().detail;
     assert!(
         why.contains("1000500 ms") && why.contains("1000000 ms"),
         "{why}"

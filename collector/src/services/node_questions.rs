@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use facts::name::NodeName;
-use facts::reading::NO_ANSWER;
+use facts::read_error::ReadErrorKind;
 use facts::report::Family;
 use model::finding::Finding;
 use model::gate::Request;
@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::declarations::Declarations;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::handle::Keeper;
+use crate::keeper::state::QuestionError;
 use crate::services::ceph;
 
 /// The agent itself waits 2 s for `/etc/pve`, and 1.5 s at most until what was changed there is told.
@@ -54,14 +55,19 @@ async fn hanging(keeper: &Keeper) -> Vec<Finding> {
         let keeper = keeper.clone();
         asked.spawn(async move {
             let question = Question::EtcPve(EtcPve {});
-            let Ok(answer) = timeout(ETC_PVE_WITHIN, keeper.ask(&node, question)).await else {
-                let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
-                return Some(no_answer_from(&node, &why));
-            };
-            // Anything else its facts say.
-            let why = answer.err()?.to_string();
-            why.contains(NO_ANSWER)
-                .then(|| pmxcfs_hangs_on(&node, &why))
+            match timeout(ETC_PVE_WITHIN, keeper.ask(&node, question)).await {
+                Err(_) | Ok(Err(QuestionError::Late { .. })) => {
+                    let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
+                    Some(no_answer_from(&node, &why))
+                }
+                Ok(Err(QuestionError::Failed { error, .. }))
+                    if error.kind == ReadErrorKind::Timeout =>
+                {
+                    Some(pmxcfs_hangs_on(&node, &error))
+                }
+                // Every other failure shows in the node's facts.
+                Ok(_) => None,
+            }
         });
     }
     let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use facts::name::NodeName;
+use facts::read_error::ReadError;
 use facts::report::Family;
 use model::cluster::{Cluster, HeldFact, NodeFacts, Now};
 use model::fleet::Hearing;
@@ -23,7 +24,7 @@ fn cluster_id() -> ClusterId {
 fn cluster(words: &str) -> Cluster {
     let mut cluster = Cluster::default();
     for name in ["pve-01", "pve-02"] {
-        let fact = Family::Ceph.failed(words.to_owned());
+        let fact = Family::Ceph.failed(ReadError::other(words));
         let held = HeldFact {
             fact: Arc::new(fact),
             read_at_ms: 5,

@@ -18,7 +18,8 @@ use serde_json::Value;
 
 use crate::journal::JournalEvent;
 use crate::measure;
-use crate::reading::{Problem, Reading, is_same_reason};
+use crate::read_error::ReadError;
+use crate::reading::{Problem, Reading};
 use crate::report::{Fact, Family};
 
 pub use value::Difference;
@@ -62,8 +63,8 @@ impl Change {
     }
 
     /// A family that cannot be read.
-    pub fn failed(family: Family, why: &str) -> Self {
-        let sentence = format!("{} cannot be read: {why}", family.key());
+    pub fn failed(family: Family, error: &ReadError) -> Self {
+        let sentence = format!("{} cannot be read: {error}", family.key());
         Self::new(family, family.key(), sentence)
     }
 
@@ -137,15 +138,11 @@ fn compare<T: PartialEq>(
     match (before, after) {
         (Reading::Known { value: was, .. }, Reading::Known { value: is, .. }) => known(was, is),
         (Reading::NeverHeard, _) | (_, Reading::NeverHeard) => Vec::new(),
-        (Reading::Failed { why: was }, Reading::Failed { why: is }) if is_same_reason(was, is) => {
-            Vec::new()
-        }
-        (_, Reading::Failed { why }) => vec![Change::failed(family, why)],
+        (Reading::Failed(was), Reading::Failed(is)) if is.repeats(was) => Vec::new(),
+        (_, Reading::Failed(error)) => vec![Change::failed(family, error)],
         (Reading::Absent, Reading::Absent) => Vec::new(),
         (_, Reading::Absent) => whole(format!("{key}: no longer present")),
-        (Reading::Failed { .. }, Reading::Known { .. }) => {
-            whole(format!("{key} can be read again"))
-        }
+        (Reading::Failed(_), Reading::Known { .. }) => whole(format!("{key} can be read again")),
         (Reading::Absent, Reading::Known { .. }) => whole(format!("{key}: now present")),
     }
 }

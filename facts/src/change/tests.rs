@@ -192,11 +192,7 @@ fn corosync_says_who_left_and_what_that_means() {
 
 #[test]
 fn a_family_that_cannot_be_read_any_more_is_told_once() {
-    let failed = |why: &str| {
-        Fact::Members(Reading::Failed {
-            why: why.to_owned(),
-        })
-    };
+    let failed = |why: &str| Fact::Members(Reading::Failed(ReadError::other(why)));
     check(
         &Fact::Members(Reading::Absent),
         &failed("x"),

@@ -82,7 +82,7 @@ pub fn known<T>(value: T) -> Reading<T> {
 pub fn value<T>(reading: &mut Reading<T>) -> &mut T {
     match reading {
         Reading::Known { value, .. } => value,
-        Reading::Failed { .. } | Reading::Absent | Reading::NeverHeard => panic!("not known"),
+        Reading::Failed(_) | Reading::Absent | Reading::NeverHeard => panic!("not known"),
     }
 }
 

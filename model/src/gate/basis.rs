@@ -220,7 +220,7 @@ fn fact_from_json(family: Family, json: Value) -> Result<Fact, Error> {
             let known = family.known(&value.to_string(), at, problems);
             known.map_err(Error::custom)
         }
-        Reading::Failed { why } => Ok(family.failed(why)),
+        Reading::Failed(error) => Ok(family.failed(error)),
         Reading::Absent => Ok(family.absent()),
         Reading::NeverHeard => Ok(family.never_heard()),
     }

@@ -126,7 +126,10 @@ impl<'a> Case<'a> {
         };
         let state = fact.standing();
         match state.failed {
-            Some(why) => Text::new(format!("{name} cannot read its {what}"), why),
+            Some(error) => Text::new(
+                format!("{name} cannot read its {what}"),
+                error.detail.as_str(),
+            ),
             None if state.known => format!("{name} reports only a part of its {what}").into(),
             None => format!("{name} does not report its {what}").into(),
         }

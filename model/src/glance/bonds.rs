@@ -70,7 +70,7 @@ impl NodeBonds {
         let mut states = match reading {
             facts::reading::Reading::Known { value, .. } => value.iter().map(of_kernel).collect(),
             facts::reading::Reading::Absent => Vec::new(),
-            facts::reading::Reading::Failed { why } => return unknown(why),
+            facts::reading::Reading::Failed(error) => return unknown(&error.detail),
             facts::reading::Reading::NeverHeard => return unknown("not reported yet"),
         };
         let fresh = FreshNode { node, now };
@@ -218,9 +218,8 @@ mod tests {
     fn what_cannot_be_known_is_no_good_bond() {
         let mut world = World::healthy();
         world.edit("pve-01", |report| {
-            report.bonds = Reading::Failed {
-                why: "permission denied".to_owned(),
-            };
+            report.bonds =
+                Reading::Failed(facts::read_error::ReadError::other("permission denied"));
         });
         check(&world, "pve-01", &expect!["unknown: permission denied"]);
         world.hearing("pve-02", Hearing::Silent);

@@ -234,8 +234,8 @@ mod tests {
     fn no_node_is_called_spare_while_pmxcfs_hangs() {
         let mut world = World::with_nodes(3);
         world.edit("pve-02", |report| {
-            let why = facts::reading::NO_ANSWER.to_owned();
-            report.members = facts::reading::Reading::Failed { why };
+            let error = facts::read_error::ReadError::timeout("did not answer");
+            report.members = facts::reading::Reading::Failed(error);
         });
         let scene = world.scene();
         expect!["OK, 3 of 3 votes, 2 needed"]

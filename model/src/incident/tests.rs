@@ -145,9 +145,9 @@ fn a_family_that_cannot_be_read_any_more_does_not_close_an_incident() {
     watched.port(MiiStatus::Down);
     watched.look();
     watched.world.edit("pve-03", |report| {
-        report.bonds = facts::reading::Reading::Failed {
-            why: "permission denied".to_owned(),
-        };
+        report.bonds = facts::reading::Reading::Failed(facts::read_error::ReadError::other(
+            "permission denied",
+        ));
     });
     watched.wait_s(600);
     assert_eq!(watched.open().len(), 1);

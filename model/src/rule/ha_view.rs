@@ -8,7 +8,7 @@ use crate::cluster::FreshNode;
 use facts::ha::Ha;
 use facts::name::NodeName;
 use facts::power::PowerState;
-use facts::reading::NO_ANSWER;
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Facts as _, Family};
 
 pub(crate) fn best<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Ha)> {
@@ -18,7 +18,7 @@ pub(crate) fn best<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a 
 }
 
 /// Why pmxcfs gives no answer on this node. The list of members is made by it, from memory; while the node boots it is not there yet.
-pub(super) fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a str> {
+pub(super) fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a ReadError> {
     if node
         .power()
         .is_some_and(|power| power.state == PowerState::Booting)
@@ -30,7 +30,7 @@ pub(super) fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a str> {
 
 /// One that has died has left the others. One that hangs is still waited for.
 pub(crate) fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
-    pmxcfs_failure(node).is_some_and(|why| why.contains(NO_ANSWER))
+    pmxcfs_failure(node).is_some_and(|error| error.kind == ReadErrorKind::Timeout)
 }
 
 /// Does a living manager lead the cluster? Of its own restart, and of a pmxcfs that hangs, the master's node knows first.

@@ -9,7 +9,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
 use facts::name::NodeName;
-use facts::reading::NO_ANSWER;
+use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -41,8 +41,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// For whoever just asked it in vain: its node may not have noticed yet.
-pub fn pmxcfs_hangs_on(node: &NodeName, why: &str) -> Finding {
-    super::complete(RULE, hangs(node, why))
+pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
+    super::complete(RULE, hangs(node, error))
 }
 
 /// For whoever just asked the node, and heard nothing at all.
@@ -59,17 +59,17 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
     super::complete(RULE, found)
 }
 
-fn hangs(name: &NodeName, why: &str) -> Finding {
+fn hangs(name: &NodeName, error: &ReadError) -> Finding {
     // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset itself.
     let sentence = Text::new(
         format!("pmxcfs on {name} hangs, so do not reboot any node"),
         "/etc/pve would block everywhere, and HA would fence every node where it is \
              active",
     );
-    described(name, why, Severity::Critical, sentence)
+    described(name, error, Severity::Critical, sentence)
 }
 
-fn finding(node: &FreshNode<'_>, why: &str, armed: Option<Armed>) -> Finding {
+fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Option<Armed>) -> Finding {
     let name = node.name();
     let (severity, sentence) = if armed == Some(Armed::Yes) {
         let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
@@ -79,7 +79,7 @@ fn finding(node: &FreshNode<'_>, why: &str, armed: Option<Armed>) -> Finding {
         );
         (Severity::Critical, sentence)
     } else if pmxcfs_hangs(node) {
-        return hangs(name, why);
+        return hangs(name, error);
     } else {
         let sentence = Text::new(
             format!("pmxcfs on {name} does not answer"),
@@ -87,15 +87,15 @@ fn finding(node: &FreshNode<'_>, why: &str, armed: Option<Armed>) -> Finding {
         );
         (Severity::Warning, sentence)
     };
-    described(name, why, severity, sentence)
+    described(name, error, severity, sentence)
 }
 
-fn described(name: &NodeName, why: &str, severity: Severity, sentence: Text) -> Finding {
+fn described(name: &NodeName, error: &ReadError, severity: Severity, sentence: Text) -> Finding {
     // Which file the agent tried, or skipped, does not matter.
-    let why = if why.contains(NO_ANSWER) {
+    let why = if error.kind == ReadErrorKind::Timeout {
         "/etc/pve does not answer"
     } else {
-        why
+        &error.detail
     };
     Finding::new(severity, Thing::Node(name.clone()), sentence)
         .settles_in(RESTARTS_WITHIN_MS)
@@ -114,6 +114,7 @@ mod tests {
     use crate::cluster::testing::World;
     use crate::rule::ha_testing::with_ha;
     use expect_test::expect;
+    use facts::read_error::ReadError;
     use facts::reading::Reading;
 
     #[test]
@@ -122,16 +123,17 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         let dies = |world: &mut World| {
             world.edit("pve-02", |report| {
-                let why = "etc/pve/.members: Transport endpoint is not connected".to_owned();
-                report.members = Reading::Failed { why: why.clone() };
-                report.ha = Reading::Failed { why };
+                // Only the kind tells a dead pmxcfs from a hanging one, whatever the detail says.
+                let error = ReadError::other("it did not answer");
+                report.members = Reading::Failed(error.clone());
+                report.ha = Reading::Failed(error);
             });
         };
         dies(&mut world);
         expect!["warning pve-02: pmxcfs on pve-02 does not answer: guests keep running, but nothing can be changed there"].assert_eq(&world.sentences(RULE));
         world.edit("pve-02", |report| {
-            let why = "/etc/pve/.members did not answer within 5 s".to_owned();
-            report.members = Reading::Failed { why };
+            let error = ReadError::timeout("any wording");
+            report.members = Reading::Failed(error);
         });
         expect!["critical pve-02: pmxcfs on pve-02 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active"].assert_eq(&world.sentences(RULE));
         with_ha(&mut world);

@@ -17,6 +17,7 @@ use facts::link::{Address, BridgePortState, Link, OperState};
 use facts::lldp::{Chassis, Neighbour};
 use facts::name::{IfaceName, NodeId, NodeName, VlanId};
 use facts::power::{Power, PowerState};
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Family, NodeReport};
 use jiff::Timestamp;
@@ -99,9 +100,9 @@ pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Momen
         report.corosync = known(corosync(site, ring, node), read);
         report.cmap = known(cmap(site, ring, node), read);
     } else {
-        let why = "Cannot initialize CMAP service: corosync does not run".to_owned();
-        report.corosync = Reading::Failed { why: why.clone() };
-        report.cmap = Reading::Failed { why };
+        let error = ReadError::other("Cannot initialize CMAP service: corosync does not run");
+        report.corosync = Reading::Failed(error.clone());
+        report.cmap = Reading::Failed(error);
     }
     report.lldp = if site.has_lldp {
         known(

@@ -27,12 +27,86 @@ pub mod fact {
         /// It was read.
         #[prost(message, tag = "3")]
         Known(super::Known),
-        /// It is there, but could not be read: why, as a sentence.
-        #[prost(string, tag = "4")]
-        Failed(::prost::alloc::string::String),
+        /// It is there, but could not be read.
+        #[prost(message, tag = "4")]
+        Failed(super::ReadError),
         /// It is not there: no bonding on this node, no Ceph.
         #[prost(message, tag = "5")]
         Absent(super::Absent),
+    }
+}
+/// The reason why a fact could not be read, or a probe could not be answered.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadError {
+    #[prost(enumeration = "read_error::Kind", tag = "1")]
+    #[serde(
+        rename = "kind",
+        serialize_with = "crate::json::field::word::<crate::v1::read_error::Kind, _>"
+    )]
+    #[schemars(with = "crate::v1::read_error::Kind")]
+    pub kind: i32,
+    /// For people only. The wording can change.
+    #[prost(string, tag = "2")]
+    pub detail: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `ReadError`.
+pub mod read_error {
+    #[derive(serde::Serialize, schemars::JsonSchema)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        /// None of the kinds below. A kind that the receiver does not know counts as this one.
+        #[serde(rename = "unknown")]
+        Unspecified = 0,
+        /// The content has an unexpected format.
+        #[serde(rename = "malformed")]
+        Malformed = 1,
+        /// The content exceeds a size limit.
+        #[serde(rename = "too_large")]
+        TooLarge = 2,
+        /// The agent lacks a permission.
+        #[serde(rename = "denied")]
+        Denied = 3,
+        /// The source hangs.
+        #[serde(rename = "timeout")]
+        Timeout = 4,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "KIND_UNSPECIFIED",
+                Self::Malformed => "KIND_MALFORMED",
+                Self::TooLarge => "KIND_TOO_LARGE",
+                Self::Denied => "KIND_DENIED",
+                Self::Timeout => "KIND_TIMEOUT",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_UNSPECIFIED" => Some(Self::Unspecified),
+                "KIND_MALFORMED" => Some(Self::Malformed),
+                "KIND_TOO_LARGE" => Some(Self::TooLarge),
+                "KIND_DENIED" => Some(Self::Denied),
+                "KIND_TIMEOUT" => Some(Self::Timeout),
+                _ => None,
+            }
+        }
     }
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -3347,8 +3421,8 @@ pub mod probe_answer {
         #[prost(string, tag = "2")]
         Json(::prost::alloc::string::String),
         /// Why there is no answer.
-        #[prost(string, tag = "3")]
-        Failed(::prost::alloc::string::String),
+        #[prost(message, tag = "3")]
+        Failed(super::ReadError),
     }
 }
 /// The CAs to trust from now on, DER. Sent when they or the one that signs have changed, and after Welcome to an agent that

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
+use facts::read_error::ReadError;
 use nix::time::{ClockId, clock_gettime};
 use proto::dial::dial;
 use proto::hex::to_hex;
@@ -272,7 +273,9 @@ impl Agent {
                 let failed = "a simulated agent runs no programs".to_owned();
                 let answer = v1::ProbeAnswer {
                     id: probe.id,
-                    answer: Some(v1::probe_answer::Answer::Failed(failed)),
+                    answer: Some(v1::probe_answer::Answer::Failed(
+                        ReadError::other(failed).into(),
+                    )),
                 };
                 course
                     .waiting

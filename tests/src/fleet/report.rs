@@ -43,7 +43,7 @@ fn fact(family: Family, reading: Reading<Value>) -> Result<Fact> {
             at,
             problems,
         } => family.known(&value.to_string(), at, problems)?,
-        Reading::Failed { why } => family.failed(why),
+        Reading::Failed(error) => family.failed(error),
         Reading::Absent => family.absent(),
         Reading::NeverHeard => family.never_heard(),
     })

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use facts::read_error::ReadError;
 use proto::dial::dial;
 use proto::role::{ON_BEHALF_OF, ROOT};
 use proto::v1;
@@ -191,7 +192,7 @@ async fn heavy_facts(thief: Arc<Thief>) -> Result<()> {
         fact(v1::Family::Links, v1::fact::State::Known(known)),
         fact(
             v1::Family::Lldp,
-            v1::fact::State::Failed("x".repeat(4 << 20)),
+            v1::fact::State::Failed(ReadError::other("x".repeat(4 << 20)).into()),
         ),
     ];
     thief.report(facts).await

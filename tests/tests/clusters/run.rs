@@ -140,7 +140,7 @@ fn a_corosync_that_stands_still_costs_one_thread_and_stalls_nothing() {
     rack.freeze_corosync(NODE).unwrap();
     let failed = wait_until("corosync to fail by its deadline", TIMEOUT, || {
         let report = ask(&rack, "report");
-        let why = report["corosync"]["failed"].as_str();
+        let why = report["corosync"]["failed"]["detail"].as_str();
         Ok(why.map(str::to_owned))
     });
     assert!(failed.unwrap().contains("5 s"));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use facts::change::{self, Change};
 use facts::corosync::Corosync;
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use quorate_tests::{Program, Rack, TIMEOUT, wait_until};
@@ -101,11 +102,14 @@ impl Watch {
     }
 
     fn expect_corosync_failed(&mut self) {
-        self.expect_change(&Change::failed(Family::Corosync, &ANY.to_string()));
+        self.expect_change(&Change::failed(
+            Family::Corosync,
+            &ReadError::other(ANY.to_string()),
+        ));
     }
 
     fn expect_corosync_back(&mut self) {
-        let failed = Family::Corosync.failed(String::new());
+        let failed = Family::Corosync.failed(ReadError::other(""));
         let known = Fact::Corosync(Reading::Known {
             value: Corosync::default(),
             at: jiff::Timestamp::UNIX_EPOCH,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use facts::lldp::Neighbour;
 use facts::name::{IfaceName, NodeName};
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use jiff::Timestamp;
@@ -91,14 +92,19 @@ impl Node {
     /// A family is read and says something, now and then what it said before.
     pub(crate) fn read(&mut self, family: Family, now_ms: u64, chance: &mut fastrand::Rng) {
         let fact = match (chance.u8(0..6), self.facts.get(&family)) {
-            (0, _) if family == Family::Bonds => family.failed("permission denied".to_owned()),
+            (0, _) if family == Family::Bonds => {
+                family.failed(ReadError::other("permission denied"))
+            }
             _ if family == Family::Bonds => self.bonds(now_ms),
             (0, Some(before)) => (*before.fact).clone(),
             (1, _) => family.absent(),
             // Other families have other shapes; one that is known is enough for patches.
             _ if family == Family::Lldp => neighbours(now_ms, chance),
             // Digits alone make no new reason: tools write times into theirs.
-            _ => family.failed(format!("reason {}", chance.char('a'..='z'))),
+            _ => family.failed(ReadError::other(format!(
+                "reason {}",
+                chance.char('a'..='z')
+            ))),
         };
         self.tell(family, fact, now_ms);
     }

@@ -283,7 +283,7 @@ impl World {
                     let json = fact.to_json();
                     (
                         json.known().cloned(),
-                        fact.standing().failed.map(str::to_owned),
+                        fact.standing().failed.map(ToString::to_string),
                     )
                 };
                 if here.map(text) != Some(text(&fact.fact)) {

@@ -188,7 +188,7 @@ fn votes(reading: &Reading<Corosync>) -> Option<u32> {
 
 fn failed_with(reading: &Reading<Corosync>, words: &str) -> bool {
     // A failure of our own thread names the program, and does not count.
-    matches!(reading, Reading::Failed { why } if why.contains(words) && !why.contains("quorate-agent"))
+    matches!(reading, Reading::Failed(error) if error.detail.contains(words) && !error.detail.contains("quorate-agent"))
 }
 
 /// How many mappings of corosync's shared memory this process has: they come and go with the connections. Other tests of

@@ -200,7 +200,9 @@ async fn a_collector_that_the_token_is_not_for_gets_nothing() {
 async fn a_refusal_is_said_with_what_to_do() {
     let stage = Stage::set().await;
     let refuse = |status: Status| stage.collector.answers(|all| all.refusal = Some(status));
-    refuse(Status::unauthenticated("the token is used up"));
+    refuse(Status::unauthenticated(
+        "the token is used up; make a new one with `quorate-collector token create`",
+    ));
     stage.check_refused(&expect!["the collector refuses the token: the token is used up; make a new one with `quorate-collector token create`"]).await;
     refuse(Status::failed_precondition(
         "the CA of the cluster has changed",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use facts::text::error_chain;
+use facts::read_error::ReadError;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -23,7 +23,7 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, looks: CounterCheck
         let (noticed, began_ms) = (Instant::now(), boottime_ms());
         let looked = spawn_blocking(move || {
             let woken = changed(&Host::live(&timeouts), &mut before);
-            (woken.map_err(|error| error_chain(&error)), before)
+            (woken.map_err(|error| ReadError::from(&error)), before)
         });
         let mut pause = EVERY;
         if let Ok((woken, now)) = looked.await {

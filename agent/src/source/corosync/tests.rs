@@ -59,7 +59,7 @@ fn without_problems(files: &[(&str, &str)]) -> Corosync {
 #[track_caller]
 fn check_failed(files: &[(&str, &str)], words: &str) {
     match reading(files) {
-        Reading::Failed { why } => assert!(why.contains(words), "{why}"),
+        Reading::Failed(error) => assert!(error.detail.contains(words), "{error}"),
         other => panic!("{other:?}"),
     }
 }

@@ -116,7 +116,7 @@ fn a_directory_that_cannot_be_listed_is_not_one_without_guests() {
     put(root.path(), "etc/pve/lxc", "no directory");
     let reading = collect(&Host::captured(root.path()).unwrap());
     assert!(
-        matches!(&reading, Reading::Failed { why } if why.contains(CONTAINERS)),
+        matches!(&reading, Reading::Failed(error) if error.detail.contains(CONTAINERS)),
         "{reading:?}"
     );
 }

@@ -8,6 +8,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use facts::ovs::{OvsBondMode, OvsLacpStatus};
+use facts::read_error::ReadErrorKind;
 use facts::reading::ReadingState;
 
 use super::*;
@@ -165,7 +166,7 @@ fn the_real_one_is_read_and_captured() {
     let pid = nix::unistd::Pid::from_raw(switch.daemons[0].id().try_into().unwrap());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGSTOP).unwrap();
     let late = collect(&switch.host(Duration::from_millis(200)));
-    assert!(matches!(&late, Reading::Failed { why } if why.contains(facts::reading::NO_ANSWER)));
+    assert!(matches!(&late, Reading::Failed(error) if error.kind == ReadErrorKind::Timeout));
     drop(switch);
 }
 

@@ -187,10 +187,10 @@ fn a_report_comes_first_and_then_what_changed() {
     assert_eq!((change.facts.len(), port(&change).as_str()), (1, "2"));
     // A family that was not read before, and one that cannot be read any more.
     session.update_fact(read(Fact::Members(known(Members::default())), at(1.6)));
-    let failed = facts::report::Family::Lldp.failed("gone 1".to_owned());
+    let failed = facts::report::Family::Lldp.failed(ReadError::other("gone 1"));
     session.update_fact(read(failed, at(1.6)));
     assert_eq!(delta(&mut session, 1.6).facts.len(), 2);
-    let failed = facts::report::Family::Lldp.failed("gone 2".to_owned());
+    let failed = facts::report::Family::Lldp.failed(ReadError::other("gone 2"));
     session.update_fact(read(failed, at(1.7)));
     assert!(message(&mut session, 1.7).is_none(), "the same complaint");
 }
@@ -419,7 +419,8 @@ fn a_fact_that_is_too_large_is_not_sent_but_told() {
     neighbour.chassis.name = Some("x".repeat(4 << 20));
     session.update_fact(read(Fact::Lldp(known(vec![neighbour])), at(0.0)));
     let report = report(&mut session, 0.0);
-    let Some(v1::fact::State::Failed(why)) = &report.facts[0].state else {
+    let Some(v1::fact::State::Failed(v1::ReadError { detail: why, .. })) = &report.facts[0].state
+    else {
         panic!("the fact was sent")
     };
     expect!["too large to send: 4194420 bytes, and the limit is 3145728"].assert_eq(why);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use expect_test::expect;
+use facts::read_error::ReadError;
 use model::alert::{
     AlertStep, Alerts, Grouping, MessageKind, Policy, Route, Silence, SilenceRequest,
 };
@@ -193,7 +194,7 @@ fn what_arrived_while_the_ledger_was_slow_does_not_go_out_again_when_only_a_part
     let fact = v1::Fact {
         family: v1::Family::Members.into(),
         read_at_boottime_ms: UP_MS,
-        state: Some(v1::fact::State::Failed("it hangs".to_owned())),
+        state: Some(v1::fact::State::Failed(ReadError::other("it hangs").into())),
     };
     world.say(stream, report(1, vec![fact]));
     goes_on(&mut world, stream, 1, 6_000);

@@ -1,6 +1,7 @@
 //! What a stolen key of an agent can send, and what becomes of it and of the others.
 
 use expect_test::expect;
+use facts::read_error::ReadError;
 use facts::report::Fact;
 
 use super::*;
@@ -12,13 +13,15 @@ fn heavy(family: v1::Family, bytes: usize) -> v1::Fact {
     v1::Fact {
         family: family.into(),
         read_at_boottime_ms: UP_MS,
-        state: Some(v1::fact::State::Failed("x".repeat(bytes))),
+        state: Some(v1::fact::State::Failed(
+            ReadError::other("x".repeat(bytes)).into(),
+        )),
     }
 }
 
 fn failed(node: &NodeView, family: Family) -> String {
     let standing = node.facts[&family].fact.standing();
-    standing.failed.unwrap_or_default().to_owned()
+    standing.failed.map(ToString::to_string).unwrap_or_default()
 }
 
 #[test]
@@ -39,7 +42,7 @@ fn huge_facts_under_many_names_fill_neither_the_collector_nor_the_place_of_other
     let view = world.view();
     let facts = view.nodes.values().flat_map(|node| node.facts.values());
     let kept = facts.map(|aged| match &*aged.fact {
-        fact if fact.standing().failed.is_some() => fact.standing().failed.unwrap().len(),
+        fact if fact.standing().failed.is_some() => fact.standing().failed.unwrap().detail.len(),
         _ => 0,
     });
     assert!(kept.sum::<usize>() <= MAX_CLUSTER_BYTES + MAX_NODE_BYTES);

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex as Shared};
 
 use expect_test::expect;
 use facts::ceph::{Ceph, Daemon, DaemonKind, Mon, MonMap, OsdMap};
+use facts::read_error::ReadError;
 use model::gate::{Action, ReasonKind, Request};
 use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message;
@@ -131,7 +132,7 @@ fn answer(says: Says, question: &v1::CephOkToStop) -> Option<v1::probe_answer::A
         )),
         Says::Nothing => None,
         Says::TooOften => Some(v1::probe_answer::Answer::Failed(
-            "asked 6 times in 60 s; ask again later".to_owned(),
+            ReadError::other("asked 6 times in 60 s; ask again later").into(),
         )),
         Says::Nonsense => Some(v1::probe_answer::Answer::Json("{}".to_owned())),
     }

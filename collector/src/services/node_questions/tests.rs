@@ -1,6 +1,7 @@
 //! Agents that answer whether their `/etc/pve` does, with a clock that goes on when all wait.
 
 use expect_test::expect;
+use facts::read_error::ReadError;
 use facts::report::Family::Members;
 use model::gate::ReasonKind;
 use proto::v1::agent_message::Message as FromAgent;
@@ -55,22 +56,23 @@ async fn agent(keeper: &Keeper, node: &'static str, answer: Option<Answer>) -> A
     asked
 }
 
-fn failed(why: &str) -> Option<Answer> {
-    Some(Answer::Failed(why.to_owned()))
+fn failed(error: ReadError) -> Option<Answer> {
+    Some(Answer::Failed(error.into()))
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_pmxcfs_that_began_to_hang_a_moment_ago_is_known_before_the_verdict() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     agent(&keeper, "pve-01", Some(Answer::Json("true".to_owned()))).await;
-    agent(&keeper, "pve-02", failed("a newer question")).await;
-    assert_eq!(hanging(&keeper).await, []);
+    // Only the kind counts, whatever the detail says.
     agent(
         &keeper,
-        "pve-03",
-        failed("/etc/pve did not answer within 2 s"),
+        "pve-02",
+        failed(ReadError::other("it did not answer")),
     )
     .await;
+    assert_eq!(hanging(&keeper).await, []);
+    agent(&keeper, "pve-03", failed(ReadError::timeout("any wording"))).await;
     agent(&keeper, "pve-04", None).await;
     let found = hanging(&keeper).await;
     let mut sentences: Vec<String> = found.iter().map(|one| one.text.to_string()).collect();

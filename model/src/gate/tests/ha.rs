@@ -3,6 +3,7 @@
 use super::*;
 use expect_test::{Expect, expect};
 use facts::ha::{Disarm, FencingState, HaNodeState};
+use facts::read_error::ReadError;
 
 fn manager(world: &mut World, edit: impl Fn(&mut ManagerStatus)) {
     world.edit_all(|_, report| {
@@ -155,19 +156,22 @@ fn a_migration_concerns_the_node_that_a_guest_leaves_and_the_one_it_comes_to() {
 /// On a real cluster the reboot went through, and a minute later another node reset itself.
 #[test]
 fn nobody_goes_down_while_pmxcfs_of_another_node_hangs() {
-    let hangs = |failure: &str| {
+    let hangs = |error: ReadError| {
         let mut world = with(&ServiceState::Started);
-        let why = failure.to_owned();
-        world.edit("pve-05", |report| report.members = Reading::Failed { why });
+        world.edit("pve-05", |report| report.members = Reading::Failed(error));
         world
     };
-    let world = hangs("/etc/pve/.members did not answer within 5 s");
+    let world = hangs(ReadError::timeout(
+        "/etc/pve/.members did not answer within 5 s",
+    ));
     expect(
         &reboot(&world, "pve-04"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );
-    let world = hangs("etc/pve/.members: Transport endpoint is not connected");
+    let world = hangs(ReadError::other(
+        "etc/pve/.members: Transport endpoint is not connected",
+    ));
     expect(&reboot(&world, "pve-04"), Answer::Warn, ReasonKind::Fault);
 }
 
@@ -179,8 +183,8 @@ fn a_master_whose_pmxcfs_hangs_leads_no_more() {
         manager.is_old = Some(false);
     });
     assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
-    let why = "/etc/pve/.members did not answer within 5 s".to_owned();
-    world.edit("pve-05", |report| report.members = Reading::Failed { why });
+    let error = ReadError::timeout("/etc/pve/.members did not answer within 5 s");
+    world.edit("pve-05", |report| report.members = Reading::Failed(error));
     expect(
         &reboot(&world, "pve-03"),
         Answer::NoGo,
@@ -201,8 +205,8 @@ fn nobody_goes_down_while_another_node_is_about_to_reset_itself() {
             .insert(name("pve-03"), lrm.clone());
     });
     world.edit("pve-03", |report| {
-        let why = "etc/pve/.members: Transport endpoint is not connected".to_owned();
-        report.members = Reading::Failed { why };
+        let error = ReadError::other("etc/pve/.members: Transport endpoint is not connected");
+        report.members = Reading::Failed(error);
     });
     expect(
         &reboot(&world, "pve-04"),

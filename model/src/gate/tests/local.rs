@@ -5,6 +5,7 @@ use crate::cluster::{Cluster, Now};
 use crate::scene::Thresholds;
 use crate::topology::Site;
 use expect_test::expect;
+use facts::read_error::ReadError;
 use facts::report::{Family, NodeReport};
 
 const NODE: &str = "pve-03";
@@ -78,7 +79,7 @@ fn what_it_does_not_know_of_itself_is_unknown() {
         Family::Ha,
         Family::Ceph,
     ] {
-        for spoiled in [family.failed("no".to_owned()), family.never_heard()] {
+        for spoiled in [family.failed(ReadError::other("no")), family.never_heard()] {
             let mut report = whole.clone();
             report.replace(spoiled);
             let verdict = judged_alone(&report, world.now);

@@ -7,6 +7,7 @@ use facts::bond::{BondMode, BondPort};
 use facts::bridge::{Bridge, BridgePort};
 use facts::interfaces::{ConfBond, ConfBridge, Configuration, Interface, Interfaces};
 use facts::link::{Link, Statistics};
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::NodeReport;
 
@@ -203,14 +204,14 @@ fn nodes_of_which_little_is_known_are_nothing() {
     let mut world = World::healthy();
     let why = || "not allowed".to_owned();
     world.edit("pve-01", |report| {
-        report.bonds = Reading::Failed { why: why() }
+        report.bonds = Reading::Failed(ReadError::other(why()))
     });
     world.edit("pve-02", |report| {
-        report.links = Reading::Failed { why: why() }
+        report.links = Reading::Failed(ReadError::other(why()))
     });
     world.edit("pve-03", |report| report.bridges = Reading::NeverHeard);
     world.edit("pve-04", |report| {
-        report.interfaces = Reading::Failed { why: why() }
+        report.interfaces = Reading::Failed(ReadError::other(why()))
     });
     let findings = crate::rule::findings(&world.scene());
     let told = findings.iter().filter(|found| {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::measure;
+use facts::read_error::ReadError;
 use facts::report::Family;
 use proto::v1;
 use proto::v1::event::Event as Kind;
@@ -291,7 +292,7 @@ impl Stage {
                 State::Known(known) => {
                     measure::without(family, &serde_json::from_str(&known.json).unwrap())
                 }
-                State::Failed(why) => Value::String(why),
+                State::Failed(error) => serde_json::json!(ReadError::from(error)),
                 State::Absent(_) => Value::String("absent".to_owned()),
             };
             known.insert(family.key(), value);

@@ -266,7 +266,7 @@ fn a_journal_that_is_not_there_is_failed_where_one_was_named() {
     let following = follow(settings, Start::Boot);
     let reading = following.until(|reading| *reading != Reading::NeverHeard);
     assert!(
-        matches!(&reading, Reading::Failed { why } if why.contains("No such file")),
+        matches!(&reading, Reading::Failed(error) if error.detail.contains("No such file")),
         "{reading:?}"
     );
     following.stop();

@@ -30,7 +30,7 @@ impl Random {
 #[derive(Debug, Clone, PartialEq)]
 enum Stands {
     Known(Value),
-    Failed(String),
+    Failed(ReadError),
     Absent,
 }
 
@@ -56,7 +56,7 @@ impl Collector {
             v1::fact::State::Known(known) => {
                 Stands::Known(serde_json::from_str(&known.json).unwrap())
             }
-            v1::fact::State::Failed(why) => Stands::Failed(why),
+            v1::fact::State::Failed(error) => Stands::Failed(error.into()),
             v1::fact::State::Absent(_) => Stands::Absent,
         };
         self.facts.insert(family(fact.family).unwrap(), stands);
@@ -132,7 +132,7 @@ impl World {
         let of = [Family::Lldp, Family::Members, Family::Host][self.random.below(3) as usize];
         let fact = match (self.random.below(8), of) {
             (0, of) => of.absent(),
-            (1, of) => of.failed("no ".repeat(number as usize)),
+            (1, of) => of.failed(ReadError::other("no ".repeat(number as usize))),
             (_, Family::Lldp) => neighbours(number),
             (_, Family::Host) => free_memory(number),
             _ => Fact::Members(known(Members {
@@ -222,7 +222,7 @@ impl World {
     fn expected(&self) -> BTreeMap<Family, Stands> {
         let stands = |read: &ReadFact| match read.fact.to_json() {
             Reading::Known { value, .. } => Stands::Known(value),
-            Reading::Failed { why } => Stands::Failed(why),
+            Reading::Failed(error) => Stands::Failed(error),
             Reading::Absent | Reading::NeverHeard => Stands::Absent,
         };
         let facts = self.facts.iter();

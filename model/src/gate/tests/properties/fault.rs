@@ -10,6 +10,7 @@ use facts::guests::{GuestLock, Passthrough};
 use facts::ha::{Ha, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState};
 use facts::ha_config::{Datacenter, HaConfig};
 use facts::power::PowerState;
+use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Family, NodeReport};
 use facts::tasks::TaskKind;
@@ -138,7 +139,7 @@ impl Fault {
                 family, is_failed, ..
             } => {
                 report.replace(if *is_failed {
-                    family.failed("it could not be read".to_owned())
+                    family.failed(ReadError::other("it could not be read"))
                 } else {
                     family.never_heard()
                 });

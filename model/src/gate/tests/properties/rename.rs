@@ -53,7 +53,7 @@ impl Names {
                 let text = self.text(value.to_string());
                 fact.family().known(&text, at, problems).unwrap()
             }
-            Reading::Failed { .. } | Reading::Absent | Reading::NeverHeard => fact.clone(),
+            Reading::Failed(_) | Reading::Absent | Reading::NeverHeard => fact.clone(),
         }
     }
 

@@ -9,6 +9,7 @@ use crate::cluster::limit_ms;
 use crate::cluster::testing::{World, node_name};
 use crate::fleet::Hearing;
 use facts::corosync::Corosync;
+use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 use facts::report::{Fact, Facts as _, Family, NodeReport};
 
@@ -89,7 +90,7 @@ impl Spoiling {
             }
             Self::Fail(family) => {
                 replace(world, id, |_| {
-                    family.failed("it could not be read".to_owned())
+                    family.failed(ReadError::other("it could not be read"))
                 });
             }
             Self::Flaw(family) => replace(world, id, |report| flawed(&report.fact(family))),
@@ -145,7 +146,7 @@ fn flawed(fact: &Fact) -> Fact {
             let family = fact.family();
             family.known(&value.to_string(), at, problems).unwrap()
         }
-        Reading::Failed { .. } | Reading::Absent | Reading::NeverHeard => fact.clone(),
+        Reading::Failed(_) | Reading::Absent | Reading::NeverHeard => fact.clone(),
     }
 }
 
