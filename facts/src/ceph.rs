@@ -20,10 +20,30 @@ pub struct Ceph {
     pub health: Option<CephHealth>,
     pub osdmap: Option<OsdMap>,
     pub pgmap: Option<PgMap>,
+    pub fsmap: Option<FsMap>,
+    pub mgrmap: Option<MgrMap>,
     /// All daemons of the cluster with their hosts; `None` where no answer lists them.
     pub daemons: Option<Vec<Daemon>>,
     /// `None` where no ceph.conf was read.
     pub networks: Option<CephNetworks>,
+}
+
+impl Ceph {
+    /// Fills the parts that this answer lacks from another one.
+    #[must_use]
+    pub fn or(self, other: Self) -> Self {
+        Self {
+            quorum_names: self.quorum_names.or(other.quorum_names),
+            monmap: self.monmap.or(other.monmap),
+            health: self.health.or(other.health),
+            osdmap: self.osdmap.or(other.osdmap),
+            pgmap: self.pgmap.or(other.pgmap),
+            fsmap: self.fsmap.or(other.fsmap),
+            mgrmap: self.mgrmap.or(other.mgrmap),
+            daemons: self.daemons.or(other.daemons),
+            networks: self.networks.or(other.networks),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +102,36 @@ pub struct PgState {
     pub count: u64,
 }
 
-/// A daemon as the monitors know it, whether it runs or not. One that never ran is not known to them.
+/// The metadata servers (MDS) of all CephFS file systems.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FsMap {
+    /// Those that serve a file system, or follow one that does. Empty without CephFS.
+    pub by_rank: Option<Vec<RankedMds>>,
+    /// Old releases omit it when it is zero.
+    #[serde(default, rename = "up:standby")]
+    pub standbys: u64,
+}
+
+impl FsMap {
+    /// The number of MDS that run, standbys included.
+    pub fn num_daemons(&self) -> Option<u64> {
+        let ranked = u64::try_from(self.by_rank.as_ref()?.len()).ok()?;
+        ranked.checked_add(self.standbys)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RankedMds {
+    pub name: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MgrMap {
+    /// Whether a manager is active.
+    pub available: Option<bool>,
+}
+
+/// A daemon that the monitors know. Monitors and OSDs are listed once they have run; MDS and managers only while they run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Daemon {
     pub kind: DaemonKind,

@@ -101,15 +101,7 @@ fn ask(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
         if answers.is_empty() && !host.is_captured() {
             break;
         }
-        for said in answers {
-            let ceph = known.get_or_insert_default();
-            ceph.quorum_names = ceph.quorum_names.take().or(said.quorum_names);
-            ceph.monmap = ceph.monmap.take().or(said.monmap);
-            ceph.health = ceph.health.take().or(said.health);
-            ceph.osdmap = ceph.osdmap.take().or(said.osdmap);
-            ceph.pgmap = ceph.pgmap.take().or(said.pgmap);
-            ceph.daemons = ceph.daemons.take().or(said.daemons);
-        }
+        known = known.into_iter().chain(answers).reduce(Ceph::or);
     }
     known
 }

@@ -23,6 +23,7 @@ use facts::tasks::{RunningTask, Task, TaskKind, Tasks};
 
 mod accepting;
 mod ceph;
+mod ceph_captures;
 mod findings;
 mod ha;
 mod ha_capacity;

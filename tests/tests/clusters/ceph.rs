@@ -14,14 +14,14 @@ use super::{ask, json};
 const TOKEN_MS: u32 = 2_000;
 const EXTERNAL: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
 
-/// A monitor and an OSD on each of three nodes.
+/// A monitor and an OSD on each of three nodes, and no CephFS.
 const FAKE: &str = r#"#!/bin/sh
 # A fake: it says what Ceph would say.
 case "$*" in
   *quorum_status*) echo '{"quorum":[0,1,2],"quorum_names":["pve-01","pve-02","pve-03"],"monmap":{"epoch":1,"mons":[{"rank":0,"name":"pve-01"},{"rank":1,"name":"pve-02"},{"rank":2,"name":"pve-03"}]}}' ;;
-  *"node ls"*) echo '{"mon":{"pve-01":["pve-01"],"pve-02":["pve-02"],"pve-03":["pve-03"]},"osd":{"pve-01":[0],"pve-02":[1],"pve-03":[2]},"mds":{},"mgr":{"pve-01":["pve-01"]}}' ;;
+  *"node ls"*) echo '{"mon":{"pve-01":["pve-01"],"pve-02":["pve-02"],"pve-03":["pve-03"]},"osd":{"pve-01":[0],"pve-02":[1],"pve-03":[2]},"mgr":{"pve-01":["pve-01"]}}' ;;
   *"health detail"*) echo '{"status":"HEALTH_OK","checks":{},"mutes":[]}' ;;
-  *"status -f json"*) echo '{"health":{"status":"HEALTH_OK","checks":{},"mutes":[]},"osdmap":{"epoch":18,"num_osds":3,"num_up_osds":3,"num_in_osds":3}}' ;;
+  *"status -f json"*) echo '{"health":{"status":"HEALTH_OK","checks":{},"mutes":[]},"osdmap":{"epoch":18,"num_osds":3,"num_up_osds":3,"num_in_osds":3},"fsmap":{"epoch":1,"by_rank":[],"up:standby":0},"mgrmap":{"available":true}}' ;;
   *"mon ok-to-stop pve-03"*) echo 'quorum should be preserved (pve-01,pve-02) after stopping [pve-03]' >&2 ;;
   *"osd ok-to-stop 2"*)
     if [ -e /run/osd-is-needed ]; then

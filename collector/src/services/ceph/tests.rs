@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex as Shared};
 
 use expect_test::expect;
-use facts::ceph::{Ceph, Daemon, DaemonKind, Mon, MonMap, OsdMap};
+use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap, MgrMap, Mon, MonMap, OsdMap};
 use facts::read_error::ReadError;
 use model::gate::{Action, ReasonKind, Request};
 use v1::agent_message::Message as FromAgent;
@@ -47,6 +47,13 @@ fn ceph() -> Ceph {
         osdmap: Some(OsdMap {
             num_osds: Some(6),
             ..OsdMap::default()
+        }),
+        fsmap: Some(FsMap {
+            by_rank: Some(Vec::new()),
+            standbys: 0,
+        }),
+        mgrmap: Some(MgrMap {
+            available: Some(false),
         }),
         daemons: Some(mons.into_iter().chain(osds).collect()),
         ..Ceph::default()

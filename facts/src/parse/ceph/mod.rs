@@ -23,7 +23,9 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
     if answer.contains_key("checks") {
         answer = Map::from_iter([("health".to_owned(), answer.into())]);
     }
-    let is_list = answer.contains_key("mon") && answer.contains_key("osd");
+    let is_list = ["mon", "osd", "mds", "mgr"]
+        .iter()
+        .any(|kind| answer.contains_key(*kind));
     let ceph = if is_list {
         NodeList::deserialize(Value::Object(answer)).map(|list| Ceph {
             daemons: Some(list.daemons()),
@@ -39,9 +41,12 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
     }
 }
 
-/// `ceph node ls`: the daemons of each kind, by host. All or none: a list that lacks one of a host would be an answer about
-/// fewer daemons than there are.
-#[derive(Deserialize)]
+/// `ceph node ls`: the daemons of each kind, by host. One unreadable entry fails the whole list.
+///
+/// Ceph omits `mds` where no MDS has ever run, but also when it cannot load their metadata (`MDSMonitor::print_nodes`), and it skips
+/// every daemon without metadata. So the list alone never proves that a daemon does not exist: the gate compares it with the maps.
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct NodeList {
     mon: ByHost,
     osd: ByHost,

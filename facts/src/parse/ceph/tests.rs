@@ -69,12 +69,46 @@ fn every_daemon_has_its_host_and_half_a_list_is_none() {
         r#"{"mon":{"a":["a"]},"osd":{"a":[0,{}]},"mds":{},"mgr":{}}"#,
         r#"{"mon":{"a":["a"]},"osd":{"a":[0,null]},"mds":{},"mgr":{}}"#,
         r#"{"mon":{"a":["a"]},"osd":{"a":[0]},"mds":[7],"mgr":{}}"#,
-        r#"{"mon":{"a":["a"]},"osd":{"a":[0]},"mds":{}}"#,
     ] {
         assert!(parse(half).is_err(), "{half}");
     }
     let daemons = parse(captured!("node_ls.json")).unwrap().daemons.unwrap();
     assert_eq!(daemons.len(), 7);
+}
+
+macro_rules! reef {
+    ($name:literal) => {
+        include_str!(concat!(
+            "../../../fixtures/ceph/captured-reef-18.2.7-",
+            $name
+        ))
+    };
+}
+
+#[test]
+fn node_ls_has_no_mds_key_without_cephfs() {
+    let daemons = parse(reef!("rbd-only-node_ls.json")).unwrap().daemons;
+    let daemons = daemons.unwrap();
+    assert_eq!(daemons.len(), 8);
+    assert!(daemons.iter().all(|daemon| daemon.kind != DaemonKind::Mds));
+}
+
+#[test]
+fn status_counts_the_mds() {
+    let count = |text: &str| parse(text).unwrap().fsmap.unwrap().num_daemons();
+    assert_eq!(count(reef!("rbd-only-status.json")), Some(0));
+    assert_eq!(count(reef!("cephfs-recovering-status.json")), Some(2));
+    assert_eq!(count(r#"{"fsmap":{"epoch":1,"by_rank":[]}}"#), Some(0));
+    assert_eq!(count(r#"{"fsmap":{"epoch":1}}"#), None);
+}
+
+#[test]
+fn ok_to_stop_omits_empty_lists() {
+    let no = reef!("osd-ok-to-stop-no.txt");
+    let no = check_stop(DaemonKind::Osd, no, &["1"], Some(false));
+    assert_eq!(no.inactive_pgs, ["4.0"]);
+    let no_pools = r#"{"ok_to_stop":true,"osds":[2],"num_ok_pgs":0,"num_not_ok_pgs":0}"#;
+    check_stop(DaemonKind::Osd, no_pools, &["2"], Some(true));
 }
 
 #[test]

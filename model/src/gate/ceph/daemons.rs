@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::gate::case::Case;
 use crate::scene::{CephDaemons, CephQuestion};
-use facts::ceph::{Ceph, Daemon, DaemonKind};
+use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -13,7 +13,7 @@ use facts::report::{Facts as _, Family};
 #[derive(Debug, Default)]
 pub(super) struct DaemonList<'a> {
     daemons: Vec<&'a Daemon>,
-    /// Somebody's list holds every monitor and every OSD that there is.
+    /// At least one node's list agrees with Ceph's maps, and no node's maps count a daemon that is in no list.
     pub(super) is_whole: bool,
     /// Why the list is not whole of the first, by name, who has none.
     pub(super) gap: Option<String>,
@@ -50,10 +50,8 @@ impl<'a> DaemonList<'a> {
     fn lacks(&self, case: &Case<'_>) -> Option<String> {
         let ids = |kind| self.of_kind(kind).map(|daemon| daemon.id.as_str());
         let told = || case.heard.iter().filter_map(|node| node.ceph());
-        let totals = told().filter_map(|ceph| ceph.osdmap.as_ref()?.num_osds);
-        let short = totals
-            .max()
-            .and_then(|total| few_osds(ids(DaemonKind::Osd), total));
+        let osds = told().filter_map(|ceph| ceph.osdmap.as_ref()?.num_osds);
+        let short = too_few(ids(DaemonKind::Osd), osds.max().unwrap_or(0), "OSDs");
         if short.is_some() {
             return short;
         }
@@ -62,6 +60,11 @@ impl<'a> DaemonList<'a> {
         let mut names = maps.flatten().map(|mon| mon.name.as_str());
         if let Some(name) = names.find(|name| !mons.contains(name)) {
             return Some(nowhere(name));
+        }
+        let mds = told().filter_map(|ceph| ceph.fsmap.as_ref()?.num_daemons());
+        let short = too_few(ids(DaemonKind::Mds), mds.max().unwrap_or(0), "MDS");
+        if short.is_some() {
+            return short;
         }
         let names = &case.names;
         let is_placed = |daemon: &Daemon| names.iter().any(|(_, name)| is_on(daemon, name));
@@ -111,7 +114,7 @@ fn is_on(daemon: &Daemon, node: &NodeName) -> bool {
     is(host) || host.split_once('.').is_some_and(|(host, _)| is(host))
 }
 
-/// What keeps a list from being whole: an OSD or monitor that is counted elsewhere and not in it.
+/// Why one node's list is incomplete: a daemon is in Ceph's maps but not in the list, or a map is missing.
 fn gap(ceph: &Ceph) -> Option<String> {
     let Some(daemons) = &ceph.daemons else {
         return Some("Ceph's list of daemons is missing".to_owned());
@@ -123,7 +126,7 @@ fn gap(ceph: &Ceph) -> Option<String> {
     let Some(total) = ceph.osdmap.as_ref().and_then(|osds| osds.num_osds) else {
         return Some("the number of OSDs is unknown".to_owned());
     };
-    let short = few_osds(of_kind(DaemonKind::Osd), total);
+    let short = too_few(of_kind(DaemonKind::Osd), total, "OSDs");
     if short.is_some() {
         return short;
     }
@@ -132,14 +135,25 @@ fn gap(ceph: &Ceph) -> Option<String> {
     };
     let listed: BTreeSet<&str> = of_kind(DaemonKind::Mon).collect();
     let mut names = mons.iter().map(|mon| mon.name.as_str());
-    names.find(|name| !listed.contains(name)).map(nowhere)
+    if let Some(name) = names.find(|name| !listed.contains(name)) {
+        return Some(nowhere(name));
+    }
+    let Some(total) = ceph.fsmap.as_ref().and_then(FsMap::num_daemons) else {
+        return Some("the number of MDS is unknown".to_owned());
+    };
+    // One listed manager is enough: an unlisted second one can only cause a needless warning.
+    let has_manager = ceph.mgrmap.as_ref().and_then(|map| map.available);
+    if has_manager != Some(false) && of_kind(DaemonKind::Mgr).next().is_none() {
+        return Some("the node of the manager is unknown".to_owned());
+    }
+    too_few(of_kind(DaemonKind::Mds), total, "MDS")
 }
 
-/// Of fewer than there are it is listed where they are.
-fn few_osds<'a>(listed: impl Iterator<Item = &'a str>, total: u64) -> Option<String> {
+/// The gap if fewer daemons of a kind are listed than exist.
+fn too_few<'a>(listed: impl Iterator<Item = &'a str>, total: u64, kind: &str) -> Option<String> {
     let listed = listed.collect::<BTreeSet<&str>>().len();
     let is_few = u64::try_from(listed).is_ok_and(|listed| listed < total);
-    is_few.then(|| format!("the monitors know the nodes of only {listed} of {total} OSDs"))
+    is_few.then(|| format!("the monitors know the nodes of only {listed} of {total} {kind}"))
 }
 
 fn nowhere(monitor: &str) -> String {

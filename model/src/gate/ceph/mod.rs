@@ -93,8 +93,7 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     let sentence = Text::new(format!("the Ceph daemons on {names} are unknown"), why);
     let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), sentence);
     Some(reason.remedy(
-        "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read. \
-         Upgrade old agents: they do not report daemons.",
+        "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read.",
     ))
 }
 

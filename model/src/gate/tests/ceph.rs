@@ -9,8 +9,8 @@ use crate::cluster::{Cluster, limit_ms};
 use crate::scene::Thresholds;
 use crate::topology::Site;
 use facts::ceph::{
-    Ceph, CephHealth, CephNetworks, Daemon, DaemonKind, HealthCheck, HealthStatus, HealthSummary,
-    Mon, MonMap, OkToStop, OsdMap,
+    Ceph, CephHealth, CephNetworks, Daemon, DaemonKind, FsMap, HealthCheck, HealthStatus,
+    HealthSummary, Mon, MonMap, OkToStop, OsdMap,
 };
 use facts::report::Family;
 
@@ -45,6 +45,10 @@ pub(super) fn of_nodes(nodes: u32) -> Ceph {
         osdmap: Some(OsdMap {
             num_osds: Some(u64::from(nodes) * 2),
             ..OsdMap::default()
+        }),
+        fsmap: Some(FsMap {
+            by_rank: Some(Vec::new()),
+            standbys: 2,
         }),
         daemons: Some(daemons),
         ..Ceph::default()
