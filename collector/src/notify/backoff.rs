@@ -1,38 +1,65 @@
-//! How long to wait until a receiver that failed is tried again.
+//! The retry schedule of a receiver that fails.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
-const FIRST: Duration = Duration::from_secs(1);
-/// A receiver that is down for days is tried this often.
-const LONGEST: Duration = Duration::from_secs(300);
-/// A service may ask for more patience than that, and not for ever.
-const LONGEST_ASKED: Duration = Duration::from_hours(1);
+use tokio::time::Instant;
 
-/// Doubles from failure to failure; a service that says when is heard.
+const FIRST: Duration = Duration::from_secs(1);
+/// Short, however long the outage lasts: an alert is to arrive within 15 s of the receiver's return, and an HTTP request that
+/// hangs takes 10 s of that.
+const MAX_INTERVAL: Duration = Duration::from_secs(4);
+const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
+/// Messages stay in strict order during a failure that is shorter than this.
+const BRIEF_FAILURE: Duration = Duration::from_secs(5);
+
+/// The failures of one receiver since its last delivery.
 #[derive(Debug, Default)]
 pub(super) struct DeliveryBackoff {
     failures: u32,
+    /// The start of the first attempt that failed.
+    failing_since: Option<Instant>,
 }
 
 impl DeliveryBackoff {
     pub(super) fn reset(&mut self) {
-        self.failures = 0;
+        *self = Self::default();
     }
 
-    pub(super) fn next(&mut self, asked: Option<Duration>) -> Duration {
-        let drawn = RandomState::new().hash_one(self.failures);
-        let pause = pause(self.failures, drawn);
+    pub(super) fn is_failing(&self) -> bool {
+        self.failing_since.is_some()
+    }
+
+    /// Whether the failure has lasted long enough to suspect the message rather than the receiver.
+    pub(super) fn is_persistent(&self, now: Instant) -> bool {
+        self.failing_since
+            .is_some_and(|since| now >= since + BRIEF_FAILURE)
+    }
+
+    /// Counts a failed attempt and returns the time of the next one. The interval runs from the start of the attempt, so a timeout
+    /// is not followed by a pause.
+    pub(super) fn failed(
+        &mut self,
+        started: Instant,
+        now: Instant,
+        retry_after: Option<Duration>,
+    ) -> Instant {
+        let random = RandomState::new().hash_one(self.failures);
+        let interval = interval(self.failures, random);
         self.failures = self.failures.saturating_add(1);
-        asked.map_or(pause, |asked| asked.min(LONGEST_ASKED).max(pause))
+        self.failing_since.get_or_insert(started);
+        let retry_after = retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
+        (started + interval).max(now + retry_after)
     }
 }
 
-/// Between 80 and 120 %, so that those who failed together do not come back together.
-fn pause(failures: u32, drawn: u64) -> Duration {
-    let pause = FIRST.saturating_mul(1 << failures.min(16)).min(LONGEST);
-    let percent = u32::try_from(80 + drawn % 41).unwrap_or(100);
-    pause * percent / 100
+/// Doubles with each failure, with 20 % of jitter.
+fn interval(failures: u32, random: u64) -> Duration {
+    let interval = FIRST
+        .saturating_mul(1 << failures.min(16))
+        .min(MAX_INTERVAL);
+    let percent = u32::try_from(80 + random % 41).unwrap_or(100);
+    interval * percent / 100
 }
 
 #[cfg(test)]
@@ -40,21 +67,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_doubles_up_to_a_limit_and_never_by_the_same_draw() {
-        assert_eq!(pause(0, 20), Duration::from_secs(1));
-        assert_eq!(pause(3, 20), Duration::from_secs(8));
-        assert_eq!(pause(60, 20), LONGEST);
-        assert_eq!(pause(0, 0), Duration::from_millis(800));
-        assert_eq!(pause(0, 40), Duration::from_millis(1_200));
+    fn interval_doubles_up_to_a_limit_with_jitter() {
+        assert_eq!(interval(0, 20), Duration::from_secs(1));
+        assert_eq!(interval(1, 20), Duration::from_secs(2));
+        assert_eq!(interval(60, 20), MAX_INTERVAL);
+        assert_eq!(interval(0, 0), Duration::from_millis(800));
+        assert_eq!(interval(0, 40), Duration::from_millis(1_200));
     }
 
     #[test]
-    fn a_service_that_says_when_is_heard_within_reason() {
-        let mut backoff = DeliveryBackoff::default();
-        assert_eq!(
-            backoff.next(Some(Duration::from_secs(30))),
-            Duration::from_secs(30)
-        );
-        assert_eq!(backoff.next(Some(Duration::from_hours(48))), LONGEST_ASKED);
+    fn retry_after_is_honoured_up_to_a_limit() {
+        let (mut backoff, now) = (DeliveryBackoff::default(), Instant::now());
+        let mut pause = |retry_after| backoff.failed(now, now, Some(retry_after)) - now;
+        assert_eq!(pause(Duration::from_secs(30)), Duration::from_secs(30));
+        assert_eq!(pause(Duration::from_hours(48)), MAX_RETRY_AFTER);
     }
 }

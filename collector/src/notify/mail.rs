@@ -20,6 +20,9 @@ use super::{
     OutgoingMessage, Receiver, Secret, SecretError, later, secret, summary,
 };
 
+/// Mail servers lock accounts after many failed logins. A reload with a new password does not wait for this.
+const AFTER_FAILED_LOGIN: Duration = Duration::from_secs(300);
+
 /// A line of a header has 998 bytes; what a phone shows is shorter.
 const SUBJECT_BYTES: usize = 200;
 const HEADLINE_BYTES: usize = 4_000;
@@ -177,8 +180,10 @@ impl Chat for MailChat {
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         match answer.status {
             200..=299 => DeliveryOutcome::Delivered { receipt: None },
-            // The login: a person mends it.
-            530 | 534 | 535 | 538 => later(answer),
+            530 | 534 | 535 | 538 => DeliveryOutcome::Later {
+                after: Some(AFTER_FAILED_LOGIN),
+                why: summary(answer),
+            },
             500..=599 => DeliveryOutcome::Refused {
                 why: summary(answer),
             },
@@ -303,11 +308,13 @@ mod tests {
             DeliveryOutcome::Delivered { receipt: None }
         );
         assert!(is_later(&ask.read(MessageKind::Opened, 451, "greylisted")));
-        assert!(is_later(&ask.read(
-            MessageKind::Opened,
-            535,
-            "authentication failed"
-        )));
+        assert!(matches!(
+            ask.read(MessageKind::Opened, 535, "authentication failed"),
+            DeliveryOutcome::Later {
+                after: Some(AFTER_FAILED_LOGIN),
+                ..
+            }
+        ));
         assert!(matches!(
             ask.read(MessageKind::Opened, 550, "no such user"),
             DeliveryOutcome::Refused { .. }

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use facts::identity::ClusterId;
 use model::alert::{Alerts, MessageId, MessageKind, Owed};
 use model::incident::Number;
-use tokio::time::Instant;
 
 use crate::keeper::view::ClusterView;
 
@@ -35,8 +34,18 @@ pub(crate) struct Outbox {
     settled: BTreeSet<Key>,
     /// Receipts that the ledger does not show yet.
     receipts: BTreeMap<(ClusterId, Number), String>,
-    /// Threads whose message fails again and again: until then those of others go first.
-    postponed: BTreeMap<(ClusterId, Number), Instant>,
+    /// Threads whose next message keeps failing.
+    demoted: BTreeMap<(ClusterId, Number), Demotion>,
+    /// The last turn that [`Self::demote`] assigned.
+    last_turn: u64,
+}
+
+#[derive(Debug, Default)]
+struct Demotion {
+    /// Threads with a lower turn go first. Those that are not demoted have turn 0.
+    turn: u64,
+    /// The thread got its place back once. If it fails again although others get through, its message is poisoned.
+    was_restored: bool,
 }
 
 impl Outbox {
@@ -45,17 +54,18 @@ impl Outbox {
             receiver: receiver.to_owned(),
             settled: BTreeSet::new(),
             receipts: BTreeMap::new(),
-            postponed: BTreeMap::new(),
+            demoted: BTreeMap::new(),
+            last_turn: 0,
         }
     }
 
     /// The oldest message that is owed, whichever cluster it is of; within a cluster in the order in which they were decided.
+    /// Demoted threads come last.
     pub(crate) fn next(&mut self, views: &[Arc<ClusterView>]) -> Option<NextMessage> {
         self.forget(views);
-        self.postponed.retain(|_, until| Instant::now() < *until);
         let (view, owed) = self
             .heads(views)
-            .min_by_key(|(_, owed)| owed.message.at_unix_ms)?;
+            .min_by_key(|(view, owed)| (self.turn(view, owed), owed.message.at_unix_ms))?;
         Some(NextMessage {
             cluster: view.cluster.clone(),
             owed: Arc::clone(owed),
@@ -71,7 +81,7 @@ impl Outbox {
         count: usize,
     ) -> BTreeSet<ClusterId> {
         let mut heads = Vec::from_iter(self.heads(views));
-        heads.sort_by_key(|(_, owed)| owed.message.at_unix_ms);
+        heads.sort_by_key(|(view, owed)| (self.turn(view, owed), owed.message.at_unix_ms));
         heads
             .iter()
             .take(count)
@@ -88,19 +98,27 @@ impl Outbox {
             .iter()
             .filter(|view| view.sends_alerts())
             .filter_map(|view| {
-                let is_next = |owed: &&Arc<Owed>| {
-                    let thread = (view.cluster.clone(), owed.head);
-                    !self.settled.contains(&key(view, owed))
-                        && !self.postponed.contains_key(&thread)
+                let pending = || {
+                    let owed = view.alerts.owed_to(&self.receiver);
+                    owed.filter(|owed| !self.settled.contains(&key(view, owed)))
                 };
-                Some((&**view, view.alerts.owed_to(&self.receiver).find(is_next)?))
+                let next = pending()
+                    .find(|owed| self.turn(view, owed) == 0)
+                    .or_else(|| pending().min_by_key(|owed| self.turn(view, owed)))?;
+                Some((&**view, next))
             })
+    }
+
+    fn turn(&self, view: &ClusterView, owed: &Owed) -> u64 {
+        let demotion = self.demoted.get(&(view.cluster.clone(), owed.head));
+        demotion.map_or(0, |demotion| demotion.turn)
     }
 
     /// Those of which it remembers something. [`Self::next`] needs their views.
     pub(super) fn clusters(&self) -> impl Iterator<Item = &ClusterId> {
         let settled = self.settled.iter().map(|(cluster, ..)| cluster);
-        settled.chain(self.receipts.keys().map(|(cluster, _)| cluster))
+        let threads = self.receipts.keys().chain(self.demoted.keys());
+        settled.chain(threads.map(|(cluster, _)| cluster))
     }
 
     /// Those that need not be said any more.
@@ -118,6 +136,7 @@ impl Outbox {
     pub(crate) fn settle(&mut self, cluster: &ClusterId, owed: &Owed, receipt: Option<&str>) {
         let key = (cluster.clone(), owed.id, owed.message.at_unix_ms);
         self.settled.insert(key);
+        self.demoted.remove(&(cluster.clone(), owed.head));
         if let Some(receipt) = receipt {
             let thread = (cluster.clone(), owed.head);
             self.receipts
@@ -126,14 +145,26 @@ impl Outbox {
         }
     }
 
-    /// The others go first for a while.
-    pub(super) fn postpone(&mut self, cluster: &ClusterId, head: Number, until: Instant) {
-        self.postponed.insert((cluster.clone(), head), until);
+    /// Moves the thread of a message behind all others. It is not delayed while nothing else is pending.
+    pub(super) fn demote(&mut self, failed: &NextMessage) {
+        self.last_turn += 1;
+        let thread = (failed.cluster.clone(), failed.owed.head);
+        self.demoted.entry(thread).or_default().turn = self.last_turn;
     }
 
-    /// When one that was postponed is to be tried again.
-    pub(super) fn wakes_at(&self) -> Option<Instant> {
-        self.postponed.values().min().copied()
+    pub(super) fn was_demoted(&self, next: &NextMessage) -> bool {
+        let thread = (next.cluster.clone(), next.owed.head);
+        self.demoted.contains_key(&thread)
+    }
+
+    /// Gives demoted threads their place back after a delivery, because an outage may be all that they suffered from. Each gets this
+    /// chance once.
+    pub(super) fn restore_order(&mut self) {
+        for demotion in self.demoted.values_mut() {
+            if !std::mem::replace(&mut demotion.was_restored, true) {
+                demotion.turn = 0;
+            }
+        }
     }
 
     fn first(&self, view: &ClusterView, head: Number, kind: MessageKind) -> Option<String> {
@@ -155,6 +186,10 @@ impl Outbox {
                 let is_to_come = *id >= view.alerts_kept.next_message();
                 is_to_come || view.alerts_kept.owes(*id, *at, receiver)
             })
+        });
+        self.demoted.retain(|(cluster, _), _| {
+            let view = views.get(cluster);
+            view.is_some_and(|view| view.alerts.owed_to(receiver).next().is_some())
         });
         self.receipts.retain(|(cluster, head), _| {
             let thread = |alerts: &Alerts| {

@@ -1,4 +1,7 @@
-//! One receiver's messenger: one message after the other, each until it has arrived, in the order in which they were decided.
+//! Delivers the messages of one receiver, one at a time and the oldest first, and retries each until it arrives.
+//!
+//! A failure does not tell whether the receiver is down or only this message is poisoned. So the worker never stops trying, and when
+//! the failure persists, the threads take turns ([`Outbox::demote`]). The messages of one thread always stay in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,7 +18,7 @@ use super::backoff::DeliveryBackoff;
 use super::health::DeliveryHealth;
 use super::outbox::{NextMessage, Outbox};
 use super::receivers::OpenReceiver;
-use super::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
+use super::{ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
 use crate::clusters::keepers::Keepers;
 
 use crate::keeper::handle::OwingClusters;
@@ -26,15 +29,25 @@ const BATCH: usize = 32;
 /// A message that the service will not take is tried so often: the refusal may have come from a proxy between.
 const REFUSALS: u32 = 3;
 
-/// A message that failed so often lets those of other threads pass: it may be this one alone that cannot be taken.
-const MAX_FAILURES: u32 = 5;
-const STANDS_BACK: Duration = Duration::from_secs(300);
+/// The worker's access to the network: [`Transport`], or a simulation in tests.
+pub(super) trait RequestSender: Sync {
+    fn send(
+        &self,
+        request: &ChatRequest,
+    ) -> impl Future<Output = Result<ChatAnswer, String>> + Send;
+}
+
+impl RequestSender for Transport {
+    async fn send(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
+        self.carry(request).await
+    }
+}
 
 /// Delivers the messages of one receiver.
-pub(super) struct Worker {
+pub(super) struct Worker<S> {
     pub(super) receiver: OpenReceiver,
     pub(super) keepers: Arc<Keepers>,
-    pub(super) transport: Transport,
+    pub(super) transport: S,
     pub(super) health: Arc<DeliveryHealth>,
     /// Changes when any view shows other alerts.
     pub(super) news: watch::Receiver<OwingClusters>,
@@ -47,7 +60,6 @@ struct WorkerState {
     outbox: Outbox,
     backoff: DeliveryBackoff,
     refusals: BTreeMap<(ClusterId, MessageId), u32>,
-    failures: BTreeMap<(ClusterId, MessageId), u32>,
     /// Nothing goes out before.
     free_at: Instant,
 }
@@ -56,11 +68,10 @@ impl WorkerState {
     fn forget(&mut self, next: &NextMessage) {
         let key = (next.cluster.clone(), next.owed.id);
         self.refusals.remove(&key);
-        self.failures.remove(&key);
     }
 }
 
-impl Worker {
+impl<S: RequestSender> Worker<S> {
     /// Until it is told to stop, which it does behind the message that is on its way. What it hands back is what its successor has
     /// to know.
     pub(super) async fn run(mut self, outbox: Outbox) -> Outbox {
@@ -68,16 +79,18 @@ impl Worker {
             outbox,
             backoff: DeliveryBackoff::default(),
             refusals: BTreeMap::new(),
-            failures: BTreeMap::new(),
             free_at: Instant::now(),
         };
-        let every = self.receiver.chat.repeats_every();
-        let mut repeat_at = every.map(|every| Instant::now() + every);
+        let mut repeat_at = self.next_repeat();
         while !*self.stops.borrow() {
             let owing = self.news.borrow_and_update().0.clone();
             if self.deliver_next(&mut state, &owing).await {
                 if owing.len() > BATCH {
                     self.deliver_batch(&mut state, &owing).await;
+                }
+                // A poisoned message keeps the worker busy for good, and open alerts must not expire meanwhile.
+                if state.backoff.is_failing() && repeat_at.is_some_and(|at| at <= Instant::now()) {
+                    repeat_at = self.repeat_all().await;
                 }
                 continue;
             }
@@ -86,22 +99,31 @@ impl Worker {
                     break;
                 },
                 _ = self.stops.changed() => {}
-                () = until(state.outbox.wakes_at()) => {}
-                () = until(repeat_at) => {
-                    self.repeat(&self.views().await).await;
-                    repeat_at = every.map(|every| Instant::now() + every);
-                }
+                () = until(repeat_at) => repeat_at = self.repeat_all().await,
             }
         }
         state.outbox
     }
 
+    fn next_repeat(&self) -> Option<Instant> {
+        let every = self.receiver.chat.repeats_every();
+        every.map(|every| Instant::now() + every)
+    }
+
+    /// Returns the time of the next repetition.
+    async fn repeat_all(&self) -> Option<Instant> {
+        self.repeat(&self.views().await).await;
+        self.next_repeat()
+    }
+
+    /// Ends at a failure, because the next turn may belong to a cluster outside of the batch.
     async fn deliver_batch(&self, state: &mut WorkerState, owing: &BTreeSet<ClusterId>) {
         let next = state
             .outbox
             .next_clusters(&self.keepers.views_of(owing).await, BATCH);
         for _ in 0..BATCH {
-            if *self.stops.borrow() || !self.deliver_next(state, &next).await {
+            let is_over = *self.stops.borrow() || state.backoff.is_failing();
+            if is_over || !self.deliver_next(state, &next).await {
                 break;
             }
         }
@@ -144,6 +166,7 @@ impl Worker {
             return;
         }
         let first = next.first.as_deref().and_then(|first| self.of_here(first));
+        let started = Instant::now();
         let mut outcome = self.send(&next, first, now_unix_ms).await;
         if outcome == Some(DeliveryOutcome::FirstIsGone) {
             // Another word for what nobody can see any more is worth nothing; everything else is said anew.
@@ -157,18 +180,19 @@ impl Worker {
             None => self.arrived(state, &next, None).await,
             Some(DeliveryOutcome::Delivered { receipt }) => {
                 state.backoff.reset();
+                state.outbox.restore_order();
                 if self.health.arrived(&self.receiver.name) {
                     tracing::info!(receiver = self.receiver.name, "alert delivery works again");
                 }
                 self.arrived(state, &next, receipt).await;
             }
             Some(DeliveryOutcome::Later { after, why }) => {
-                self.failed(state, &next, after, &why).await
+                self.failed(state, &next, started, after, &why).await
             }
             Some(DeliveryOutcome::FirstIsGone) => {
                 let why =
                     "the receiver reports a missing earlier message, but this alert refers to none";
-                self.failed(state, &next, None, why).await;
+                self.failed(state, &next, started, None, why).await;
             }
             Some(DeliveryOutcome::Refused { why }) => {
                 let key = (next.cluster.clone(), next.owed.id);
@@ -178,7 +202,7 @@ impl Worker {
                     let why = format!("it was refused {REFUSALS} times: {why}");
                     return self.give_up(state, &next, why).await;
                 }
-                self.failed(state, &next, None, &why).await;
+                self.failed(state, &next, started, None, &why).await;
             }
         }
     }
@@ -217,7 +241,7 @@ impl Worker {
         let Ok(request) = made else {
             return Some(broke_down());
         };
-        Some(match self.transport.carry(&request?).await {
+        Some(match self.transport.send(&request?).await {
             Ok(answer) => {
                 let answer = SecretMask::new(&**chat).answer(answer);
                 let read = catch_unwind(AssertUnwindSafe(|| chat.read(sending, &answer)));
@@ -264,16 +288,14 @@ impl Worker {
         &self,
         state: &mut WorkerState,
         next: &NextMessage,
-        after: Option<Duration>,
+        started: Instant,
+        retry_after: Option<Duration>,
         why: &str,
     ) {
-        let now_unix_ms = Timestamp::now().as_millisecond();
-        let key = (next.cluster.clone(), next.owed.id);
-        let failures = state.failures.entry(key).or_default();
-        *failures += 1;
-        if failures.is_multiple_of(MAX_FAILURES) {
-            let until = Instant::now() + STANDS_BACK;
-            state.outbox.postpone(&next.cluster, next.owed.head, until);
+        let (now, now_unix_ms) = (Instant::now(), Timestamp::now().as_millisecond());
+        let retry_at = state.backoff.failed(started, now, retry_after);
+        if state.backoff.is_persistent(now) || state.outbox.was_demoted(next) {
+            state.outbox.demote(next);
         }
         let why = self.masked(why);
         if self.health.failed(&self.receiver.name, &why, now_unix_ms) {
@@ -282,8 +304,7 @@ impl Worker {
                 "alert delivery fails, retrying: {why}"
             );
         }
-        self.waits_until(Instant::now() + state.backoff.next(after))
-            .await;
+        self.waits_until(retry_at).await;
     }
 
     /// False: it is told to stop before.
@@ -364,3 +385,6 @@ async fn until(at: Option<Instant>) {
         None => std::future::pending().await,
     }
 }
+
+#[cfg(test)]
+mod tests;
