@@ -3,6 +3,7 @@
 pub mod access;
 pub mod addresses;
 pub mod authority;
+mod backlog;
 pub mod backup;
 pub mod clusters;
 mod command;

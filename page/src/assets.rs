@@ -39,13 +39,11 @@ pub static STATE_ICONS: LazyLock<[Asset; 3]> = LazyLock::new(|| {
     ]
 });
 
-/// By its name with its hash. An older hash is another file, and there is none.
-pub fn named(name: &str) -> Option<&'static Asset> {
+pub fn all() -> impl Iterator<Item = &'static Asset> {
     let all: [&LazyLock<Asset>; 4] = [&STYLE, &SCRIPT, &MORPH, &ICON];
     all.into_iter()
         .map(|asset| &**asset)
         .chain(STATE_ICONS.iter())
-        .find(|asset| asset.name == name)
 }
 
 impl Asset {
@@ -70,6 +68,7 @@ mod tests {
 
     #[test]
     fn a_file_is_found_by_its_whole_name_alone() {
+        let named = |name: &str| all().find(|asset| asset.name == name);
         let name = &STYLE.name;
         assert!(named(name).is_some_and(|asset| asset.content_type.starts_with("text/css")));
         assert!(named("page.css").is_none());

@@ -73,6 +73,8 @@ reasons! {
     TooOften "too-often" = "it asks for certificates or tokens too often",
     TooManyFailures "too-many-failures" = "too many of its recent attempts failed",
     Unfinished "unfinished" = "its request timed out",
+    /// See `crate::backlog`.
+    Backlog "backlog" = "too many responses are unread; closed the connection that waited longest",
 }
 
 /// Of one reason.

@@ -11,13 +11,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use super::health;
 use super::metrics::{self, MetricSources, MetricsHandler};
 use crate::access::refusal::{RefusalReason, Refusals};
+use crate::backlog::Backlog;
 use crate::serve::ServeError;
 use crate::tls::connections::Connections;
 use crate::tls::handshakes::source;
@@ -66,12 +66,14 @@ impl HttpListener {
 
     async fn accept(self, router: Router, refusals: Arc<Refusals>) {
         let connections = Connections::new(MOST_CONNECTIONS, MOST_OF_ONE);
+        let backlog = Arc::default();
         loop {
             match self.listener.accept().await {
                 Ok((tcp, address)) => {
                     let visit = HttpConnection {
                         address,
                         connections: Arc::clone(&connections),
+                        backlog: Arc::clone(&backlog),
                         refusals: Arc::clone(&refusals),
                     };
                     tokio::spawn(visit.answer(tcp, router.clone()));
@@ -90,6 +92,7 @@ impl HttpListener {
 struct HttpConnection {
     address: SocketAddr,
     connections: Arc<Connections>,
+    backlog: Arc<Backlog>,
     refusals: Arc<Refusals>,
 }
 
@@ -108,9 +111,10 @@ impl HttpConnection {
             .max_buf_size(MOST_HEAD_BYTES)
             .max_headers(MOST_HEADERS)
             .keep_alive(false);
-        let service = TowerToHyperService::new(router);
+        let backlog = self.backlog.register(self.address);
+        let (io, service) = (backlog.io(tcp), backlog.service(router));
         tokio::select! {
-            ended = http.serve_connection(TokioIo::new(tcp), service) => match ended {
+            ended = http.serve_connection(TokioIo::new(io), service) => match ended {
                 Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
                 Err(error) if error.is_parse_too_large() => refuse(RefusalReason::TooLarge, "its head"),
                 Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "the request is not HTTP/1.1"),
@@ -118,6 +122,7 @@ impl HttpConnection {
                 Ok(()) | Err(_) => {}
             },
             _ = closed => {}
+            reason = backlog.over_limit() => refuse(reason, ""),
             () = sleep(LONGEST) => refuse(RefusalReason::Unfinished, ""),
         }
     }

@@ -151,12 +151,23 @@ impl Admission for EnrolmentAdmission {
 
 /// Binds, so that whoever is in the backlog of a collector that just ended does not keep the port.
 pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    bind_with_send_buffer(address, None)
+}
+
+/// As [`bind`]. Accepted connections inherit the size of the send buffer; `None` leaves it to the kernel.
+pub(crate) fn bind_with_send_buffer(
+    address: SocketAddr,
+    bytes: Option<u32>,
+) -> io::Result<TcpListener> {
     let socket = if address.is_ipv6() {
         TcpSocket::new_v6()?
     } else {
         TcpSocket::new_v4()?
     };
     socket.set_reuseaddr(true)?;
+    if let Some(bytes) = bytes {
+        socket.set_send_buffer_size(bytes)?;
+    }
     socket.bind(address)?;
     socket.listen(BACKLOG)
 }

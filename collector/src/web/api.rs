@@ -14,6 +14,7 @@ use serde::Serialize;
 use tonic::{Code, Status};
 
 use super::access_tokens::AccessTokenKind;
+use super::compression::Precompressed;
 use super::maker::PageMaker;
 use super::openapi;
 use super::reader::HERE;
@@ -47,10 +48,11 @@ pub(super) async fn show(
     parts: Parts,
 ) -> Response {
     if name == "openapi.json" {
-        return answer(
-            StatusCode::OK,
-            openapi::document(&server.settings.base).to_string(),
-        );
+        let document = server.openapi.get_or_init(|| {
+            let json = openapi::document(&server.settings.base).to_string();
+            Precompressed::new("application/json", json)
+        });
+        return document.response(&parts.headers);
     }
     let query = uri.query().unwrap_or_default();
     let Some(peer) = server.program(&parts, query, &name) else {

@@ -8,21 +8,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
-use axum::http::Request;
-use hyper::body::Incoming;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use hyper_util::service::TowerToHyperService;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::transport::server::Connected as _;
-use tower::ServiceExt as _;
 
-use crate::access::peer::Stranger;
 use crate::access::refusal::{RefusalReason, Refusals};
+use crate::backlog::Backlog;
 use crate::serve::ServeError;
 use crate::tls::connections::Connections;
 use crate::tls::handshakes::source;
@@ -36,7 +33,11 @@ const LONGEST_HEAD: Duration = Duration::from_secs(60);
 const MOST_HEAD_BYTES: usize = 32 << 10;
 const KEEPALIVE: Duration = Duration::from_secs(20);
 /// Requests at the same time on one connection: every tab of a browser has a stream open.
-const STREAMS: u32 = 128;
+const STREAMS: u32 = 64;
+/// HTTP/2 flow-control windows for request bodies, which are small forms.
+const WINDOW_BYTES: u32 = 64 << 10;
+/// The kernel would let it grow to megabytes for each connection, and count them against the memory limit of the service.
+const SEND_BUFFER_BYTES: u32 = 64 << 10;
 
 /// Listens, and does not answer yet.
 #[derive(Debug)]
@@ -48,8 +49,8 @@ pub(crate) struct WebListener {
 impl WebListener {
     /// Binds, and fails before anybody was answered.
     pub(crate) fn bind(address: SocketAddr) -> Result<Self, ServeError> {
-        let bound =
-            listener::bind(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
+        let bound = listener::bind_with_send_buffer(address, Some(SEND_BUFFER_BYTES))
+            .and_then(|listener| Ok((listener.local_addr()?, listener)));
         let (bound, listener) = bound.map_err(|source| ServeError::Bind {
             key: "web.listen",
             address,
@@ -74,23 +75,27 @@ impl WebListener {
         refusals: Arc<Refusals>,
     ) {
         let connections = Connections::new(MOST_CONNECTIONS, MOST_OF_ONE);
+        let handler = ConnectionHandler {
+            router,
+            backlog: Arc::default(),
+            refusals: Arc::clone(&refusals),
+        };
         let Some(tls) = tls else {
-            return accept_plain(&self.listener, &router, &connections, &refusals).await;
+            return accept_plain(&self.listener, &handler, &connections).await;
         };
         let host = EnrolmentAdmission { longest: None };
         let mut incoming = listener::open(self.listener, tls, host, connections, refusals);
         while let Some(Ok(connection)) = incoming.next().await {
-            let stranger = connection.connect_info();
-            tokio::spawn(answer(connection, stranger, router.clone()));
+            let address = connection.connect_info().address;
+            tokio::spawn(handler.clone().serve(connection, address));
         }
     }
 }
 
 async fn accept_plain(
     listener: &TcpListener,
-    router: &Router,
+    handler: &ConnectionHandler,
     connections: &Arc<Connections>,
-    refusals: &Refusals,
 ) {
     loop {
         let (tcp, address) = match listener.accept().await {
@@ -104,11 +109,13 @@ async fn accept_plain(
         };
         let (place, closed, victim) = connections.enter(source(address).to_string(), address, None);
         if let Some(victim) = victim {
-            refusals.refuse(RefusalReason::TooManyConnections, victim, "");
+            handler
+                .refusals
+                .refuse(RefusalReason::TooManyConnections, victim, "");
         }
         // Without it an answer only comes later.
         let _ = tcp.set_nodelay(true);
-        let answered = answer(tcp, Stranger { address }, router.clone());
+        let answered = handler.clone().serve(tcp, address);
         tokio::spawn(async move {
             let _place = place;
             tokio::select! {
@@ -119,55 +126,142 @@ async fn accept_plain(
     }
 }
 
-async fn answer(
-    io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    stranger: Stranger,
+/// The state that all connections share.
+#[derive(Clone)]
+struct ConnectionHandler {
     router: Router,
-) {
-    let has_asked = Arc::new(AtomicBool::new(false));
-    let asks = Arc::clone(&has_asked);
-    let named = router.map_request(move |mut request: Request<Incoming>| {
-        asks.store(true, Ordering::Relaxed);
-        request.extensions_mut().insert(stranger);
-        request
-    });
-    let mut http = auto::Builder::new(TokioExecutor::new());
-    http.http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(LONGEST_HEAD)
-        .max_buf_size(MOST_HEAD_BYTES);
-    http.http2()
-        .timer(TokioTimer::new())
-        .keep_alive_interval(KEEPALIVE)
-        .max_concurrent_streams(STREAMS);
-    let service = TowerToHyperService::new(named);
-    // Before the first byte hyper has no timer.
-    let silent = async {
-        sleep(LONGEST_HEAD).await;
-        if has_asked.load(Ordering::Relaxed) {
-            pending::<()>().await;
+    backlog: Arc<Backlog>,
+    refusals: Arc<Refusals>,
+}
+
+impl ConnectionHandler {
+    async fn serve(
+        self,
+        io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        address: SocketAddr,
+    ) {
+        let backlog = self.backlog.register(address);
+        let has_asked = Arc::new(AtomicBool::new(false));
+        let (asks, metered) = (Arc::clone(&has_asked), backlog.service(self.router));
+        let service = service_fn(move |request| {
+            asks.store(true, Ordering::Relaxed);
+            metered.call(request)
+        });
+        let mut http = auto::Builder::new(TokioExecutor::new());
+        http.http1()
+            .timer(TokioTimer::new())
+            .header_read_timeout(LONGEST_HEAD)
+            .max_buf_size(MOST_HEAD_BYTES);
+        http.http2()
+            .timer(TokioTimer::new())
+            .keep_alive_interval(KEEPALIVE)
+            .max_concurrent_streams(STREAMS)
+            .initial_connection_window_size(WINDOW_BYTES)
+            .initial_stream_window_size(WINDOW_BYTES);
+        // Before the first byte hyper has no timer.
+        let silent = async {
+            sleep(LONGEST_HEAD).await;
+            if has_asked.load(Ordering::Relaxed) {
+                pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            // Whoever hung up will ask again.
+            _ = http.serve_connection(TokioIo::new(backlog.io(io)), service) => {}
+            () = silent => {}
+            reason = backlog.over_limit() => self.refusals.refuse(reason, address, ""),
         }
-    };
-    tokio::select! {
-        // Whoever hung up will ask again.
-        _ = http.serve_connection(TokioIo::new(io), service) => {}
-        () = silent => {}
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::duplex;
-    use tokio::time::Instant;
+    use std::convert::Infallible;
+
+    use axum::response::sse::{Event, Sse};
+    use axum::routing::get;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
+    use tokio::task::JoinHandle;
+    use tokio::time::{Instant, timeout};
+    use tonic::codegen::tokio_stream;
 
     use super::*;
 
+    const HOUR: Duration = Duration::from_hours(1);
+
+    /// The client's end of a connection that has sent these bytes, and the task that serves it.
+    async fn connect(sent: &[u8]) -> (DuplexStream, JoinHandle<()>) {
+        let events = async || {
+            Sse::new(tokio_stream::iter(0..).then(async |number: u32| {
+                sleep(Duration::from_secs(100)).await;
+                Ok::<_, Infallible>(Event::default().data(number.to_string()))
+            }))
+        };
+        let handler = ConnectionHandler {
+            router: Router::new()
+                .route("/", get(async || "x".repeat(10_000)))
+                .route("/live", get(events)),
+            backlog: Arc::default(),
+            refusals: Arc::default(),
+        };
+        let (mut client, io) = duplex(1_024);
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        let served = tokio::spawn(handler.serve(io, address));
+        client.write_all(sent).await.unwrap();
+        (client, served)
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_connection_that_never_asks_is_closed() {
-        let (_browser, io) = duplex(1_024);
-        let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let begun = Instant::now();
-        answer(io, Stranger { address }, Router::new()).await;
+        let (_client, served) = connect(b"").await;
+        served.await.unwrap();
         assert!(begun.elapsed() >= LONGEST_HEAD);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_does_not_read_is_closed() {
+        let (_client, served) = connect(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
+        timeout(HOUR, served).await.unwrap().unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_answers_pings_but_opens_no_window_is_closed() {
+        const PING: u8 = 6;
+        let sent: [&[u8]; 3] = [
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+            // SETTINGS with an initial window of 1 byte, so that hyper hands the whole body on.
+            &[0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 1],
+            // HEADERS of `GET http://a/`.
+            &[0, 0, 6, 1, 5, 0, 0, 0, 1, 0x82, 0x86, 0x84, 1, 1, b'a'],
+        ];
+        let (mut client, _served) = connect(&sent.concat()).await;
+        let mut pings = 0;
+        let read_to_the_end = async {
+            let mut head = [0; 9];
+            while client.read_exact(&mut head).await.is_ok() {
+                let mut payload = vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))];
+                client.read_exact(&mut payload).await.unwrap();
+                if head[3] == PING {
+                    pings += 1;
+                    head[4] = 1;
+                    let _ = client.write_all(&[&head[..], &payload].concat()).await;
+                }
+            }
+        };
+        timeout(HOUR, read_to_the_end).await.unwrap();
+        assert!(pings > 1, "{pings}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_event_stream_stays_open() {
+        let (mut client, _served) = connect(b"GET /live HTTP/1.1\r\nhost: a\r\n\r\n").await;
+        let mut events = Vec::new();
+        assert!(
+            timeout(HOUR, client.read_to_end(&mut events))
+                .await
+                .is_err()
+        );
+        assert!(events.starts_with(b"HTTP/1.1 200"));
     }
 }

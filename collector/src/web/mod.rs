@@ -10,6 +10,7 @@ mod badge;
 mod browser_security;
 mod certificate;
 mod clusters;
+mod compression;
 mod forms;
 mod listener;
 mod live;

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, State};
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG};
+use axum::http::header::{CACHE_CONTROL, ETAG};
 use axum::http::request::Parts;
-use axum::http::{StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use facts::identity::Identity;
 use facts::name::NodeName;
 use jiff::Timestamp;
-use page::assets;
 use page::frame::Frame;
 use page::live::SILENT_MS;
 use page::region::PageContext;
@@ -161,13 +160,14 @@ pub(super) async fn show(State(server): State<Arc<WebServer>>, uri: Uri, parts: 
 }
 
 /// A file whose name changes with what is in it.
-pub(super) async fn asset(Path(name): Path<String>) -> Response {
-    let Some(asset) = assets::named(&name) else {
+pub(super) async fn asset(
+    State(server): State<Arc<WebServer>>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Response {
+    let Some(asset) = server.assets.get(name.as_str()) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let headers = [
-        (CONTENT_TYPE, asset.content_type),
-        (CACHE_CONTROL, "public, max-age=31536000, immutable"),
-    ];
-    (headers, asset.bytes).into_response()
+    let for_ever = [(CACHE_CONTROL, "public, max-age=31536000, immutable")];
+    (for_ever, asset.response(&headers)).into_response()
 }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{from_fn, from_fn_with_state, map_response};
 use axum::routing::{get, post};
 use tower_http::compression::CompressionLayer;
 
 use super::browser_security::protect_browser;
+use super::compression::finish_compression;
 use super::server::WebServer;
 use super::validator::not_modified;
 use super::{api, badge, forms, live, login, oidc, reader};
@@ -38,8 +39,9 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         .fallback(get(reader::show))
         .layer(DefaultBodyLimit::max(MOST_BODY_BYTES))
         .layer(from_fn(not_modified))
-        // It leaves streams of events alone.
+        // It skips event streams and responses that are compressed already.
         .layer(CompressionLayer::new())
+        .layer(map_response(finish_compression))
         .layer(from_fn_with_state(Arc::clone(&server), protect_browser))
         .with_state(server)
 }

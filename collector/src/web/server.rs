@@ -1,12 +1,14 @@
 //! What all pages are answered from.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use tokio::sync::watch;
 
 use super::access_tokens::AccessTokens;
+use super::compression::Precompressed;
 use super::live::{PageKey, RenderedPage};
 use super::oidc::Provider;
 use super::outlook::Outlooks;
@@ -40,6 +42,9 @@ pub(crate) struct WebServer {
     pub(super) identity_changes: watch::Receiver<u64>,
     /// Where people log in, too.
     pub(super) provider: Option<Provider>,
+    /// By file name.
+    pub(super) assets: BTreeMap<&'static str, Precompressed>,
+    pub(super) openapi: OnceLock<Precompressed>,
 }
 
 impl fmt::Debug for WebServer {
@@ -57,6 +62,10 @@ impl WebServer {
         services: LocalServices,
         outlooks: Outlooks,
     ) -> Self {
+        let assets = page::assets::all().map(|asset| {
+            let body = Precompressed::new(asset.content_type, asset.bytes);
+            (asset.name.as_str(), body)
+        });
         Self {
             settings,
             identities: collector.identities(),
@@ -69,6 +78,8 @@ impl WebServer {
             failed_logins: Mutex::new(RateLimit::new(MOST_FAILED_LOGINS)),
             identity_changes: collector.changes(),
             provider,
+            assets: assets.collect(),
+            openapi: OnceLock::new(),
         }
     }
 }

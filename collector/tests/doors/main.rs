@@ -21,3 +21,4 @@ mod program;
 mod refusal;
 mod roles;
 mod speaking;
+mod unread;

@@ -18,18 +18,18 @@ use serde_json::{Value, json};
 
 use super::program::{Running, done, place_of};
 
-struct PageServer {
+pub(crate) struct PageServer {
     /// `http://127.0.0.1:PORT/quorate`
-    address: String,
-    config: PathBuf,
+    pub(crate) address: String,
+    pub(crate) config: PathBuf,
     http: reqwest::Client,
-    _running: Running,
+    running: Running,
     _dir: tempfile::TempDir,
 }
 
 impl PageServer {
     /// `more`: further lines of its configuration.
-    fn start(more: &str) -> Self {
+    pub(crate) fn start(more: &str) -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let dir = tempfile::tempdir().unwrap();
         let config = place_of(&dir.path().join("state"), dir.path());
@@ -49,12 +49,16 @@ impl PageServer {
             address: address.to_owned(),
             config,
             http: http.build().unwrap(),
-            _running: running,
+            running,
             _dir: dir,
         }
     }
 
-    async fn get(&self, address: &str, headers: HeaderMap) -> Response {
+    pub(crate) fn pid(&self) -> u32 {
+        self.running.pid()
+    }
+
+    pub(crate) async fn get(&self, address: &str, headers: HeaderMap) -> Response {
         let address = match address.starts_with('/') {
             true => format!("{}{address}", self.address),
             false => address.to_owned(),

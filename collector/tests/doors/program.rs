@@ -67,6 +67,10 @@ impl Running {
         Self { process, log }
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
+    }
+
     pub(crate) fn line(&mut self, what: &str) -> String {
         let found = self.log.find(|line| line.as_ref().unwrap().contains(what));
         found.expect("the log has ended").unwrap()
