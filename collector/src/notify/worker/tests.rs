@@ -142,7 +142,6 @@ async fn keepers(clusters: &[u32]) -> Arc<Keepers> {
         collector: "collector".to_owned(),
         epoch: 1,
         member_epoch: None,
-        is_authority: true,
     };
     let keepers = Keepers::new(Arc::new(ledger), None, "0.1.0", 7, own);
     let mut policy = model::alert::Policy::default();
