@@ -110,7 +110,7 @@ impl HostService {
 
 /// A text and where and when it was read.
 #[derive(Debug)]
-pub(crate) struct Text {
+pub(crate) struct RawText {
     /// Below the root: `proc/net/bonding/bond0`, `commands/ip_-j_-d_addr`.
     pub(crate) source: String,
     /// Bytes that are not UTF-8 are replaced: interface aliases and switch names can hold anything.
@@ -127,7 +127,7 @@ pub(crate) struct LongFile<R> {
 }
 
 /// The earlier result of a command.
-type Remembered = Result<Option<Arc<Text>>, ReadError>;
+type Remembered = Result<Option<Arc<RawText>>, ReadError>;
 
 /// A node, live or captured, for the time of one report: a command that was run once is not run again, and what was
 /// waited for in vain is not waited for again. It can be made anew for each source and asked in threads: what hangs is
@@ -178,10 +178,10 @@ impl Host {
     }
 
     /// The text of a file; `None` if there is no such file.
-    pub(crate) fn read(&self, path: &str) -> Result<Option<Text>, HostError> {
+    pub(crate) fn read(&self, path: &str) -> Result<Option<RawText>, HostError> {
         let full = self.locate(path)?;
         let found = self.find(path, &full, file::read)?;
-        Ok(found.map(|bytes| Text {
+        Ok(found.map(|bytes| RawText {
             source: path.to_owned(),
             text: file::into_text(bytes),
             at: self.read_at(&full),
@@ -316,7 +316,7 @@ impl Host {
 
     /// What a daemon answers to a request in JSON-RPC; `None` if there is no such socket. A captured tree has the answer in its
     /// place.
-    pub(crate) fn call(&self, socket: &str, request: &str) -> Result<Option<Text>, HostError> {
+    pub(crate) fn call(&self, socket: &str, request: &str) -> Result<Option<RawText>, HostError> {
         let Some(timeouts) = &self.timeouts else {
             return self.read(socket);
         };
@@ -329,7 +329,7 @@ impl Host {
             },
             _ => HostError::Read { path, source },
         })?;
-        Ok(answer.map(|bytes| Text {
+        Ok(answer.map(|bytes| RawText {
             source: socket.to_owned(),
             text: file::into_text(bytes),
             at: Timestamp::now(),
@@ -349,7 +349,7 @@ impl Host {
         &self,
         command: &HostCommand,
         timeouts: &Timeouts,
-    ) -> Result<Option<Arc<Text>>, HostError> {
+    ) -> Result<Option<Arc<RawText>>, HostError> {
         let name = command.capture_name();
         if let Some(before) = self.answers.borrow().get(&name) {
             return before.clone().map_err(HostError::SameAsBefore);
@@ -361,7 +361,7 @@ impl Host {
             Ok(told.map(|told| told.bytes))
         });
         let answer = answer.map(|bytes| {
-            Some(Arc::new(Text {
+            Some(Arc::new(RawText {
                 source: format!("commands/{name}"),
                 text: file::into_text(bytes?),
                 at: Timestamp::now(),
@@ -489,7 +489,7 @@ fn written_at(full: &Path) -> Option<Timestamp> {
 }
 
 /// One answer of a command, or the captured file that could not be read and why.
-pub(crate) type Answer = Result<Arc<Text>, (String, HostError)>;
+pub(crate) type Answer = Result<Arc<RawText>, (String, HostError)>;
 
 #[cfg(test)]
 mod tests {

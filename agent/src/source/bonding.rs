@@ -7,7 +7,7 @@ use facts::parse::bonding;
 use facts::reading::Reading;
 use facts::text::{BadLine, Line, Unreadable};
 
-use crate::host::{Host, Text};
+use crate::host::{Host, RawText};
 use crate::privilege;
 use crate::source::reading_builder::ReadingBuilder;
 
@@ -35,7 +35,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Bond>> {
     builder.finish(value)
 }
 
-fn parse(name: String, text: &Text) -> Result<facts::text::Parsed<Bond>, Unreadable> {
+fn parse(name: String, text: &RawText) -> Result<facts::text::Parsed<Bond>, Unreadable> {
     let line = Line {
         number: 1,
         text: &text.source,

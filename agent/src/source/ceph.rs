@@ -8,7 +8,7 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::text::Parsed;
 
-use crate::host::{Host, HostCommand, Text};
+use crate::host::{Host, HostCommand, RawText};
 use crate::source::reading_builder::ReadingBuilder;
 
 const CEPH: &str = "/usr/bin/ceph";
@@ -70,7 +70,7 @@ pub(crate) fn is_set_up(host: &Host) -> bool {
     configuration(host, &mut ReadingBuilder::default()).is_some()
 }
 
-fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<Text> {
+fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
     // The other one is the whole cluster's. Whether this one is there can be told when pmxcfs is not.
     if !host.is_captured() && !host.is_there(OWN) {
         return None;

@@ -12,7 +12,7 @@ use facts::reading::Reading;
 use facts::text::{BadLine, Line, Parsed, Unreadable};
 use jiff::Timestamp;
 
-use crate::host::{Host, Text};
+use crate::host::{Host, RawText};
 use crate::source::members::own_name;
 use crate::source::power;
 use crate::source::reading_builder::ReadingBuilder;
@@ -145,7 +145,7 @@ fn lrms(
     lrms
 }
 
-fn named(name: &str, text: &Text) -> Result<Parsed<(NodeName, LrmStatus)>, Unreadable> {
+fn named(name: &str, text: &RawText) -> Result<Parsed<(NodeName, LrmStatus)>, Unreadable> {
     let line = Line {
         number: 1,
         text: &text.source,

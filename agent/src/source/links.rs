@@ -13,7 +13,7 @@ use facts::reading::Reading;
 use facts::text::{Parsed, Unreadable, error_chain};
 use jiff::Timestamp;
 
-use crate::host::{Host, HostCommand, HostError, Text};
+use crate::host::{Host, HostCommand, HostError, RawText};
 use crate::netlink;
 use crate::source::reading_builder::ReadingBuilder;
 
@@ -168,7 +168,7 @@ impl Sysfs<'_> {
         parse: impl FnOnce(&str) -> Result<Parsed<Option<T>>, Unreadable>,
     ) -> Option<T> {
         let path = format!("{SYSFS}/{}/{attribute}", self.name);
-        let text: Text = match self.host.read(&path) {
+        let text: RawText = match self.host.read(&path) {
             Ok(text) => text?,
             Err(error) if is_unknown_now(&error) => return None,
             Err(error) => {

@@ -7,7 +7,7 @@ use facts::reading::{Problem, Reading};
 use facts::text::{BadLine, Parsed, Unreadable};
 use jiff::Timestamp;
 
-use crate::host::{Host, HostCommand, HostError, Text};
+use crate::host::{Host, HostCommand, HostError, RawText};
 
 /// There is something, but it could not be read; why is among the problems. Never to be taken for nothing being there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl ReadingBuilder {
     /// Takes what a parser made of a text; what it could not read is kept as a problem.
     pub(crate) fn take<T>(
         &mut self,
-        text: &Text,
+        text: &RawText,
         parsed: Result<Parsed<T>, Unreadable>,
     ) -> Option<T> {
         self.take_from(&text.source, text.at, parsed)
@@ -99,7 +99,7 @@ impl ReadingBuilder {
     }
 
     /// What a command answers; an answer that could not be had is kept as a problem.
-    pub(crate) fn ask(&mut self, host: &Host, command: &HostCommand) -> Vec<Arc<Text>> {
+    pub(crate) fn ask(&mut self, host: &Host, command: &HostCommand) -> Vec<Arc<RawText>> {
         let answers = self.found(command.path, host.ask(command));
         let readable = answers.into_iter().filter_map(|answer| match answer {
             Ok(text) => Some(text),

@@ -39,7 +39,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             continue;
         }
         let without: Vec<String> = without.iter().map(ToString::to_string).collect();
-        let sentence = Text::new(
+        let text = Text::new(
             format!(
                 "no vzdump backup of the last {RECENT_DAYS} days was seen for {} on {name}",
                 if without.len() == 1 {
@@ -51,7 +51,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             without.join(", "),
         );
         reasons.push(
-            Reason::warning(ReasonKind::NoBackupSeen, Thing::Node(name.clone()), sentence)
+            Reason::warning(ReasonKind::NoBackupSeen, Thing::Node(name.clone()), text)
                 .seen(case.evidence(node, Family::Tasks, "list of tasks"))
                 .remedy("Back up first: `vzdump ID --mode snapshot --storage STORAGE`. Quorate does not see backups made by other tools."),
         );
@@ -66,9 +66,9 @@ fn key(id: u32) -> (ReasonKind, Thing) {
 /// Who accepted it, and why, is said with all that is accepted.
 fn needs_none(node: &NodeName, id: u32) -> Reason {
     let (kind, subject) = key(id);
-    let sentence =
+    let text =
         format!("no vzdump backup of the last {RECENT_DAYS} days was seen for {subject} on {node}");
-    Reason::warning(kind, subject, sentence)
+    Reason::warning(kind, subject, text)
 }
 
 /// A job for several guests does not say here for which: it counts for all.

@@ -19,11 +19,11 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     if let Some(name) = target_of(case, &claims) {
         let subject = Thing::Qdevice;
         let runs = if place.is_some() { "runs" } else { "may run" };
-        let sentence = Text::new(
+        let text = Text::new(
             format!("the qdevice {runs} on {name}"),
             "its votes are lost too",
         );
-        reasons.push(Reason::warning(ReasonKind::QdeviceHere, subject, sentence));
+        reasons.push(Reason::warning(ReasonKind::QdeviceHere, subject, text));
     }
 }
 
@@ -33,26 +33,26 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
                    `on = \"external\"` (or `\"guest ID\"`, or a node's name).";
     match (target_of(case, &claims), place) {
         (Some(name), Some(_)) => {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("this collector runs on {name}"),
                 "Quorate would go down with it",
             );
             let subject = Thing::Node(name.clone());
-            Some(Reason::blocker(ReasonKind::CollectorHere, subject, sentence).remedy(format!(
+            Some(Reason::blocker(ReasonKind::CollectorHere, subject, text).remedy(format!(
                 "Move the collector or its guest off {name}, ideally to a machine outside the cluster."
             )))
         }
         (Some(name), None) => {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("this collector might run on {name}"),
                 "several nodes report it or its guest",
             );
             let subject = Thing::Node(name.clone());
-            Some(Reason::missing(ReasonKind::CollectorHere, subject, sentence).remedy(declare))
+            Some(Reason::missing(ReasonKind::CollectorHere, subject, text).remedy(declare))
         }
         (None, Some(_)) => None,
         (None, None) => {
-            let sentence = format!(
+            let text = format!(
                 "if quorate-collector {} {}, alerts pause meanwhile",
                 if case.request.things.is_empty() {
                     "runs on"
@@ -62,7 +62,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
                 case.request.names()
             );
             Some(
-                Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, sentence)
+                Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, text)
                     .remedy(declare),
             )
         }

@@ -159,13 +159,13 @@ fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         return None;
     }
     let name = node.name();
-    let sentence = format!(
+    let text = format!(
         "{name} has sent no recent data on {}, so that was not checked",
         enumerated(topics)
     );
     let subject = Thing::Node(name.clone());
     Some(
-        Reason::warning(ReasonKind::ReadingMissing, subject, sentence).remedy(format!(
+        Reason::warning(ReasonKind::ReadingMissing, subject, text).remedy(format!(
             "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
         )),
     )

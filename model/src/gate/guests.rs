@@ -21,14 +21,13 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             .count();
         if running > 0 {
             let name = node.name();
-            let sentence = match running {
+            let text = match running {
                 1 => format!("1 running guest on {name} stops, unless HA moves it"),
                 many => format!("{many} running guests on {name} stop, except those that HA moves"),
             };
             let seen = case.evidence(node, Family::Guests, format!("{running} running"));
             reasons.push(
-                Reason::note(ReasonKind::GuestsStop, Thing::Node(name.clone()), sentence)
-                    .seen(seen),
+                Reason::note(ReasonKind::GuestsStop, Thing::Node(name.clone()), text).seen(seen),
             );
         }
     }

@@ -27,14 +27,14 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
             None if case.is_absent(node, Family::Ha) => {}
             None => {
                 let name = node.name();
-                let sentence = match is_quorate(node) {
+                let text = match is_quorate(node) {
                     true => case.gap(node, Family::Ha),
                     false => {
                         format!("{name} reports no quorum, so its HA state can be outdated").into()
                     }
                 };
                 reasons.push(
-                    Reason::missing(ReasonKind::HaUnknown, Thing::Node(name.clone()), sentence)
+                    Reason::missing(ReasonKind::HaUnknown, Thing::Node(name.clone()), text)
                         .remedy(format!(
                             "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
                         )),
@@ -96,9 +96,9 @@ fn services<'a>(
                 (Some(from), Some(to)) => format!(" from {from} to {to}"),
                 _ => String::new(),
             };
-            let sentence = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
+            let text = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
             reasons.push(
-                Reason::blocker(ReasonKind::ServiceStuck, subject, sentence)
+                Reason::blocker(ReasonKind::ServiceStuck, subject, text)
                     .seen(case.evidence(node, Family::Ha, "manager_status"))
                     .remedy("`ha-manager status` shows when it is done."),
             );
@@ -112,21 +112,21 @@ fn services<'a>(
         if what == ServiceFate::Moves
             && let Some(why) = ha_capacity::tied(case, node, id)
         {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("{id} cannot leave {name}"),
                 format!(
                     "{why}, and with shutdown_policy migrate the shutdown waits for it forever"
                 ),
             );
             reasons.push(
-                Reason::blocker(ReasonKind::ServiceStuck, subject, sentence)
+                Reason::blocker(ReasonKind::ServiceStuck, subject, text)
                     .seen(case.evidence(node, Family::Guests, why))
                     .remedy(format!("Stop it first (`ha-manager set {id} --state stopped`), or remove what ties it to this node."))
                     .undo(format!("`ha-manager set {id} --state started`")),
             );
         } else {
-            let sentence = format!("{id}: HA {}", what.words(name));
-            told.push(Reason::note(ReasonKind::ServiceMoves, subject, sentence));
+            let text = format!("{id}: HA {}", what.words(name));
+            told.push(Reason::note(ReasonKind::ServiceMoves, subject, text));
             let is_to_run = service.state != Some(ServiceState::Stopped);
             let service = id.as_str();
             leaving.extend(
@@ -148,20 +148,20 @@ fn stays(
 ) -> Option<Reason> {
     let (name, subject) = (node.name(), Thing::Service(id.to_owned()));
     if ha.is_disarmed() || ha.is_disarming() {
-        let sentence = Text::new(
+        let text = Text::new(
             format!("{id} goes down with {name}"),
             "HA is disarmed and does not move it",
         );
         return Some(
-            Reason::warning(ReasonKind::ServiceMoves, subject, sentence)
+            Reason::warning(ReasonKind::ServiceMoves, subject, text)
                 .seen(case.evidence(node, Family::Ha, "manager_status: disarm"))
                 .remedy("`ha-manager crm-command arm-ha`")
                 .undo("`ha-manager crm-command disarm-ha freeze`"),
         );
     }
-    let sentence = Text::new(format!("{id} is in state error"), "HA does not move it");
+    let text = Text::new(format!("{id} is in state error"), "HA does not move it");
     (service.state == Some(ServiceState::Error))
-        .then(|| Reason::note(ReasonKind::ServiceMoves, subject, sentence))
+        .then(|| Reason::note(ReasonKind::ServiceMoves, subject, text))
 }
 
 /// Others on which somebody works, or is about to: he may take them down at any moment.
@@ -174,9 +174,9 @@ fn in_maintenance<'a>(case: &'a Case<'_>) -> impl Iterator<Item = Reason> + 'a {
     let others =
         all.filter(|(_, node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
     others.map(|(reader, node, _)| {
-        let sentence = Text::new(format!("{node} is in HA maintenance"), "somebody could take it down at any moment");
+        let text = Text::new(format!("{node} is in HA maintenance"), "somebody could take it down at any moment");
         let seen = case.node(reader).and_then(|reader| case.evidence(reader, Family::Ha, format!("{node}: maintenance")));
-        Reason::warning(ReasonKind::NodeGoing, Thing::Node(node.clone()), sentence)
+        Reason::warning(ReasonKind::NodeGoing, Thing::Node(node.clone()), text)
             .seen(seen)
             .remedy(format!(
                 "Ask who works on {node}. `ha-manager crm-command node-maintenance disable {node}` ends it."
@@ -219,9 +219,9 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
     } else {
         return None;
     };
-    let sentence = Text::new(why, format!("the shutdown of {name} would hang"));
+    let text = Text::new(why, format!("the shutdown of {name} would hang"));
     Some(
-        Reason::blocker(ReasonKind::HaMaster, Thing::Node(name.clone()), sentence)
+        Reason::blocker(ReasonKind::HaMaster, Thing::Node(name.clone()), text)
             .seen(case.evidence(node, Family::Ha, seen))
             .remedy(remedy),
     )
@@ -242,18 +242,14 @@ fn not_taken_up(
         is_of_all && !here.is_empty() || words.any(names)
     };
     let command = ha.commands.iter().find(concerns)?;
-    let sentence = Text::new(
+    let text = Text::new(
         format!("HA was just asked to `{command}` and has not begun"),
         "wait 10 s",
     );
     Some(
-        Reason::blocker(
-            ReasonKind::ServiceStuck,
-            Thing::Node(name.clone()),
-            sentence,
-        )
-        .seen(case.evidence(node, Family::Ha, format!("crm_commands: {command}")))
-        .remedy("Watch `ha-manager status`."),
+        Reason::blocker(ReasonKind::ServiceStuck, Thing::Node(name.clone()), text)
+            .seen(case.evidence(node, Family::Ha, format!("crm_commands: {command}")))
+            .remedy("Watch `ha-manager status`."),
     )
 }
 
@@ -263,7 +259,7 @@ fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
     if ha.armed(name) == Armed::No {
         return None;
     }
-    let sentence = Text::new(
+    let text = Text::new(
         format!("the watchdog of {name} could be armed"),
         "if the change cuts it off for a minute, it resets itself",
     );
@@ -271,7 +267,7 @@ fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
         Reason::warning(
             ReasonKind::WatchdogArmed,
             Thing::Node(name.clone()),
-            sentence,
+            text,
         )
         .seen(case.evidence(node, Family::Ha, "lrm_status"))
         .remedy(format!(

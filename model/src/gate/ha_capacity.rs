@@ -35,8 +35,8 @@ pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: 
         let MovingService { node, service } = *one;
         match tied(case, node, service).or_else(|| beside_others(node, service)) {
             Some(why) => {
-                let sentence = Text::new(format!("no other node can run {service}"), why);
-                reasons.push(nowhere(service, sentence));
+                let text = Text::new(format!("no other node can run {service}"), why);
+                reasons.push(nowhere(service, text));
             }
             None => wanting.extend(needs(node, service).map(|bytes| (bytes, *one))),
         }
@@ -66,18 +66,18 @@ fn too_large(service: &str, bytes: u64, most: Option<(&NodeName, u64)>) -> Reaso
         Some((name, free)) => format!("{name} has the most, {}", gib(free)),
         None => "no node that can run it reports its memory".to_owned(),
     };
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "no other node has enough free memory for {service} ({})",
             gib(bytes)
         ),
         least,
     );
-    nowhere(service, sentence)
+    nowhere(service, text)
 }
 
-fn nowhere(service: &str, sentence: Text) -> Reason {
-    Reason::warning(ReasonKind::FitsNowhere, Thing::Service(service.to_owned()), sentence)
+fn nowhere(service: &str, text: Text) -> Reason {
+    Reason::warning(ReasonKind::FitsNowhere, Thing::Service(service.to_owned()), text)
         .remedy(format!(
             "Free memory or remove the restriction first, or stop it meanwhile: `ha-manager set {service} --state stopped`."
         ))

@@ -12,9 +12,9 @@ pub(super) struct NobodyElse(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NobodyElse> {
     let Some(leases) = case.scene.leases else {
-        let sentence = "cannot read who is in maintenance".to_owned();
+        let text = "cannot read who is in maintenance".to_owned();
         reasons.push(
-            Reason::missing(ReasonKind::LeasesUnknown, Thing::Cluster, sentence)
+            Reason::missing(ReasonKind::LeasesUnknown, Thing::Cluster, text)
                 .remedy("Check the collector's log: `journalctl -u quorate-collector`."),
         );
         return None;
@@ -26,8 +26,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
             None
         }
         Some(lease) if case.is_holder && is_own(case, lease) => {
-            let sentence = lease.describe("this is your own maintenance".to_owned(), "");
-            reasons.push(Reason::note(ReasonKind::LeaseOwn, Thing::Cluster, sentence));
+            let text = lease.describe("this is your own maintenance".to_owned(), "");
+            reasons.push(Reason::note(ReasonKind::LeaseOwn, Thing::Cluster, text));
             Some(NobodyElse(()))
         }
         Some(lease) => {
@@ -43,22 +43,22 @@ fn is_own(case: &Case<'_>, lease: &Lease) -> bool {
 }
 
 fn held(lease: &Lease) -> Reason {
-    let sentence = lease.describe(
+    let text = lease.describe(
         format!("the maintenance of {} is not finished", lease.names()),
         "",
     );
-    Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(format!(
+    Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), text).remedy(format!(
         "Wait until it ends; `quorate maintenance list` shows the progress. If nobody works on it any more, end it by force: \
          `quorate maintenance break {} --reason TEXT`.",
         lease.word()))
 }
 
 fn withdrawn(lease: &Lease) -> Reason {
-    let sentence = lease.describe(
+    let text = lease.describe(
         format!("the maintenance of {} is no longer safe", lease.names()),
         &lease.withdrawn_because,
     );
-    Reason::blocker(ReasonKind::LeaseWithdrawn, lease.subject(), sentence).remedy(format!(
+    Reason::blocker(ReasonKind::LeaseWithdrawn, lease.subject(), text).remedy(format!(
         "Run `quorate maintenance end {}`, fix the problem, and begin again.",
         lease.word()
     ))

@@ -42,11 +42,11 @@ pub fn check_local(
 }
 
 fn whose(node: &NodeName) -> Reason {
-    let sentence = Text::new(
+    let text = Text::new(
         format!("only {node} itself was asked"),
         "it does not know if somebody works on another node",
     );
-    Reason::warning(ReasonKind::OwnWordAlone, Thing::Node(node.clone()), sentence).remedy(
+    Reason::warning(ReasonKind::OwnWordAlone, Thing::Node(node.clone()), text).remedy(
         "Ask your colleagues, and check the other nodes. Run `quorate check` again when the collector is back.",
     )
 }

@@ -64,30 +64,25 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     match silent.as_slice() {
         [] => {}
         [one] => {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("the agent on {one} does not report"),
                 format!("{one} is up, but Quorate cannot check its health"),
             );
             reasons.push(
-                Reason::warning(
-                    ReasonKind::AgentSilent,
-                    Thing::Node((*one).clone()),
-                    sentence,
-                )
-                .remedy(format!(
-                    "Run `systemctl restart quorate-agent` on {one}, then check again."
-                )),
+                Reason::warning(ReasonKind::AgentSilent, Thing::Node((*one).clone()), text).remedy(
+                    format!("Run `systemctl restart quorate-agent` on {one}, then check again."),
+                ),
             );
         }
         several => {
             is_known = false;
             let names: Vec<&str> = several.iter().map(|name| name.as_str()).collect();
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("{} agents are silent", several.len()),
                 names.join(", "),
             );
             reasons.push(
-                Reason::missing(ReasonKind::AgentsSilent, Thing::Cluster, sentence)
+                Reason::missing(ReasonKind::AgentsSilent, Thing::Cluster, text)
                     .remedy("Run `systemctl status quorate-agent` on each of them."),
             );
         }
@@ -111,7 +106,7 @@ fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
 }
 
 fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence = match case.node(name) {
+    let text = match case.node(name) {
         Some(_) => Text::new(
             format!("no node reaches {name} over corosync's links"),
             "it is about to drop out of the cluster",
@@ -122,7 +117,7 @@ fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
         ),
     };
     // Not yet `node-down`: what somebody accepts is that it stays out of the membership.
-    Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), sentence).remedy(format!(
+    Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), text).remedy(format!(
         "Bring {name} back first: check its console, and `systemctl status corosync` there."
     ))
 }
@@ -134,7 +129,7 @@ fn has_gone(case: &Case<'_>, name: &NodeName) -> bool {
 }
 
 fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{name} shut down and is not back yet"),
         "this would be the second node down",
     );
@@ -146,19 +141,19 @@ fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
         words: PowerState::ShuttingDown.to_string(),
         age_ms: held.age_ms(case.scene.now),
     });
-    Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), sentence)
+    Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), text)
         .seen(seen)
         .remedy(format!("Wait until {name} is back and healthy."))
 }
 
 fn uncertain(name: &NodeName) -> Reason {
-    let sentence = format!("the nodes do not confirm that {name} is in the cluster");
-    Reason::missing(ReasonKind::NodeDown, Thing::Node(name.clone()), sentence)
+    let text = format!("the nodes do not confirm that {name} is in the cluster");
+    Reason::missing(ReasonKind::NodeDown, Thing::Node(name.clone()), text)
         .remedy("Wait a few seconds for corosync to settle, and try again.")
 }
 
 fn down(case: &Case<'_>, name: &NodeName) -> Reason {
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{name} is already down or cut off"),
         "this would be the second node down",
     );
@@ -167,7 +162,7 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
         node.corosync()?;
         case.evidence(node, Family::Corosync, words)
     });
-    Reason::blocker(ReasonKind::NodeDown, Thing::Node(name.clone()), sentence)
+    Reason::blocker(ReasonKind::NodeDown, Thing::Node(name.clone()), text)
         .seen(told.take(2))
         .remedy(format!(
             "Bring {name} back first: check its console, and `systemctl status corosync` there."
@@ -178,8 +173,8 @@ fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let name = node.name();
     let subject = Thing::Node(name.clone());
     let Some(power) = node.power() else {
-        let sentence = format!("{name} does not report if it is shutting down");
-        return Some(Reason::warning(ReasonKind::PowerUnknown, subject, sentence));
+        let text = format!("{name} does not report if it is shutting down");
+        return Some(Reason::warning(ReasonKind::PowerUnknown, subject, text));
     };
     let seen = case.evidence(node, Family::Power, power.state.to_string());
     let reason = match power.state {

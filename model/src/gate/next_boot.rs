@@ -29,26 +29,22 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     // Those of a node that is out already: it needs no report of its own, and has no vote to lose.
     for name in case.silent_targets().filter(|name| case.is_out(name)) {
         is_any = true;
-        let sentence = Text::new(
+        let text = Text::new(
             format!("{name} is already out of the cluster"),
             "it does not report if it would come back",
         );
         reasons.push(Reason::warning(
             ReasonKind::TargetSilent,
             Thing::Node(name.clone()),
-            sentence,
+            text,
         ));
     }
     let before = reasons.len();
     for name in case.silent_targets().filter(|name| !case.is_out(name)) {
-        let sentence = format!("the agent on {name} does not report");
+        let text = format!("the agent on {name} does not report");
         reasons.push(
-            Reason::missing(
-                ReasonKind::TargetSilent,
-                Thing::Node(name.clone()),
-                sentence,
-            )
-            .remedy(format!("Run `systemctl status quorate-agent` on {name}.")),
+            Reason::missing(ReasonKind::TargetSilent, Thing::Node(name.clone()), text)
+                .remedy(format!("Run `systemctl status quorate-agent` on {name}.")),
         );
     }
     for node in case.targets() {
@@ -67,13 +63,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
 
 fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
     let name = node.name();
-    let sentence = case.gap(node, family);
-    Reason::missing(
-        ReasonKind::ReturnUnknown,
-        Thing::Node(name.clone()),
-        sentence,
-    )
-    .remedy(format!(
+    let text = case.gap(node, family);
+    Reason::missing(ReasonKind::ReturnUnknown, Thing::Node(name.clone()), text).remedy(format!(
         "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
 }
@@ -83,7 +74,7 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let Some(power) = node.power() else {
         return;
     };
-    let (weight, kind, sentence) = match power.state {
+    let (weight, kind, text) = match power.state {
         PowerState::Running => return,
         PowerState::ShutdownScheduled => (
             Reason::blocker as fn(ReasonKind, Thing, String) -> Reason,
@@ -107,22 +98,22 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
         ),
     };
     let seen = case.evidence(node, Family::Power, power.state.to_string());
-    reasons.push(weight(kind, Thing::Node(name.clone()), sentence).seen(seen));
+    reasons.push(weight(kind, Thing::Node(name.clone()), text).seen(seen));
 }
 
 /// What a prepared network changes. What cuts the node off is a finding, and stands against it.
 fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let prepared = prepared_network(node).filter(|prepared| !prepared.changes.is_empty())?;
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("this applies the pending network changes on {name}"),
         prepared.changes.join("; "),
     );
     let subject = Thing::Node(name.clone());
     let reason = if prepared.costs_a_link {
-        Reason::warning(ReasonKind::NetworkWaits, subject, sentence)
+        Reason::warning(ReasonKind::NetworkWaits, subject, text)
     } else {
-        Reason::note(ReasonKind::NetworkWaits, subject, sentence)
+        Reason::note(ReasonKind::NetworkWaits, subject, text)
     };
     let reason = reason.seen(case.evidence(node, Family::Interfaces, "interfaces.new"));
     if case.request.action != Action::Network {

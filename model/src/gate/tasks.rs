@@ -37,13 +37,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
 
 fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
     let name = node.name();
-    let sentence = case.gap(node, family);
-    Reason::missing(
-        ReasonKind::TasksUnknown,
-        Thing::Node(name.clone()),
-        sentence,
-    )
-    .remedy(format!(
+    let text = case.gap(node, family);
+    Reason::missing(ReasonKind::TasksUnknown, Thing::Node(name.clone()), text).remedy(format!(
         "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
     ))
 }
@@ -59,7 +54,7 @@ fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     for task in tasks.filter(minds) {
         let about = task.task.id.as_ref();
         let about = about.map_or_else(String::new, |id| format!(" of {id}"));
-        let sentence = Text::new(
+        let text = Text::new(
             format!("a task runs on {name}"),
             format!("{}{about}, since {}", task.task.kind, task.task.started),
         );
@@ -69,7 +64,7 @@ fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
             format!("{} (pid {})", task.task.kind, task.task.pid),
         );
         reasons.push(
-            Reason::blocker(ReasonKind::TaskRuns, Thing::Node(name.clone()), sentence)
+            Reason::blocker(ReasonKind::TaskRuns, Thing::Node(name.clone()), text)
                 .seen(seen)
                 .remedy("Wait until it has ended: the task log of the web interface shows how far it is."),
         );
@@ -84,9 +79,9 @@ fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let name = node.name();
     let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
     for (id, lock) in guests.filter_map(lock) {
-        let sentence = format!("guest {id} on {name} is locked ({lock})");
+        let text = format!("guest {id} on {name} is locked ({lock})");
         reasons.push(
-            Reason::blocker(ReasonKind::GuestHeld, Thing::Guest(id), sentence)
+            Reason::blocker(ReasonKind::GuestHeld, Thing::Guest(id), text)
                 .seen(case.evidence(node, Family::Guests, format!("lock: {lock}")))
                 .remedy(format!(
                     "Wait until it is done. If nothing runs any more, `qm unlock {id}` (`pct unlock {id}`) unlocks it."
@@ -116,18 +111,18 @@ fn moving(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<R
     let reason = match task.to.as_ref().or_else(|| ha_target(node, task)) {
         Some(to) if !case.is_target(to) => return None,
         Some(to) => {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("{about} is moving from {name} to {to}"),
                 "wait about a minute",
             );
-            Reason::blocker(ReasonKind::TaskElsewhere, subject, sentence)
+            Reason::blocker(ReasonKind::TaskElsewhere, subject, text)
         }
         None => {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("{about} is moving away from {name}"),
                 "the task does not say where to",
             );
-            Reason::warning(ReasonKind::TaskElsewhere, subject, sentence)
+            Reason::warning(ReasonKind::TaskElsewhere, subject, text)
         }
     };
     let seen = case.evidence(node, Family::Tasks, task.task.kind.to_string());

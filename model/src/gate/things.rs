@@ -29,12 +29,12 @@ pub(super) fn evaluate(
 
 fn paths(loss: &NetworkLoss) -> Reason {
     let all: Vec<_> = loss.nodes.iter().chain(&loss.perhaps).collect();
-    let sentence = format!(
+    let text = format!(
         "corosync link {} is down meanwhile on {}",
         loss.link,
         listed(all)
     );
-    Reason::note(ReasonKind::PathsGone, Thing::Network(loss.link), sentence)
+    Reason::note(ReasonKind::PathsGone, Thing::Network(loss.link), text)
 }
 
 /// Switches keep their carriers, and all else that is asked about is gone.
@@ -60,7 +60,7 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     if is_kept && outcome.fencing.is_empty() {
         return None;
     }
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} can keep its links up and drop all traffic",
             enumerated(switches)
@@ -68,5 +68,5 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
         format!("for example while it boots; then: {}", outcome.sentence),
     );
     let remedy = "Pull its cables, or shut its ports down, before it starts again.";
-    Some(Reason::warning(ReasonKind::MayBeMute, Thing::Cluster, sentence).remedy(remedy))
+    Some(Reason::warning(ReasonKind::MayBeMute, Thing::Cluster, text).remedy(remedy))
 }

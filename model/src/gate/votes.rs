@@ -46,11 +46,11 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<E
         corosync.total_votes
     });
     if own.is_none() {
-        let sentence = format!(
+        let text = format!(
             "{} does not report quorum, and cannot tell if other nodes have it",
             case.request.names()
         );
-        reasons.push(unknown(sentence));
+        reasons.push(unknown(text));
     }
     played(case, own, reasons)
 }
@@ -59,11 +59,11 @@ fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
     let names = &case.names;
     let is_so = !names.is_empty() && names.iter().all(|(_, name)| case.is_target(name));
     if is_so {
-        let sentence = "no node would be left".to_owned();
+        let text = "no node would be left".to_owned();
         reasons.push(Reason::blocker(
             ReasonKind::VotesShort,
             Thing::Cluster,
-            sentence,
+            text,
         ));
     }
     is_so
@@ -110,14 +110,14 @@ fn played(case: &Case<'_>, before: Option<u32>, reasons: &mut Vec<Reason>) -> Op
 fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
     let is_one = case.request.nodes.len() == 1 && case.request.things.is_empty();
     let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
-    let sentence = "if another node fails meanwhile, quorum is lost".to_owned();
+    let text = "if another node fails meanwhile, quorum is lost".to_owned();
     if is_usual {
-        Reason::note(ReasonKind::NoMargin, Thing::Margin, sentence)
+        Reason::note(ReasonKind::NoMargin, Thing::Margin, text)
     } else {
         Reason::warning(
             ReasonKind::NoMargin,
             Thing::Margin,
-            Text::new(sentence, enough.to_string()),
+            Text::new(text, enough.to_string()),
         )
     }
 }
@@ -165,10 +165,10 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         return None;
     };
     if let Some((other, otherwise)) = told.iter().find(|(_, other)| other != says) {
-        let sentence = format!("{first} and {other} disagree about votes and members");
+        let text = format!("{first} and {other} disagree about votes and members");
         let evidence = [seen(first, says), seen(other, otherwise)];
         reasons.push(
-            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, sentence)
+            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
                 .seen(evidence.into_iter().flatten())
                 .remedy("Wait a few seconds for corosync to settle, and try again."),
         );
@@ -176,22 +176,22 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     }
     if let Some(other) = denies(case, &says.2) {
         let name = other.name();
-        let sentence = Text::new(
+        let text = Text::new(
             format!("{name} says that it is not quorate"),
             format!("{first} lists it as a quorate member"),
         );
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
         reasons.push(
-            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, sentence)
+            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
                 .seen(seen(first, says).into_iter().chain(own))
                 .remedy("Wait a few seconds for corosync to settle, and try again."),
         );
         return None;
     }
     if told.len() < 2 {
-        let sentence = format!("only {first} reports the votes, and no second node confirms them");
+        let text = format!("only {first} reports the votes, and no second node confirms them");
         reasons.push(
-            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, sentence)
+            Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
                 .seen(seen(first, says))
                 .remedy("`quorate status` shows which agents are silent; start them."),
         );
@@ -234,13 +234,13 @@ fn remaining_part<'a>(
             return None;
         }
         Certainty::No => {
-            let sentence = format!(
+            let text = format!(
                 "quorum would be lost, with {} of {} votes left and {} needed",
                 largest.votes, largest.expected, largest.needed
             );
             let are_all_there = before.is_some_and(|before| before >= largest.expected);
             reasons.push(
-                Reason::blocker(ReasonKind::VotesShort, Thing::Cluster, sentence)
+                Reason::blocker(ReasonKind::VotesShort, Thing::Cluster, text)
                     .remedy(more_votes(case, are_all_there)),
             );
             return None;
@@ -265,11 +265,11 @@ fn remaining_part<'a>(
             .cloned()
             .map_or(Thing::Cluster, Thing::Node);
         reasons.push(if camp.quorate == Certainty::No {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("the {what} takes the quorum from {names}"),
                 &camp.reason,
             );
-            Reason::blocker(ReasonKind::QuorumLostForSome, subject, sentence).remedy(format!(
+            Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
                 "Give {names} another path first: `quorate risks` shows what it depends on."
             ))
         } else {
@@ -310,7 +310,7 @@ fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
             lost.push(other.as_str());
         }
     }
-    let sentence = match lost.len() {
+    let text = match lost.len() {
         0 => "quorum survives if any one other node fails meanwhile".to_owned(),
         all if all == others.len() => "if another node fails meanwhile, quorum is lost".to_owned(),
         _ => format!(
@@ -319,7 +319,7 @@ fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
         ),
     };
     if !others.is_empty() {
-        reasons.push(Reason::note(ReasonKind::OneMore, Thing::Margin, sentence));
+        reasons.push(Reason::note(ReasonKind::OneMore, Thing::Margin, text));
     }
 }
 
@@ -336,7 +336,7 @@ fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
             fencing.join(", ")
         )
     };
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "if it crashes, the cluster needs {} s to regroup",
             reforming.ms / 1_000
@@ -344,7 +344,7 @@ fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
         who,
     );
     reasons.push(
-        Reason::warning(ReasonKind::Reforming, Thing::Cluster, sentence).remedy(
+        Reason::warning(ReasonKind::Reforming, Thing::Cluster, text).remedy(
             "`token_coefficient: 125` in the totem section of corosync.conf makes it shorter (Proxmox VE 9.1 writes it by \
              itself).",
         ).undo("Remove the line, and raise config_version."),

@@ -38,7 +38,7 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} of {} of {name} {} not in the active aggregator",
             lacp::names(&outside),
@@ -47,7 +47,7 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         "up and answered by the same switch, but without traffic",
     );
-    let mut found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
+    let mut found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
         .is_loss_of(lacp::things(name, &outside))
         .remedy(format!(
             "Check the switch: the ports of {} must be in the same LACP group there, with the same key.",

@@ -41,7 +41,7 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     }
     let name = node.name();
     let names: Vec<&str> = down.iter().map(|port| port.name.as_str()).collect();
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} of {name} runs on {left} of {} ports",
             bond.name,
@@ -59,7 +59,7 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let found = Finding::new(
         Severity::Warning,
         Thing::Iface(name.clone(), bond.name.clone()),
-        sentence,
+        text,
     )
     .is_loss_of(lost)
     .remedy(format!(

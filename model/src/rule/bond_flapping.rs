@@ -36,7 +36,7 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
         return changes_over(node, bond, tuned);
     };
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{} of {name} flaps", bond.name),
         format!(
             "its link changed {times} within {} minutes, cutting its traffic each time",
@@ -54,7 +54,7 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
         .iter()
         .cloned()
         .chain((ports.len() < 2).then(|| subject.clone()));
-    let found = Finding::new(Severity::Critical, subject.clone(), sentence)
+    let found = Finding::new(Severity::Critical, subject.clone(), text)
         .is_loss_of(symptoms)
         .takes(stack::taken_with(node, &bond.name))
         .takes(ports)
@@ -85,7 +85,7 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         .filter(is_flapping)
         .map(|port| Thing::Iface(name.clone(), port.name.clone()))
         .collect();
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} of {name} changed its active port {times} times within {} minutes",
             bond.name,
@@ -100,7 +100,7 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
     } else {
         because
     };
-    let found = Finding::new(Severity::Warning, subject, sentence)
+    let found = Finding::new(Severity::Warning, subject, text)
         .is_loss_of(symptoms)
         .seen_in(name, Family::Bonds, format!("{}: active slave changed {times} times", bond.name))
         .remedy(format!(

@@ -41,7 +41,7 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     }
     let name = node.name();
     let subject = Thing::Iface(name.clone(), bond.name.clone());
-    let sentence = match bond.slaves.len() {
+    let text = match bond.slaves.len() {
         0 => Text::new(
             format!("{} of {name} has no port at all", bond.name),
             "no traffic passes",
@@ -63,7 +63,7 @@ fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     if symptoms.is_empty() {
         symptoms.push(subject.clone());
     }
-    let found = Finding::new(Severity::Critical, subject, sentence)
+    let found = Finding::new(Severity::Critical, subject, text)
         .is_loss_of(symptoms)
         .takes(stack::taken_with(node, &bond.name))
         .remedy(format!(

@@ -61,7 +61,7 @@ fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
 
 fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     let name = node.name();
-    let sentence = match up {
+    let text = match up {
         [_] => Text::new(
             format!("the switch does not answer LACP on {} of {name}", bond.name),
             "its one working port is not aggregated",
@@ -78,7 +78,7 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     let found = Finding::new(
         Severity::Warning,
         Thing::Iface(name.clone(), bond.name.clone()),
-        sentence,
+        text,
     )
     .is_loss_of(ports.clone())
     .takes(ports)
@@ -98,7 +98,7 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
 
 fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
     let (name, port) = (node.name(), &port.name);
-    let sentence = Text::new(
+    let text = Text::new(
         format!("the switch does not answer LACP on {port} of {name}"),
         format!(
             "its link is up, and other ports of {} are answered, so {port} carries nothing",
@@ -106,7 +106,7 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
         ),
     );
     let thing = Thing::Iface(name.clone(), port.clone());
-    Finding::new(Severity::Warning, thing.clone(), sentence)
+    Finding::new(Severity::Warning, thing.clone(), text)
         .takes([thing])
         .seen_in(name, Family::Bonds, format!("{port}: partner 00:00:00:00:00:00"))
         .remedy(format!(

@@ -36,7 +36,7 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} of {name} does not monitor its {} ports",
             bond.name,
@@ -44,7 +44,7 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         "a dead port stays in use (miimon 0, no ARP targets)",
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
         .seen_in(name, Family::Bonds, format!("{}: MII Polling Interval (ms): 0", bond.name))
         .remedy(format!(
             "Write `bond-miimon 100` below `iface {}` in /etc/network/interfaces, check with `ifreload -a -s` and \

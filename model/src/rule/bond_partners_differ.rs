@@ -41,7 +41,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let said = partners
         .iter()
         .map(|(partner, ports)| format!("{} {partner}", lacp::names(ports)));
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "the ports of {} of {name} hear {} different LACP systems",
             bond.name,
@@ -54,7 +54,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     );
     let subject = Thing::Iface(name.clone(), bond.name.clone());
     let idle = lacp::things(name, &lacp::outside(bond));
-    let mut found = Finding::new(Severity::Warning, subject.clone(), sentence)
+    let mut found = Finding::new(Severity::Warning, subject.clone(), text)
         .is_loss_of(idle.iter().cloned().chain([subject]))
         .takes(idle)
         .remedy(

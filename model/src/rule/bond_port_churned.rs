@@ -45,14 +45,14 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     }
     let (whose, state) = bad_state(node, port)?;
     let (name, port) = (node.name(), &port.name);
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{port} of {} of {name} cannot agree with its LACP partner",
             bond.name
         ),
         format!("it is churned, and {whose} port state is {state} (63 or 61 is good)"),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
         .seen_in(name, Family::Bonds, format!("{port}: churned, {whose} port state {state}"))
         .remedy(format!(
             "Check the switch port of {port} and its group: another key, a group that is full, or a port that is \

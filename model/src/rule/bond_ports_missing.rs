@@ -79,7 +79,7 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
         (None, 1) => format!("; no interface is called {first}"),
         (None, _) | (Some(_), _) => String::new(),
     };
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} of {name} has {} of the {count} configured ports",
             bond.name,
@@ -98,7 +98,7 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
         );
         Some(Thing::Iface(name.clone(), iface?))
     });
-    let found = finding(node, bond, sentence)
+    let found = finding(node, bond, text)
         .seen_in(
             name,
             Family::Interfaces,
@@ -128,7 +128,7 @@ fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} of {name} has {has} {}",
             bond.name,
@@ -140,13 +140,13 @@ fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         bond: bond.name.clone(),
         most: had,
     };
-    Some(finding(node, bond, sentence).recalls(name, recall))
+    Some(finding(node, bond, text).recalls(name, recall))
 }
 
-fn finding(node: &FreshNode<'_>, bond: &Bond, sentence: Text) -> Finding {
+fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
     let name = node.name();
     let ports: Vec<_> = bond.slaves.iter().collect();
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
         .seen_in(name, Family::Bonds, format!("{}: ports {}", bond.name, lacp::names(&ports)))
         .remedy(format!(
             "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \

@@ -68,11 +68,11 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         (None, None) => return None,
     };
     let (name, port) = (node.name(), &port.name);
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{port} of {} of {name} is up at unknown speed", bond.name),
         why,
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
         .seen_in(name, Family::Bonds, format!("{port}: Speed: Unknown"))
         .seen_in(name, Family::Links, format!("{port}: no speed"))
         .remedy(format!(

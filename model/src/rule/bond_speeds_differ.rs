@@ -47,14 +47,14 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     } else {
         "traffic on the slower port is slow"
     };
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "the ports of {} of {name} differ in speed or duplex",
             bond.name
         ),
         format!("{}; {result}", ports.join(", ")),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), bond.name.clone()), text)
         .identified_by(lesser.iter().filter_map(|port| port.speed_mbps)).is_loss_of(lacp::things(name, &lesser))
         .remedy(format!(
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",

@@ -80,11 +80,11 @@ fn knows(node: &FreshNode<'_>, bridge: &str) -> bool {
 }
 
 fn not_made(node: &NodeName, bridge: &IfaceName) -> Finding {
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{bridge} is configured on {node} but missing"),
         "guests that need it cannot start",
     );
-    Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
+    Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), text)
         .seen_in(node, Family::Interfaces, format!("iface {bridge}"))
         .seen_in(node, Family::Links, format!("no interface is called {bridge}"))
         .remedy(format!(
@@ -94,14 +94,14 @@ fn not_made(node: &NodeName, bridge: &IfaceName) -> Finding {
 }
 
 fn elsewhere(node: &NodeName, bridge: &IfaceName, have: &[&NodeName], of: usize) -> Finding {
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{node} has no {bridge}, which {} of {of} nodes have",
             have.len()
         ),
         "guests that need it cannot move there",
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), text)
         .seen_in(node, Family::Interfaces, format!("no iface {bridge}"))
         .seen_in(node, Family::Links, format!("no interface is called {bridge}"))
         .remedy(format!(

@@ -61,14 +61,14 @@ fn finding(
     agreed: &Majority<bool>,
     nodes: &[(&NodeName, bool)],
 ) -> Finding {
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{bridge} of {node} is not VLAN-aware, unlike on {} of {} other nodes",
             agreed.agree, agreed.of
         ),
         "guests' trunks do not work there",
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), bridge.clone()), text)
         .remedy(format!(
             "Write `bridge-vlan-aware yes` and `bridge-vids 2-4094` below `iface {bridge}` in /etc/network/interfaces \
              of {node}; check with `ifreload -a -s` and apply it in a separate maintenance."

@@ -105,11 +105,11 @@ fn missing(
     } else {
         ", so the bridge has no uplink"
     };
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{name} of {owner} lacks a configured port"),
         format!("{} is {why}{result}", missing.join(", ")),
     );
-    let found = finding(node, name, sentence, has_way_out).seen_in(
+    let found = finding(node, name, text, has_way_out).seen_in(
         owner,
         Family::Interfaces,
         format!("{name}: bridge-ports {}", conf.ports.join(" ")),
@@ -118,18 +118,18 @@ fn missing(
 }
 
 fn alone(node: &FreshNode<'_>, bridge: &IfaceName, have: &[&NodeName]) -> Finding {
-    let sentence = format!(
+    let text = format!(
         "{bridge} of {} has no uplink port, unlike on {} other nodes",
         node.name(),
         have.len()
     );
-    let found = finding(node, bridge, sentence.into(), false);
+    let found = finding(node, bridge, text.into(), false);
     have.iter().fold(found, |found, peer| {
         found.seen_in(peer, Family::Bridges, format!("{bridge} has an uplink"))
     })
 }
 
-fn finding(node: &FreshNode<'_>, bridge: &IfaceName, sentence: Text, has_way_out: bool) -> Finding {
+fn finding(node: &FreshNode<'_>, bridge: &IfaceName, text: Text, has_way_out: bool) -> Finding {
     let name = node.name();
     let severity = if has_way_out {
         Severity::Warning
@@ -147,7 +147,7 @@ fn finding(node: &FreshNode<'_>, bridge: &IfaceName, sentence: Text, has_way_out
     } else {
         format!(" {spare} on {name} is unused: is it the port under a new name?")
     };
-    let found = Finding::new(severity, Thing::Iface(name.clone(), bridge.clone()), sentence)
+    let found = Finding::new(severity, Thing::Iface(name.clone(), bridge.clone()), text)
         .seen_in(name, Family::Bridges, format!("{bridge}: {state}"))
         .seen_in(name, Family::Links, "the interfaces that are there")
         .remedy(format!(

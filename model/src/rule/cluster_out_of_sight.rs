@@ -31,11 +31,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if is_alone || !expected.iter().all(|node| is_silent(scene, node)) {
         return Vec::new();
     }
-    let sentence = Text::new(
+    let text = Text::new(
         "Quorate sees no node",
         format!("none of {} agents reaches the collector", expected.len()),
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text)
         .recovers_as("the cluster is watched again")
         .takes(expected.iter().map(|node| Thing::Node(node.name.clone())))
         .remedy(

@@ -32,11 +32,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("corosync on {name} uses a different address than corosync.conf"),
         listed(&differ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
         .seen_in(name, Family::Corosync, listed(&differ))
         .seen_in(name, Family::CorosyncConf, "ringN_addr of its own node")
         .remedy(format!(

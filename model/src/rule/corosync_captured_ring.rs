@@ -44,11 +44,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     });
     paths.retain(|path| matches!(path, Thing::Knet { link, .. } if links.contains(link)));
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("on {name} corosync traffic can take the wrong interface"),
         listed(&captured),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
         .takes(paths)
         .seen_in(name, Family::Links, listed(&captured))
         .seen_in(name, Family::Corosync, "the addresses of its links")

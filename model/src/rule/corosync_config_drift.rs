@@ -85,11 +85,11 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
     if reasons.is_empty() {
         return None;
     }
-    let sentence = Text::new(
+    let text = Text::new(
         format!("corosync.conf of {name} has drifted"),
         reasons.join("; "),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
         .settles_in(SETTLES_MS)
         .seen_in(name, Family::CorosyncConf, version(local))
         .remedy(format!(

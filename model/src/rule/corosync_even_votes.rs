@@ -37,11 +37,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let half = votes / 2;
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{votes} votes and no qdevice"),
         format!("if the network splits {half} to {half}, both halves lose quorum"),
     );
-    let found = Finding::new(Severity::Info, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Info, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(node, Family::CorosyncConf, format!("{} nodes, no quorum.device", conf.nodes.len()))
         .remedy("A qdevice outside the cluster decides between two halves: `pvecm qdevice setup ADDRESS`.")
         .undo("`pvecm qdevice remove`");

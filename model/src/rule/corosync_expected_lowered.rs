@@ -51,14 +51,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if expected >= listed {
         return Vec::new();
     }
-    let sentence = Text::new(
+    let text = Text::new(
         "expected votes were lowered by hand",
         format!(
             "{node} expects {expected} of {listed}, so two parts of the cluster could \
              both be quorate"
         ),
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(
             node,
             Family::Corosync,

@@ -70,8 +70,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let worst = pairs.iter().filter_map(|pair| told.get(*pair)).max().copied().unwrap_or_default();
         let is_critical = worst >= u64::from(scene.thresholds.latency_critical_us);
         let severity = if is_critical { Severity::Critical } else { Severity::Warning };
-        let sentence = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
-        let found = Finding::new(severity, subject, sentence)
+        let text = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
+        let found = Finding::new(severity, subject, text)
             .settles_in(SETTLES_MS)
             .is_loss_of(pairs.iter().map(|pair| pair.thing()))
             .remedy(

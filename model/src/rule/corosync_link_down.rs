@@ -118,7 +118,7 @@ fn finding(
     let mut remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
                       switch ports, VLANs and the firewall (UDP 5405 and up)."
         .to_owned();
-    let (subject, sentence, about) = match group {
+    let (subject, text, about) = match group {
         // It has a rule of its own.
         FaultGroup::Network(_) => return None,
         FaultGroup::Node(node, links) => {
@@ -130,7 +130,7 @@ fn finding(
                 settles_ms = 0;
             }
             let dark_ports: BTreeSet<_> = dark.iter().flat_map(|link| &link.ports).collect();
-            let sentence = links_down(&node, &Vec::from_iter(links.keys().copied()), &dark_ports);
+            let text = links_down(&node, &Vec::from_iter(links.keys().copied()), &dark_ports);
             if !dark_ports.is_empty() {
                 remedy = format!(
                     "Check the cable and the switch port of {} on {node}.",
@@ -138,7 +138,7 @@ fn finding(
                 );
             }
             let about = things_of(&node, &links);
-            (Thing::Node(node), sentence, about)
+            (Thing::Node(node), text, about)
         }
         FaultGroup::Part(link, pairs) => {
             let all = known.iter().filter(|pair| pair.link == link).count();
@@ -165,18 +165,14 @@ fn finding(
             )
         }
         FaultGroup::Pair(pair) => {
-            let sentence = format!(
+            let text = format!(
                 "corosync link {} between {} and {} is down",
                 pair.link, pair.one, pair.other
             );
-            (
-                pair.thing(),
-                sentence.into(),
-                BTreeSet::from([pair.thing()]),
-            )
+            (pair.thing(), text.into(), BTreeSet::from([pair.thing()]))
         }
     };
-    let found = Finding::new(Severity::Warning, subject, sentence)
+    let found = Finding::new(Severity::Warning, subject, text)
         .settles_in(settles_ms)
         .is_loss_of(about.clone())
         .remedy(remedy);

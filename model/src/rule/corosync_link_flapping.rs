@@ -58,8 +58,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         };
         let most = about.iter().filter_map(|pair| flapping.get(*pair)).max().copied().unwrap_or_default();
         let window = scene.thresholds.flap_window_s / 60;
-        let sentence = Text::new(what, format!("it changed {most} times within {window} min"));
-        let found = Finding::new(Severity::Warning, subject, sentence)
+        let text = Text::new(what, format!("it changed {most} times within {window} min"));
+        let found = Finding::new(Severity::Warning, subject, text)
             .is_loss_of(about.iter().map(|pair| pair.thing()))
             .remedy(
                 "Check the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \

@@ -71,11 +71,11 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
         Common::Ports => ("the same ports".to_owned(), Thing::Cluster),
         Common::Switch(name) => (format!("switch {name}"), Thing::Switch(name.clone())),
     };
-    let sentence = Text::new(
+    let text = Text::new(
         format!("all corosync links of {} go over {what}", listed(nodes)),
         "one failure there cuts them all",
     );
-    let found = Finding::new(Severity::Warning, subject, sentence).remedy(
+    let found = Finding::new(Severity::Warning, subject, text).remedy(
         "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
          switch. Change its ringN_addr in /etc/pve/corosync.conf and raise config_version.",
     );

@@ -58,11 +58,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if votes.margin > 0 || votes.total < votes.expected || votes.expected <= 1 {
         return Vec::new();
     }
-    let sentence = Text::new(
+    let text = Text::new(
         "no node can fail without an outage",
         format!("all {} votes are needed", votes.total),
     );
-    let found = Finding::new(Severity::Info, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Info, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .settles_in(SETTLES_MS)
         .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
     let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {

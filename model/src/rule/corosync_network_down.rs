@@ -54,7 +54,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             1 => "one link is left".to_owned(),
             left => format!("{left} links are left"),
         };
-        let sentence = Text::new(
+        let text = Text::new(
             format!("corosync link {link} is down between all nodes"),
             rest,
         );
@@ -63,7 +63,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         } else {
             Severity::Critical
         };
-        let found = Finding::new(severity, Thing::Network(*link), sentence).affects(scene.cluster.nodes.keys())
+        let found = Finding::new(severity, Thing::Network(*link), text).affects(scene.cluster.nodes.keys())
             .settles_in(SETTLES_MS)
             .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::thing))
             .takes([Thing::Network(*link)])

@@ -96,7 +96,7 @@ fn left(
         ],
     };
     let more: Vec<String> = more.into_iter().flatten().collect();
-    let sentence = Text::new(format!("{name} {what}"), more.join("; "));
+    let text = Text::new(format!("{name} {what}"), more.join("; "));
     let remedy = match itself {
         None => format!(
             "Check the console and the power of {name}. Do not reboot another node before {name} is back."
@@ -108,7 +108,7 @@ fn left(
             "Check the cables and switch ports of {name}'s corosync networks; `corosync-cfgtool -s` there shows which are down."
         ),
     };
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
+    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
         .recovers_as(format!("{name} is back in the cluster"))
         .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
     let words = |found: Finding, peer: &&NodeName| {

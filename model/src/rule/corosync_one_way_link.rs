@@ -111,7 +111,7 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
         FaultGroup::Pair(pair) => way.pair() == *pair,
     };
     let ways: Vec<&OneWay> = ways.iter().filter(is_of_it).collect();
-    let (subject, sentence) = match (group, ways.as_slice()) {
+    let (subject, text) = match (group, ways.as_slice()) {
         (FaultGroup::Node(node, links), _) => {
             let deaf = ways.iter().filter(|way| way.from == *node).count() as u64;
             let dumb = ways.len() as u64 - deaf;
@@ -133,25 +133,25 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
                 .filter(|(count, ..)| *count > 0)
                 .map(part)
                 .collect();
-            let sentence = Text::new(
+            let text = Text::new(
                 format!(
                     "corosync link {} of {node} is one-way",
                     listed(links.keys())
                 ),
                 parts.join(", and "),
             );
-            (Thing::Node(node.clone()), sentence)
+            (Thing::Node(node.clone()), text)
         }
         (FaultGroup::Network(link) | FaultGroup::Part(link, _), _) => {
-            let sentence = format!(
+            let text = format!(
                 "corosync network {link} is one-way between {} pairs of nodes",
                 ways.len()
             );
-            (Thing::Network(*link), sentence.into())
+            (Thing::Network(*link), text.into())
         }
         (FaultGroup::Pair(pair), [way, ..]) => {
             let OneWay { from, to, link } = way;
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("corosync link {link} is one-way"),
                 format!("{to} hears {from}, and {from} does not hear {to}"),
             );
@@ -161,12 +161,12 @@ fn finding(group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
                     to: pair.other.clone(),
                     link: *link,
                 },
-                sentence,
+                text,
             )
         }
         (FaultGroup::Pair(pair), []) => (pair.thing(), "a corosync link is one-way".into()),
     };
-    let found = Finding::new(Severity::Warning, subject, sentence)
+    let found = Finding::new(Severity::Warning, subject, text)
         .settles_in(SETTLES_MS)
         .is_loss_of(ways.iter().map(|way| way.thing()))
         .remedy(

@@ -152,7 +152,7 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     } else {
         "; all corosync networks have this risk"
     };
-    let sentence = Text::new(
+    let text = Text::new(
         format!("corosync network {link} runs over {what}"),
         format!("{then} ({where_}){rest}"),
     );
@@ -161,7 +161,7 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     } else {
         Severity::Warning
     };
-    let found = Finding::new(severity, Thing::Network(link), sentence)
+    let found = Finding::new(severity, Thing::Network(link), text)
         .remedy(
             "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on \
              the switch, or mode active-backup, in /etc/network/interfaces; `ifreload -a -s` checks the file.",

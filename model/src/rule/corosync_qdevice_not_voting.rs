@@ -38,7 +38,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if silent.is_empty() {
         return Vec::new();
     }
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "the qdevice casts no vote for {}",
             listed(silent.iter().map(|(name, _)| name))
@@ -48,7 +48,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             .map(|(_, why)| why.as_str())
             .unwrap_or_default(),
     );
-    let found = Finding::new(Severity::Warning, Thing::Qdevice, sentence).remedy(
+    let found = Finding::new(Severity::Warning, Thing::Qdevice, text).remedy(
         "Run `corosync-qdevice-tool -sv` and `systemctl status corosync-qdevice` on those nodes; does the qnetd's \
          port 5403 answer? Its certificates may be another cluster's.",
     );

@@ -81,13 +81,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let first = (*heard.first()?).clone();
         let whose = if heard.len() == 1 { "has" } else { "have" };
         let votes = partition.says("");
-        let sentence = Text::new(format!("{} {whose} no quorum", listed(&heard)), votes).and(&rest);
+        let text = Text::new(format!("{} {whose} no quorum", listed(&heard)), votes).and(&rest);
         let of_part = nodes.iter().filter(|node| heard.contains(&node.name()));
-        let sentence = with_resets(scene, sentence, of_part);
+        let text = with_resets(scene, text, of_part);
         // A corosync that is restarted is alone at first; and a part that has just fallen silent said last that it
         // is quorate.
         let silent = silent(&nodes, &partition);
-        let found = lost(Thing::Node(first), sentence, &heard)
+        let found = lost(Thing::Node(first), text, &heard)
             .settles_in(REJOINS_MS)
             .affects(heard)
             .affects(silent.iter().flat_map(Thing::nodes));
@@ -106,21 +106,21 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     let votes = largest
         .map(|largest| largest.says(&parts))
         .unwrap_or_default();
-    let sentence = with_resets(scene, Text::new("no quorum", votes), nodes);
+    let text = with_resets(scene, Text::new("no quorum", votes), nodes);
     let heard: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
-    let found = because_of(lost(Thing::Cluster, sentence, &heard), &links).settles_in(SETTLES_MS);
+    let found = because_of(lost(Thing::Cluster, text, &heard), &links).settles_in(SETTLES_MS);
     found.takes(links).takes(outside(nodes))
 }
 
 fn with_resets<'a>(
     scene: &Scene<'_>,
-    sentence: Text,
+    text: Text,
     nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
 ) -> Text {
     match resets(scene, nodes) {
-        Some(resets) => sentence.and(&resets),
-        None => sentence,
+        Some(resets) => text.and(&resets),
+        None => text,
     }
 }
 
@@ -218,8 +218,8 @@ fn is_heard(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 
-fn lost(subject: Thing, sentence: Text, nodes: &[&NodeName]) -> Finding {
-    let found = Finding::new(Severity::Critical, subject, sentence).recovers_as("quorum is back").remedy(
+fn lost(subject: Thing, text: Text, nodes: &[&NodeName]) -> Finding {
+    let found = Finding::new(Severity::Critical, subject, text).recovers_as("quorum is back").remedy(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     );

@@ -39,11 +39,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let counts = told
         .iter()
         .map(|(node, rose)| format!("{} {rose}", node.name()));
-    let sentence = Text::new(
+    let text = Text::new(
         "corosync retransmitted messages within the last 10 minutes",
         listed(counts),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).remedy(
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).remedy(
         "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
          latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the \
          network.",

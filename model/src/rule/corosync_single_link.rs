@@ -28,14 +28,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if conf.nodes.len() < 2 || most != Some(1) {
         return Vec::new();
     }
-    let sentence = Text::new(
+    let text = Text::new(
         "corosync has one link only",
         format!(
             "if its network fails, all {} nodes lose each other",
             conf.nodes.len()
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(node, Family::CorosyncConf, "only ring0_addr in the nodelist")
         .remedy(
             "Add `ring1_addr` on another network (another switch, no bond of the first) to every node in \

@@ -34,7 +34,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if sum <= u64::from(limit) {
         return Vec::new();
     }
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "the cluster needs {}.{} s to regroup after a crash",
             sum / 1_000,
@@ -45,7 +45,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
              despite quorum (token {token} ms, consensus {consensus} ms)"
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
         .remedy(
             "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have it, and \

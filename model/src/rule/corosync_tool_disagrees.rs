@@ -35,11 +35,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     };
     let name = node.name();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("corosync on {name} contradicts itself"),
         format!("{tool} for `pvecm status`, {libraries} for the agent"),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
         .settles_in(SETTLES_MS)
         .seen_in(name, Family::Quorumtool, tool)
         .seen_in(name, Family::Corosync, libraries)

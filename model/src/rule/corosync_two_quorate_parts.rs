@@ -40,7 +40,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(((one, ours), (other, theirs))) = apart else {
         return Vec::new();
     };
-    let sentence = Text::new(
+    let text = Text::new(
         "two parts of the cluster are both quorate",
         format!(
             "{one} with {ours} members and {other} with {theirs}, none in common; both \
@@ -48,7 +48,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         ),
     );
     let words = "Quorate: Yes, and the other is not a member";
-    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .seen_in(one, Family::Corosync, words)
         .seen_in(other, Family::Corosync, words)
         .remedy(

@@ -30,24 +30,24 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     });
     let mut found = Vec::new();
     if let Some(node) = on(SharedService::Qdevice).filter(|_| has_device) {
-        let sentence = Text::new(
+        let text = Text::new(
             format!("the qdevice runs inside the cluster, on {node}"),
             format!("if {node} fails, the qdevice's votes are lost too"),
         );
         found.push(
-            Finding::new(Severity::Warning, Thing::Qdevice, sentence)
+            Finding::new(Severity::Warning, Thing::Qdevice, text)
                 .seen_in(&node, Family::CorosyncConf, format!("the qdevice is on {node}"))
                 .remedy("Move qnetd to a machine outside the cluster: `pvecm qdevice remove`, then `pvecm qdevice setup ADDRESS`.")
                 .undo("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address."),
         );
     }
     if let Some(node) = on(SharedService::Collector) {
-        let sentence = Text::new(
+        let text = Text::new(
             format!("the collector runs on {node}, a node of this cluster"),
             format!("if {node} fails, monitoring stops"),
         );
         found.push(
-            Finding::new(Severity::Info, Thing::Service("collector".to_owned()), sentence)
+            Finding::new(Severity::Info, Thing::Service("collector".to_owned()), text)
                 .seen_in(&node, Family::Links, format!("the collector is on {node}"))
                 .remedy("Move the collector to a machine outside the cluster: move its state directory there."),
         );

@@ -28,8 +28,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if !ha.has_services() || !ha.is_disarmed() {
         return Vec::new();
     }
-    let sentence = Text::new("HA is disarmed", "no guest is recovered when a node fails");
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+    let text = Text::new("HA is disarmed", "no guest is recovered when a node fails");
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
         .affects(scene.cluster.nodes.keys())
         .seen_in(reader, Family::Ha, "manager_status: disarm")
         .remedy("`ha-manager crm-command arm-ha`")

@@ -32,8 +32,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     let resets = resets_at(name, node.node.past.lost_lock_unix_ms, 60);
-    let sentence = Text::new(resets, "its HA manager must get its lock back before that");
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
+    let text = Text::new(resets, "its HA manager must get its lock back before that");
+    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
         .seen_in(name, Family::Ha, "lrm_status: lost_agent_lock")
         .remedy(format!(
             "`pvecm status` on {name}: without quorum nobody gets a lock. Bring the network back at once; \

@@ -41,7 +41,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     if !is_old || boots || !is_quorate(node) {
         return Vec::new();
     }
-    let sentence = if ha.armed(name) == Armed::No {
+    let text = if ha.armed(name) == Armed::No {
         Text::new(
             format!("the HA manager on {name} has stopped"),
             "its guests are not watched",
@@ -54,7 +54,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "its HA manager has stopped, and the watchdog is armed",
         )
     };
-    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
+    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
         .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")
         .remedy(format!(
             "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \

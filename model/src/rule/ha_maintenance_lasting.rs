@@ -43,19 +43,19 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .as_ref()
         .and_then(lasts)
         .map(|minutes| {
-            let sentence = Text::new(
+            let text = Text::new(
                 format!("HA has been disarmed in the whole cluster for {minutes} min"),
                 "no guest is recovered if its node dies",
             );
-            Finding::new(Severity::Warning, Thing::Cluster, sentence)
+            Finding::new(Severity::Warning, Thing::Cluster, text)
                 .affects(scene.cluster.nodes.keys())
                 .seen_in(reader, Family::Ha, "manager_status: disarm")
                 .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
                 .undo("`ha-manager crm-command disarm-ha freeze`")
         });
     let in_maintenance = past.maintenance_since_ms.iter().filter_map(|(name, since_ms)| {
-        let sentence = Text::new(format!("{name} has been in HA maintenance for {} min", lasts(since_ms)?), "it takes no HA services");
-        let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
+        let text = Text::new(format!("{name} has been in HA maintenance for {} min", lasts(since_ms)?), "it takes no HA services");
+        let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
             .seen_in(reader, Family::Ha, format!("manager_status: {name} maintenance"))
             .remedy(format!("When the work is done, run `ha-manager crm-command node-maintenance disable {name}`. A reboot does not end it."))
             .undo(format!("`ha-manager crm-command node-maintenance enable {name}`"));

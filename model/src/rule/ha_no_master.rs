@@ -31,11 +31,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if !ha.has_services() || has_master(&nodes) != Some(false) {
         return Vec::new();
     }
-    let sentence = Text::new(
+    let text = Text::new(
         "no HA manager leads the cluster",
         "guests are not recovered when a node fails",
     );
-    let found = Finding::new(Severity::Critical, Thing::Cluster, sentence).affects(scene.cluster.nodes.keys())
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
         .settles_in(TAKEN_OVER_WITHIN_MS)
         .seen_in(reader, Family::Ha, "manager_status is no longer updated")
         .remedy(

@@ -41,11 +41,11 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
         .as_ref()
         .map(|node| format!(" on {node}"))
         .unwrap_or_default();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("HA has given up on {id}{on}"),
         "it is in state error, and is not restarted or moved any more",
     );
-    Finding::new(Severity::Critical, Thing::Service(id.to_owned()), sentence).affects(&service.node)
+    Finding::new(Severity::Critical, Thing::Service(id.to_owned()), text).affects(&service.node)
         .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
         .remedy(format!(
             "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then `ha-manager set \

@@ -54,19 +54,19 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             seconds,
         )
     };
-    let sentence = match &last.meaning {
+    let text = match &last.meaning {
         Some(Meaning::WatchdogNear) => Text::new(
             resets(20),
             "its HA manager must answer the watchdog before that",
         ),
         _ => Text::new(resets(10), "its watchdog has expired"),
     };
-    vec![finding(node, sentence, last)]
+    vec![finding(node, text, last)]
 }
 
-fn finding(node: &FreshNode<'_>, sentence: Text, last: &JournalEvent) -> Finding {
+fn finding(node: &FreshNode<'_>, text: Text, last: &JournalEvent) -> Finding {
     let name = node.name();
-    Finding::new(Severity::Critical, Thing::Node(name.clone()), sentence)
+    Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
         .seen_in(name, Family::Journal, last.message.clone())
         .remedy(format!(
             "There is no time to fix it. When {name} is back: `journalctl -b -1 -u pve-ha-lrm -u watchdog-mux -u \

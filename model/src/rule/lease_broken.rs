@@ -27,11 +27,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(lease) = broken else {
         return Vec::new();
     };
-    let sentence = lease.describe(
+    let text = lease.describe(
         format!("the maintenance of {} was ended by force", lease.names()),
         "",
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
         .affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)

@@ -26,7 +26,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let names = lease.names();
-    let sentence = lease.describe(
+    let text = lease.describe(
         format!("the maintenance of {names} takes longer than planned"),
         "it blocks other maintenance",
     );
@@ -34,7 +34,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&heard).map(|(_, conf)| between(conf, &lease.grant.nodes));
     let nodes = lease.grant.nodes.iter().cloned().map(Thing::Node);
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(&lease.grant.nodes)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
         .is_loss_of([])
         .takes(links.unwrap_or_default())
         .takes(nodes)

@@ -23,14 +23,14 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let sentence = lease.describe(
+    let text = lease.describe(
         format!(
             "maintenance of {} was forced against the verdict",
             lease.names()
         ),
         &verdict.sentence,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(&lease.grant.nodes)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(

@@ -23,11 +23,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let names = lease.names();
-    let sentence = lease.describe(
+    let text = lease.describe(
         format!("it is no longer safe to take {names} down"),
         &lease.withdrawn_because,
     );
-    let found = Finding::new(Severity::Warning, Thing::Cluster, sentence).affects(&lease.grant.nodes)
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
         .is_loss_of([])
         .settles_in(0)
         .remedy(format!(

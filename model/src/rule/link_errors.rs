@@ -54,11 +54,11 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
     }
     let (name, port) = (node.name(), &link.name);
     let said = rising.join(" and ");
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{port} of {name} has errors"),
         format!("{said} within 10 minutes"),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
         .seen_in(name, Family::Links, format!("{port}: {said}"))
         .remedy(format!(
             "Replace the cable or the transceiver of {port}, then the switch port; check the switch's counters of the \

@@ -49,7 +49,7 @@ pub(super) fn times(
 fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
     let times = times(node, link, tuned)?;
     let (name, port) = (node.name(), &link.name);
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{port} of {name} flaps"),
         format!(
             "its link changed {times} within {} minutes",
@@ -57,7 +57,7 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
         ),
     );
     let thing = Thing::Iface(name.clone(), port.clone());
-    let found = Finding::new(Severity::Warning, thing, sentence)
+    let found = Finding::new(Severity::Warning, thing, text)
         .takes(stack::taken_with(node, port))
         .seen_in(name, Family::Links, format!("{port}: carrier changed {times}"))
         .remedy(format!(

@@ -97,7 +97,7 @@ fn told_of(
     };
     let minutes = tuned.nic_hang_window_s() / 60;
     let said = format!("{iface} of {name} hung {times} within {minutes} minutes");
-    let (severity, sentence) = if hang.is_past {
+    let (severity, text) = if hang.is_past {
         (Severity::Warning, Text::new(said, "it was reset since"))
     } else {
         (
@@ -105,7 +105,7 @@ fn told_of(
             Text::new(said, "its link stays up, but it sends nothing"),
         )
     };
-    let found = Finding::new(severity, Thing::Iface(name.clone(), iface.clone()), sentence)
+    let found = Finding::new(severity, Thing::Iface(name.clone(), iface.clone()), text)
         .seen_in(name, Family::Journal, last.message.clone())
         .remedy(format!(
             "Only if the node is reachable without {iface}: `ip link set {iface} down`, then `up`. For e1000e, `ethtool \

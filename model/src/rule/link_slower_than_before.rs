@@ -42,13 +42,13 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
         return None;
     }
     let (name, port) = (node.name(), &link.name);
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{port} of {name} runs at {is} Mbps"),
         format!("it ran at {was} Mbps before"),
     );
     let subject = Thing::Iface(name.clone(), port.clone());
     // In a bond the others follow from it: speeds that differ, an aggregator of its own.
-    let found = Finding::new(Severity::Warning, subject.clone(), sentence)
+    let found = Finding::new(Severity::Warning, subject.clone(), text)
         .takes([subject]).identified_by([is])
         .recalls(name, RememberedValue::Speed { port: port.clone(), best_mbps: was })
         .seen_in(name, Family::Links, format!("{port}: {is} Mbps"))

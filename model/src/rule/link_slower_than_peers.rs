@@ -72,7 +72,7 @@ fn was_faster(port: &LinkSpeed<'_>) -> bool {
 
 fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]) -> Finding {
     let (name, iface) = (port.node.name(), &port.link.name);
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{iface} of {name} runs at {} Mbps", port.mbps),
         format!(
             "on {} of {} other nodes {iface} runs at {} Mbps",
@@ -80,7 +80,7 @@ fn finding(port: &LinkSpeed<'_>, agreed: &Majority<u32>, alike: &[LinkSpeed<'_>]
         ),
     );
     let thing = Thing::Iface(name.clone(), iface.clone());
-    let found = Finding::new(Severity::Warning, thing.clone(), sentence).takes([thing]).identified_by([port.mbps]).remedy(format!(
+    let found = Finding::new(Severity::Warning, thing.clone(), text).takes([thing]).identified_by([port.mbps]).remedy(format!(
         "Replace the cable of {iface} and check its switch port; `ethtool {iface}` on {name} shows what both sides offer."
     ));
     let words = |found: Finding, other: &LinkSpeed<'_>| {

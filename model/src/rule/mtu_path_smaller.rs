@@ -115,7 +115,7 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
     let small = |path: &&PathMtu<'_>| path.passes + HEADERS_BYTES < path.set;
     let small: Vec<&PathMtu<'_>> = paths.iter().filter(small).collect();
     let least = small.iter().min_by_key(|path| path.passes)?;
-    let sentence = Text::new(
+    let text = Text::new(
         format!("corosync network {link} does not pass large frames"),
         format!(
             "{} of {} paths{} pass at most {} bytes, though the interfaces at both ends \
@@ -128,7 +128,7 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
             least.set
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Network(link), sentence).identified_by([least.passes, least.set])
+    let found = Finding::new(Severity::Warning, Thing::Network(link), text).identified_by([least.passes, least.set])
         .remedy(format!(
             "Allow frames of {} bytes on every switch port of this network, or set the interfaces to 1500. `ping -M do \
              -s {} ADDRESS` between two nodes shows whether it passes.",

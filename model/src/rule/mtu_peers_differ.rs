@@ -124,14 +124,14 @@ fn finding(
     ports: &[PeerMtu<'_>],
 ) -> Finding {
     let (name, iface) = (port.node, port.iface);
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{iface} of {name} has an MTU of {} in {network}", port.mtu),
         format!(
             "{} of {} other nodes have {}, so large packets between them are lost",
             agreed.agree, agreed.of, agreed.value
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence).identified_by([port.mtu, agreed.value])
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), text).identified_by([port.mtu, agreed.value])
         .remedy(format!(
             "Give {iface} and the interfaces below it `mtu {}` in /etc/network/interfaces of {name}; check with \
              `ifreload -a -s`, then `ping -M do -s {} ADDRESS` to a peer.",

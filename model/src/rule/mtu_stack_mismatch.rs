@@ -54,7 +54,7 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
         .iter()
         .map(|(lower, mtu)| format!("{} {mtu}", lower.name))
         .collect();
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{} of {name} has a larger MTU than the interfaces below it",
             upper.name
@@ -64,7 +64,7 @@ fn mismatch(node: &FreshNode<'_>, upper: &Link, links: &[Link]) -> Option<Findin
             below.join(", ")
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), upper.name.clone()), sentence).identified_by([mtu, *least])
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), upper.name.clone()), text).identified_by([mtu, *least])
         .seen_in(name, Family::Links, format!("{}: mtu {mtu}", upper.name))
         .remedy(format!(
             "In /etc/network/interfaces give {} and {} the same `mtu`; the switch must pass it too. Without jumbo \

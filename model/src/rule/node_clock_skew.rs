@@ -39,7 +39,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if truth.unsigned_abs() > u64::from(scene.thresholds.clock_skew_ms)
         && let Some((_, node)) = told.get(told.len() / 2)
     {
-        let sentence = Text::new(
+        let text = Text::new(
             format!(
                 "the collector's clock is {} s {} the clocks of its {} nodes",
                 seconds(truth),
@@ -48,7 +48,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             ),
             "they agree among themselves",
         );
-        let skewed = Finding::new(Severity::Warning, Thing::Cluster, sentence)
+        let skewed = Finding::new(Severity::Warning, Thing::Cluster, text)
             .seen_in(node.name(), Family::Agent, format!("skew {truth} ms"))
             .remedy("Check the collector's own clock: `timedatectl`, `chronyc tracking`.");
         found.push(skewed);
@@ -58,7 +58,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 fn of_node(node: &FreshNode<'_>, skew: i64, by_peers: bool) -> Finding {
     let name = node.name();
-    let sentence = format!(
+    let text = format!(
         "the clock of {name} is {} s {} {}",
         seconds(skew),
         if skew > 0 { "ahead of" } else { "behind" },
@@ -68,7 +68,7 @@ fn of_node(node: &FreshNode<'_>, skew: i64, by_peers: bool) -> Finding {
             "the collector's"
         },
     );
-    Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence)
+    Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
         .seen_in(name, Family::Agent, format!("skew {skew} ms"))
         .remedy(format!(
             "Run `chronyc tracking` and `chronyc sources` on {name}. HA and Ceph depend on the clock: do not let it \

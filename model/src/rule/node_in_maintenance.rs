@@ -32,10 +32,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
-    let sentence = lease.describe(format!("{node} is in maintenance"), "");
+    let text = lease.describe(format!("{node} is in maintenance"), "");
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
-    Finding::new(Severity::Info, Thing::Node(node.clone()), sentence)
+    Finding::new(Severity::Info, Thing::Node(node.clone()), text)
         .is_loss_of([])
         .takes(links.unwrap_or_default())
         .takes([Thing::Node(node.clone())])

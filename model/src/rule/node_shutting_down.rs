@@ -47,20 +47,20 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         None => down.map(|_| PowerState::ShuttingDown)?,
     };
     let (name, lease) = (&node.name, lease_of(scene, node));
-    let (severity, sentence) = match state {
+    let (severity, text) = match state {
         PowerState::ShuttingDown => {
-            let sentence = sentence(scene, node)?;
+            let text = text(scene, node)?;
             let away = away(scene, node);
             if away.is_empty() {
-                (Severity::Info, sentence)
+                (Severity::Info, text)
             } else {
                 let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
                 let votes = votes_left(&heard).unwrap_or_else(|| "no quorum".to_owned());
-                let sentence = Text::new(
+                let text = Text::new(
                     format!("{name} shuts down while {} is still down", listed(away)),
                     votes,
                 );
-                (Severity::Critical, sentence)
+                (Severity::Critical, text)
             }
         }
         PowerState::ShutdownScheduled if node.is_speaking(scene.now) => {
@@ -77,7 +77,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         | PowerState::Unknown
         | PowerState::ShutdownScheduled => return None,
     };
-    let mut found = Finding::new(severity, Thing::Node(name.clone()), sentence)
+    let mut found = Finding::new(severity, Thing::Node(name.clone()), text)
         .seen_in(name, Family::Power, state.to_string())
         .remedy(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
         .undo("`shutdown -c` cancels a scheduled shutdown.");
@@ -119,7 +119,7 @@ fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
 }
 
 /// The sentence of a node on its way down; nothing once it has been away for too long to be called that.
-fn sentence(scene: &Scene<'_>, node: &Node) -> Option<Text> {
+fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let (name, down) = (&node.name, node.going_down());
     let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);

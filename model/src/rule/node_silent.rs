@@ -55,12 +55,12 @@ pub(super) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
 fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Finding> {
     let name = &node.name;
     let is_alone = scene.cluster.nodes.len() == 1;
-    let (severity, sentence) = if is_alone {
-        let sentence = Text::new(
+    let (severity, text) = if is_alone {
+        let text = Text::new(
             format!("{name} does not answer"),
             "the node, its network or its agent is down",
         );
-        (Severity::Critical, sentence)
+        (Severity::Critical, text)
     } else {
         let (_, conf) = nodelist(fresh)?;
         // What its peers said before they would have missed it tells no more than the silence.
@@ -74,13 +74,13 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
         if all_have(&peers, id_of(conf, name)?) != Some(true) {
             return None;
         }
-        let sentence = Text::new(
+        let text = Text::new(
             format!("the agent on {name} stopped reporting"),
             "the node itself runs",
         );
-        (Severity::Warning, sentence)
+        (Severity::Warning, text)
     };
-    let found = Finding::new(severity, Thing::Node(name.clone()), sentence)
+    let found = Finding::new(severity, Thing::Node(name.clone()), text)
         .recovers_as(format!("{name} reports again"))
         .seen_in(name, Family::Agent, "its agent stopped reporting")
         .remedy(format!(

@@ -38,8 +38,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
     let part = |(major, names): (&u32, &Vec<&NodeName>)| format!("{major} on {}", listed(names));
     let parts: Vec<String> = majors.iter().map(part).collect();
-    let sentence = Text::new("major versions of Proxmox VE differ", parts.join("; "));
-    let found = Finding::new(Severity::Info, Thing::Cluster, sentence)
+    let text = Text::new("major versions of Proxmox VE differ", parts.join("; "));
+    let found = Finding::new(Severity::Info, Thing::Cluster, text)
         .remedy("Finish the upgrade, one node after the other. Guests move from the older to the newer version only.");
     let words = |found: Finding, node: &FreshNode<'_>| match node.packages() {
         Some(packages) if packages.manager_version.is_some() => {

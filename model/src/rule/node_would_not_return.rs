@@ -48,11 +48,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let name = node.name();
     let is_ports_alone = reasons.len() == 1 && !missing.is_empty();
     let says: Vec<&str> = reasons.iter().map(|(_, says)| says.as_str()).collect();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{name} would not come back from a reboot as it is"),
         says.join("; "),
     );
-    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), sentence).remedy(format!(
+    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text).remedy(format!(
         "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
          `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
     ));

@@ -47,11 +47,11 @@ pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
 
 /// For whoever just asked the node, and heard nothing at all.
 pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{node} does not answer at this moment"),
         "it may just have gone down",
     );
-    let found = Finding::new(Severity::Critical, Thing::Node(node.clone()), sentence)
+    let found = Finding::new(Severity::Critical, Thing::Node(node.clone()), text)
         .seen_in(node, Family::Members, why)
         .remedy(format!(
             "Check if {node} is up; `quorate status` shows it within seconds."
@@ -61,43 +61,43 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
 
 fn hangs(name: &NodeName, error: &ReadError) -> Finding {
     // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset itself.
-    let sentence = Text::new(
+    let text = Text::new(
         format!("pmxcfs on {name} hangs, so do not reboot any node"),
         "/etc/pve would block everywhere, and HA would fence every node where it is \
              active",
     );
-    described(name, error, Severity::Critical, sentence)
+    described(name, error, Severity::Critical, text)
 }
 
 fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Option<Armed>) -> Finding {
     let name = node.name();
-    let (severity, sentence) = if armed == Some(Armed::Yes) {
+    let (severity, text) = if armed == Some(Armed::Yes) {
         let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
-        let sentence = Text::new(
+        let text = Text::new(
             resets,
             "pmxcfs does not answer, and the HA watchdog is armed",
         );
-        (Severity::Critical, sentence)
+        (Severity::Critical, text)
     } else if pmxcfs_hangs(node) {
         return hangs(name, error);
     } else {
-        let sentence = Text::new(
+        let text = Text::new(
             format!("pmxcfs on {name} does not answer"),
             "guests keep running, but nothing can be changed there",
         );
-        (Severity::Warning, sentence)
+        (Severity::Warning, text)
     };
-    described(name, error, severity, sentence)
+    described(name, error, severity, text)
 }
 
-fn described(name: &NodeName, error: &ReadError, severity: Severity, sentence: Text) -> Finding {
+fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text) -> Finding {
     // Which file the agent tried, or skipped, does not matter.
     let why = if error.kind == ReadErrorKind::Timeout {
         "/etc/pve does not answer"
     } else {
         &error.detail
     };
-    Finding::new(severity, Thing::Node(name.clone()), sentence)
+    Finding::new(severity, Thing::Node(name.clone()), text)
         .settles_in(RESTARTS_WITHIN_MS)
         .seen_in(name, Family::Members, why)
         .remedy_in_steps([

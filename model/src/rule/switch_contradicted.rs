@@ -39,8 +39,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let sentences: Vec<String> = found.iter().map(|one| one.sentence.clone()).collect();
         let seen = found.into_iter().flat_map(|one| one.seen);
         let headline = format!("the cabling of switch {switch} contradicts collector.toml");
-        let sentence = Text::new(headline, sentences.join("; "));
-        let finding = Finding::new(Severity::Warning, Thing::Switch(switch), sentence);
+        let text = Text::new(headline, sentences.join("; "));
+        let finding = Finding::new(Severity::Warning, Thing::Switch(switch), text);
         seen.fold(finding, |finding, ((node, iface), chassis)| {
             finding.seen_in(&node, Family::Lldp, format!("{iface}: chassis {chassis}"))
         })

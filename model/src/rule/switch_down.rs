@@ -302,7 +302,7 @@ fn finding(
     } else {
         what
     };
-    let sentence = match resets(scene, &heard) {
+    let text = match resets(scene, &heard) {
         Some(resets) => Text::new(what, resets).and(&details),
         None => Text::new(what, details),
     };
@@ -320,7 +320,7 @@ fn finding(
             "Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
         )
     };
-    let found = Finding::new(severity, Thing::Switch(switch.to_owned()), sentence)
+    let found = Finding::new(severity, Thing::Switch(switch.to_owned()), text)
         .takes([Thing::Switch(switch.to_owned())])
         .takes(takes)
         .identified_by(u32::try_from(lost.len()))

@@ -28,8 +28,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(switch) = &lease.grant.switch else {
         return Vec::new();
     };
-    let sentence = lease.describe(format!("{} is in maintenance", lease.names()), "");
-    let found = Finding::new(Severity::Info, lease.subject(), sentence)
+    let text = lease.describe(format!("{} is in maintenance", lease.names()), "");
+    let found = Finding::new(Severity::Info, lease.subject(), text)
         .is_loss_of([])
         .takes(losses(scene, switch))
         .settles_in(0)

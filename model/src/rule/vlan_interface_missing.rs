@@ -88,11 +88,11 @@ fn not_made(node: &FreshNode<'_>) -> Vec<Finding> {
     });
     let told = |interface: &Interface| {
         let iface = IfaceName::new(interface.name.clone()).ok()?;
-        let sentence = Text::new(
+        let text = Text::new(
             format!("{iface} is configured on {name} but missing"),
             "whatever uses it has no network",
         );
-        let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), sentence)
+        let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), iface.clone()), text)
             .seen_in(name, Family::Interfaces, format!("iface {iface}"))
             .seen_in(name, Family::Links, format!("no interface is called {iface}"))
             .remedy(format!(
@@ -113,11 +113,11 @@ fn elsewhere(
     let (_, named) = have.first()?;
     let iface = IfaceName::new(*named).ok()?;
     let id = id.get();
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{node} has no interface in VLAN {id}"),
         format!("{} of {of} nodes have one (such as {iface})", have.len()),
     );
-    let found = Finding::new(Severity::Warning, Thing::Vlan(node.clone(), iface.clone(), id), sentence)
+    let found = Finding::new(Severity::Warning, Thing::Vlan(node.clone(), iface.clone(), id), text)
         .seen_in(node, Family::Interfaces, format!("no interface of VLAN {id}"))
         .seen_in(node, Family::Links, format!("no interface of VLAN {id}"))
         .remedy(format!(

@@ -75,7 +75,7 @@ fn finding(
     ways: &[BridgePath<'_>],
 ) -> Finding {
     let BridgePath { node, ports, .. } = way;
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{bridge} of {node} does not carry {} on {ports}",
             lack.vlans
@@ -85,7 +85,7 @@ fn finding(
             lack.have, lack.of
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface((*node).clone(), bridge.clone()), sentence).identified_by(lack.vlans.bounds())
+    let found = Finding::new(Severity::Warning, Thing::Iface((*node).clone(), bridge.clone()), text).identified_by(lack.vlans.bounds())
         .remedy(format!(
             "Compare `bridge-vids` of {bridge} in /etc/network/interfaces of {node} with a peer's; check with `ifreload \
              -a -s`, and what runs with `bridge vlan show dev {ports}`."

@@ -79,7 +79,7 @@ fn finding(
         .unwrap_or("the switch");
     let its_port = here.neighbour.port.as_ref();
     let its_port = its_port.map_or_else(String::new, |port| format!(" on its port {port}"));
-    let sentence = Text::new(
+    let text = Text::new(
         format!(
             "{switch} does not announce {} to {port} of {node}{its_port}",
             lack.vlans
@@ -89,7 +89,7 @@ fn finding(
             lack.have, lack.of
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence).identified_by(lack.vlans.bounds())
+    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), text).identified_by(lack.vlans.bounds())
         .seen_in(node, Family::Lldp, format!("{port}: without {}", lack.vlans))
         .remedy(format!(
             "On {switch}, compare the VLANs of the port{its_port} with those of another node's; `lldpcli show neighbors \

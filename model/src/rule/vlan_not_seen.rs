@@ -122,7 +122,7 @@ fn finding(
         (true, true) => "nothing at all".to_owned(),
     };
     let node = ear.node;
-    let sentence = Text::new(
+    let text = Text::new(
         format!("{bridge} of {node} hears {what} by {port}"),
         format!(
             "all {} other nodes hear {MIN_ADDRESSES} systems or more, so the switch port \
@@ -130,7 +130,7 @@ fn finding(
             ears.len() - 1
         ),
     );
-    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), sentence).identified_by(missed.bounds())
+    let found = Finding::new(Severity::Warning, Thing::Iface(node.clone(), port.clone()), text).identified_by(missed.bounds())
         .seen_in(node, Family::Bridges, format!("{bridge}: {what} learnt by {port}"))
         .seen_in(node, Family::Links, format!("{port}: has a link"))
         .remedy(format!(

@@ -35,8 +35,8 @@ const USUAL_FLAGS: &[&str] = &["noout", "norebalance", "noscrub", "nodeep-scrub"
 
 pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     let Some((node, health, status)) = newest(case) else {
-        let sentence = "there is no recent data on Ceph's health, so it was not checked";
-        let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, sentence.to_owned());
+        let text = "there is no recent data on Ceph's health, so it was not checked";
+        let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, text.to_owned());
         return vec![reason.remedy("Run `ceph health detail` on another node.")];
     };
     let seen = |words: &str| case.evidence(node, Family::Ceph, words);
@@ -45,8 +45,8 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
         .map(|(name, check)| complaint(name, check).seen(seen(name)))
         .collect();
     if reasons.is_empty() && *status != HealthStatus::Ok {
-        let sentence = format!("Ceph says {status} without a reason");
-        let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, sentence);
+        let text = format!("Ceph says {status} without a reason");
+        let reason = Reason::warning(ReasonKind::CephHealth, Thing::Cluster, text);
         reasons.push(
             reason
                 .remedy("Run `ceph health detail`.")
@@ -72,20 +72,20 @@ fn complaint(name: &str, check: &HealthCheck) -> Reason {
     let words = format!("{} ({name})", check.summary.message);
     let subject = Thing::Ceph(name.to_owned());
     if check.muted {
-        let sentence = Text::new(
+        let text = Text::new(
             format!("Ceph says {severity}"),
             format!("{words}; somebody has muted it"),
         );
-        return Reason::note(ReasonKind::CephHealth, subject, sentence);
+        return Reason::note(ReasonKind::CephHealth, subject, text);
     }
-    let sentence = Text::new(format!("Ceph says {severity}"), words);
+    let text = Text::new(format!("Ceph says {severity}"), words);
     let is_usual = USUAL.contains(&name)
         || (name == "OSDMAP_FLAGS" && are_usual_flags(&check.summary.message));
     if is_usual && *severity == HealthStatus::Warn {
-        return Reason::note(ReasonKind::CephHealth, subject, sentence);
+        return Reason::note(ReasonKind::CephHealth, subject, text);
     }
     let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
-    Reason::warning(ReasonKind::CephHealth, subject, sentence).remedy(remedy)
+    Reason::warning(ReasonKind::CephHealth, subject, text).remedy(remedy)
 }
 
 /// `noout,norebalance flag(s) set`

@@ -33,16 +33,15 @@ pub(super) fn evaluate(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason>
     }
     let mut reasons = Vec::new();
     if !lost.is_empty() {
-        let sentence = format!(
+        let text = format!(
             "{} would lose Ceph's network without {names}",
             enumerated(&lost)
         );
         let remedy = "Give them a second path: a bond with a port on another switch. Or shut these nodes down first.";
-        reasons
-            .push(Reason::blocker(ReasonKind::CephNotOk, Thing::Cluster, sentence).remedy(remedy));
+        reasons.push(Reason::blocker(ReasonKind::CephNotOk, Thing::Cluster, text).remedy(remedy));
     }
     if !unknown.is_empty() {
-        let sentence = Text::new(
+        let text = Text::new(
             format!(
                 "{} might lose Ceph's network without {names}",
                 enumerated(&unknown)
@@ -51,13 +50,12 @@ pub(super) fn evaluate(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason>
         );
         let remedy = "Set `public_network` and `cluster_network` in ceph.conf. Install lldpd, or list the switches as \
          `[[switch]]` in collector.toml.";
-        reasons.push(
-            Reason::missing(ReasonKind::CephNotAsked, Thing::Cluster, sentence).remedy(remedy),
-        );
+        reasons
+            .push(Reason::missing(ReasonKind::CephNotAsked, Thing::Cluster, text).remedy(remedy));
     }
     if reasons.is_empty() {
-        let sentence = format!("every node keeps Ceph's networks without {names}");
-        reasons.push(Reason::note(ReasonKind::CephOk, Thing::Cluster, sentence));
+        let text = format!("every node keeps Ceph's networks without {names}");
+        reasons.push(Reason::note(ReasonKind::CephOk, Thing::Cluster, text));
     }
     reasons
 }
