@@ -41,14 +41,17 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         let without: Vec<String> = without.iter().map(ToString::to_string).collect();
         let text = Text::new(
             format!(
-                "no vzdump backup of the last {RECENT_DAYS} days was seen for {} on {name}",
+                "no recent backup of {} on {name}",
                 if without.len() == 1 {
                     "one guest"
                 } else {
                     "guests"
                 }
             ),
-            without.join(", "),
+            format!(
+                "no vzdump of {} was seen in the last {RECENT_DAYS} days",
+                without.join(", ")
+            ),
         );
         reasons.push(
             Reason::warning(ReasonKind::NoBackupSeen, Thing::Node(name.clone()), text)
@@ -66,8 +69,10 @@ fn key(id: u32) -> (ReasonKind, Thing) {
 /// Who accepted it, and why, is said with all that is accepted.
 fn needs_none(node: &NodeName, id: u32) -> Reason {
     let (kind, subject) = key(id);
-    let text =
-        format!("no vzdump backup of the last {RECENT_DAYS} days was seen for {subject} on {node}");
+    let text = Text::new(
+        format!("no recent backup of {subject} on {node}"),
+        format!("no vzdump was seen in the last {RECENT_DAYS} days"),
+    );
     Reason::warning(kind, subject, text)
 }
 

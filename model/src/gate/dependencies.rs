@@ -52,8 +52,8 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
         }
         (None, Some(_)) => None,
         (None, None) => {
-            let text = format!(
-                "if quorate-collector {} {}, alerts pause meanwhile",
+            let detail = format!(
+                "it is not known if quorate-collector {} {}",
                 if case.request.things.is_empty() {
                     "runs on"
                 } else {
@@ -61,6 +61,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
                 },
                 case.request.names()
             );
+            let text = Text::new("alerts might pause", detail);
             Some(
                 Reason::note(ReasonKind::CollectorPlaceUnknown, Thing::Cluster, text)
                     .remedy(declare),

@@ -123,7 +123,12 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
             "{} daemons are too many for one check; the limit is {MOST_DAEMONS}",
             question.ids.len()
         );
-        return missing(ReasonKind::CephNotAsked, why);
+        let text = Text::new(
+            format!("Ceph was not asked about the daemons on {names}"),
+            why,
+        );
+        return Reason::missing(ReasonKind::CephNotAsked, subject(case), text)
+            .remedy(by_hand(question));
     }
     match latest_answer(case.scene, question) {
         AnswerState::NotAsked => {
@@ -146,11 +151,12 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
         }
         AnswerState::Yes(answer) => {
             let sentence = match question.what {
-                CephDaemons::Mon => format!("Ceph keeps its own quorum without {daemons}"),
-                CephDaemons::Osd => {
-                    format!("Ceph I/O goes on without {daemons}, but with less redundancy")
-                }
-                CephDaemons::Mds => format!("CephFS stays available without {daemons}"),
+                CephDaemons::Mon => format!("Ceph keeps its own quorum without {daemons}").into(),
+                CephDaemons::Osd => Text::new(
+                    format!("Ceph I/O goes on without {daemons}"),
+                    "redundancy is lower meanwhile",
+                ),
+                CephDaemons::Mds => format!("CephFS stays available without {daemons}").into(),
             };
             let reason = Reason::note(ReasonKind::CephOk, subject(case), sentence);
             reason.seen([evidence(case, answer, "ok to stop")])
