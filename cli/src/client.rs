@@ -10,7 +10,6 @@ mod members;
 pub(crate) mod own_node;
 mod server;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -31,7 +30,6 @@ use tonic::{Code, Response, Status};
 use crate::terminal;
 use server::{Line, Server};
 
-pub(crate) use alerts::ReceiverStates;
 pub(crate) use history::{HistoryUpdate, notice};
 
 /// Names the operator's file, where no option does.
@@ -213,15 +211,6 @@ pub(crate) struct Client {
     ways: Vec<Server>,
 }
 
-/// The status, and which collector gave it.
-#[derive(Debug)]
-pub(crate) struct StatusAnswer {
-    pub(crate) address: String,
-    pub(crate) status: v1::GetStatusResponse,
-    /// By the id of the cluster, where they were asked for: [`Client::glance`].
-    pub(crate) receivers: BTreeMap<String, ReceiverStates>,
-}
-
 impl Client {
     pub(crate) fn new(whom: &ClientArgs) -> Result<Self, ClientError> {
         let (path, file) = match operators_file(whom.identity.as_deref()) {
@@ -249,22 +238,27 @@ impl Client {
         &self,
         cluster: Option<&str>,
         with_closed_incidents: bool,
-    ) -> Result<StatusAnswer, ClientError> {
+    ) -> Result<v1::GetStatusResponse, ClientError> {
         let request = v1::GetStatusRequest {
             cluster: cluster.unwrap_or_default().to_owned(),
             with_closed_incidents,
         };
-        let all = self.of_all_members(|member| {
+        self.of_all_members(|member| {
             let (address, answer) =
                 member.ask(&async |line| query(line).get_status(request.clone()).await)?;
             judged(address, cluster, answer)
-        })?;
-        match all
-            .status
-            .store
-            .as_ref()
-            .and_then(|store| store.elsewhere.first())
-        {
+        })
+    }
+
+    /// Like [`Self::status`], but fails if no member answers for one of the clusters.
+    pub(crate) fn complete_status(
+        &self,
+        cluster: Option<&str>,
+        with_closed_incidents: bool,
+    ) -> Result<v1::GetStatusResponse, ClientError> {
+        let all = self.status(cluster, with_closed_incidents)?;
+        let store = all.store.as_ref();
+        match store.and_then(|store| store.remote_clusters.first()) {
             Some(cluster) => Err(ClientError::NoMember {
                 cluster: cluster.name.clone(),
             }),
@@ -307,7 +301,7 @@ impl Client {
     pub(crate) fn verdicts(&self, cluster: &str) -> Result<v1::ListVerdictsResponse, ClientError> {
         let request = v1::ListVerdictsRequest {
             cluster: cluster.to_owned(),
-            most: 0,
+            limit: 0,
         };
         self.answered(&async |line| query(line).list_verdicts(request.clone()).await)
     }
@@ -385,7 +379,7 @@ fn judged(
     address: String,
     cluster: Option<&str>,
     answer: Result<v1::GetStatusResponse, Status>,
-) -> Result<StatusAnswer, ClientError> {
+) -> Result<v1::GetStatusResponse, ClientError> {
     match (answer, cluster) {
         (Ok(status), Some(cluster)) if status.clusters.is_empty() && status.store.is_none() => {
             Err(ClientError::NoSuchCluster {
@@ -393,10 +387,9 @@ fn judged(
                 cluster: cluster.to_owned(),
             })
         }
-        (Ok(status), _) => Ok(StatusAnswer {
-            address,
-            status,
-            receivers: BTreeMap::new(),
+        (Ok(status), _) => Ok(v1::GetStatusResponse {
+            address: Some(address),
+            ..status
         }),
         (Err(status), Some(cluster)) if status.code() == Code::NotFound => {
             Err(ClientError::NoSuchCluster {

@@ -132,7 +132,7 @@ fn people(reason: &v1::Reason, width: Option<usize>) -> String {
 
 fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
     let mut text = String::new();
-    for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.words)) {
+    for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
         let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
         let age = terminal::age(oldest_ms.unwrap_or_default());
         let line = format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words);

@@ -18,6 +18,7 @@ use std::thread;
 use expect_test::{Expect, expect};
 use proto::tls::{ALPN, SERVER_NAME, provider, roots};
 use proto::v1;
+use proto::v1::list_history_response::Item;
 use proto::v1::query_server::{Query, QueryServer};
 use rcgen::{CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::ServerConfig;
@@ -58,6 +59,7 @@ impl Query for Collector {
         let asked = request.into_inner().cluster;
         match asked.as_str() {
             "" | "pve" => Ok(Response::new(status())),
+            "failing" => Ok(Response::new(with_receivers(status()))),
             "other" => Err(Status::permission_denied(
                 "this certificate is of another cluster",
             )),
@@ -83,9 +85,9 @@ impl Query for Collector {
             sentence: format!("If {} fail, this follows.", named.join(" and ")),
             rank: v1::Rank::NoMargin.into(),
             worst: v1::Rank::Fencing.into(),
-            trace: vec!["because of this".to_owned()],
-            unknown: vec!["whether that".to_owned()],
-            json: "{}".to_owned(),
+            explanation: vec!["because of this".to_owned()],
+            unknowns: vec!["whether that".to_owned()],
+            ..v1::WhatIfResponse::default()
         }))
     }
 
@@ -107,21 +109,26 @@ impl Query for Collector {
         &self,
         request: Request<v1::ListRisksRequest>,
     ) -> Result<Response<v1::ListRisksResponse>, Status> {
+        let node = v1::Failure::from(v1::failure::Part::Node("pve-01".to_owned()));
         let risk = |worst: v1::Rank, sentence: &str| v1::Risk {
-            failures: vec!["node pve-01".to_owned()],
+            failures: vec![node.clone()],
             rank: worst.into(),
             worst: worst.into(),
             sentence: sentence.to_owned(),
+            consequence: String::new(),
         };
         Ok(Response::new(v1::ListRisksResponse {
             risks: vec![
                 risk(v1::Rank::QuorumLostEverywhere, "the worst"),
                 risk(v1::Rank::RedundancyLost, "a small one"),
             ],
-            edge: "1".to_owned(),
-            edge_failures: Some(1),
-            edge_parts: vec!["node pve-01".to_owned()],
-            played: if request.into_inner().with_pairs {
+            margin: Some(v1::FailureMargin {
+                failures: Some(1),
+                is_uncertain: false,
+                example: vec![node],
+                summary: "1".to_owned(),
+            }),
+            simulated: if request.into_inner().with_pairs {
                 3
             } else {
                 2
@@ -130,7 +137,7 @@ impl Query for Collector {
     }
 
     type ListHistoryStream =
-        tokio_stream::Iter<std::vec::IntoIter<Result<v1::HistoryPart, Status>>>;
+        tokio_stream::Iter<std::vec::IntoIter<Result<v1::ListHistoryResponse, Status>>>;
 
     /// Two events; a follower is left alone after the first one, and turned away after the second one.
     async fn list_history(
@@ -155,7 +162,7 @@ impl Query for Collector {
         Ok(Response::new(tokio_stream::iter(parts)))
     }
 
-    type ListEventsStream = tokio_stream::Empty<Result<v1::KeptEvent, Status>>;
+    type ListEventsStream = tokio_stream::Empty<Result<v1::StoredEvent, Status>>;
 
     async fn list_events(
         &self,
@@ -165,26 +172,25 @@ impl Query for Collector {
     }
 }
 
-fn part(event: u64, sentence: Option<&str>) -> v1::HistoryPart {
+fn part(event: u64, sentence: Option<&str>) -> v1::ListHistoryResponse {
+    let cursor = v1::HistoryCursor { event, step: 0 };
     let entry = sentence.map(|sentence| v1::HistoryEntry {
-        kept_unix_ms: 1_000,
+        cursor: Some(cursor),
+        stored_unix_ms: 1_000,
         at_unix_ms: Some(500),
-        node: "pve-01".to_owned(),
+        node: Some("pve-01".to_owned()),
         source: "kernel".to_owned(),
         sentence: sentence.to_owned(),
         ..v1::HistoryEntry::default()
     });
-    v1::HistoryPart {
-        place: Some(v1::HistoryPlace { event, step: 0 }),
-        entry,
-    }
+    entry.map_or(Item::Start(cursor), Item::Entry).into()
 }
 
 fn status() -> v1::GetStatusResponse {
     let node = v1::NodeStatus {
         node: "pve-01".to_owned(),
-        standing: v1::Standing::Connected.into(),
-        heard_ago_ms: Some(500),
+        agent_state: v1::AgentState::Connected.into(),
+        last_seen_ago_ms: Some(500),
         corosync_age_ms: Some(500),
         quorate: Some(true),
         total_votes: Some(1),
@@ -197,10 +203,8 @@ fn status() -> v1::GetStatusResponse {
             capabilities: Vec::new(),
         }),
         clusters: vec![v1::ClusterStatus {
-            cluster: Some(v1::Cluster {
-                id: ID.to_owned(),
-                name: "pve".to_owned(),
-            }),
+            id: ID.to_owned(),
+            name: "pve".to_owned(),
             is_authority: true,
             nodes: vec![node],
             findings: vec!["pve-02 was never heard".to_owned()],
@@ -208,33 +212,53 @@ fn status() -> v1::GetStatusResponse {
                 incident(7, v1::Severity::Critical, None),
                 incident(8, v1::Severity::Warning, Some(7)),
             ],
-            incident_steps_waiting: 0,
-            votes: vec![v1::VotesWord {
+            unsaved_incident_updates: 0,
+            receivers: Vec::new(),
+            undelivered_alerts: None,
+            votes: vec![v1::PartitionVotes {
                 sentence: "OK, 1 of 1 votes, 1 needed, no vote to spare".to_owned(),
                 quorate: true,
-                whose: "pve-01 says so".to_owned(),
+                reported_by: "pve-01 says so".to_owned(),
                 nodes: vec!["pve-01".to_owned()],
-                may_be_lost: Some(0),
-                ..v1::VotesWord::default()
+                spare_votes: Some(0),
+                ..v1::PartitionVotes::default()
             }],
             link_matrix: Some(v1::LinkMatrix {
                 nodes: vec!["pve-01".to_owned(), "pve-02".to_owned()],
-                links: vec![v1::LinkWays {
+                links: vec![v1::LinkRows {
                     link: 0,
-                    ways: [
-                        v1::Way::Self_,
-                        v1::Way::Connected,
-                        v1::Way::Unspecified,
-                        v1::Way::Self_,
+                    rows: [
+                        [v1::LinkState::SameNode, v1::LinkState::Connected],
+                        [v1::LinkState::Unspecified, v1::LinkState::SameNode],
                     ]
-                    .map(i32::from)
+                    .map(|row| v1::LinkRow {
+                        states: row.map(i32::from).to_vec(),
+                    })
                     .to_vec(),
                 }],
             }),
         }],
         store: None,
+        address: None,
         newest_backup_unix_s: None,
     }
+}
+
+fn with_receivers(mut status: v1::GetStatusResponse) -> v1::GetStatusResponse {
+    let receiver = |name: &str, failing_since_unix_ms, error: Option<&str>| v1::Receiver {
+        name: name.to_owned(),
+        kind: "slack".to_owned(),
+        pending: Some(3),
+        failing_since_unix_ms,
+        error: error.map(str::to_owned),
+    };
+    let cluster = &mut status.clusters[0];
+    cluster.receivers = vec![
+        receiver("well", None, None),
+        receiver("ops-slack", Some(1_000), Some("answered 403")),
+    ];
+    cluster.undelivered_alerts = Some(2);
+    status
 }
 
 fn incident(number: u64, severity: v1::Severity, cause: Option<u64>) -> v1::Incident {
@@ -399,25 +423,27 @@ fn the_json_is_one_object_with_null_for_what_is_unknown() {
     );
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(
-        answer["collector"],
-        json!({"address": address, "version": "0.1.0", "newest_backup": null})
-    );
+    assert_eq!(answer["address"], address);
+    assert_eq!(answer["collector"]["version"], "0.1.0");
+    assert_eq!(answer.get("newest_backup"), Some(&Value::Null));
     let cluster = &answer["clusters"][0];
     assert_eq!(cluster["id"], ID);
     let node = &cluster["nodes"][0];
-    assert_eq!(node["standing"], "connected");
+    assert_eq!(node["agent_state"], "connected");
     assert_eq!(node["quorate"], true);
     for unknown in ["skew_ms", "dropped", "votes", "agent_version"] {
         assert_eq!(node[unknown], Value::Null, "{unknown}");
     }
     assert_eq!(cluster["findings"], json!(["pve-02 was never heard"]));
-    assert_eq!(cluster["votes"][0]["may_be_lost"], 0);
+    assert_eq!(cluster["votes"][0]["spare_votes"], 0);
     assert_eq!(
         cluster["link_matrix"],
         json!({
             "nodes": ["pve-01", "pve-02"],
-            "links": [{"link": 0, "ways": [[null, "connected"], ["unknown", null]]}],
+            "links": [{"link": 0, "rows": [
+                {"states": ["same_node", "connected"]},
+                {"states": ["unknown", "same_node"]},
+            ]}],
         })
     );
     let numbers: Vec<&Value> = cluster["incidents"]
@@ -428,7 +454,7 @@ fn the_json_is_one_object_with_null_for_what_is_unknown() {
         .collect();
     assert_eq!(numbers, [7, 8]);
     assert_eq!(node["bonds"], Value::Null);
-    assert_eq!(cluster["receivers"], Value::Null);
+    assert_eq!(cluster["receivers"], json!([]));
 }
 
 #[test]
@@ -628,7 +654,7 @@ fn events_are_a_line_each_and_as_json_an_object_each() {
         .collect();
     assert_eq!(lines.len(), 2);
     assert_eq!(lines[1]["sentence"], "second");
-    assert_eq!(lines[1]["place"], json!({"event": 2, "step": 0}));
+    assert_eq!(lines[1]["cursor"], json!({"event": 2, "step": 0}));
 }
 
 #[test]
@@ -679,7 +705,7 @@ fn what_if_tells_the_outcome_why_and_what_is_not_known() {
     check_answer(
         &["what-if", "--qdevice", "--json"],
         &expect![[r#"
-        {}
+        {"sentence":"If Some(Qdevice(Absent)) fail, this follows.","premise":"Some(Qdevice(Absent)) fail","rank":"no_margin","worst":"fencing","partitions":[],"down_nodes":[],"link_losses":[],"fencing":[],"regrouping":null,"explanation":["because of this"],"unknowns":["whether that"]}
     "#]],
     );
 }

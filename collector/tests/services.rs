@@ -97,7 +97,12 @@ async fn serve() -> Channel {
     keeper
         .enrolled(facts::name::NodeName::new("pve-02").unwrap())
         .await;
-    let routes = routes(keepers, Arc::new(NoIdentities), Arc::default());
+    let routes = routes(
+        keepers,
+        Arc::new(NoIdentities),
+        Arc::default(),
+        Arc::new(Vec::new),
+    );
     let (routes, _health) = routes.await.unwrap();
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = incoming.local_addr().unwrap();
@@ -224,14 +229,14 @@ fn check_status(status: &v1::GetStatusResponse) {
         panic!("{:?}", cluster.nodes);
     };
     assert_eq!(
-        (one.node.as_str(), one.standing()),
-        ("pve-01", v1::Standing::Connected)
+        (one.node.as_str(), one.agent_state()),
+        ("pve-01", v1::AgentState::Connected)
     );
     assert_eq!(
         (one.quorate, one.votes, one.total_votes, one.quorum),
         (Some(true), Some(1), Some(3), Some(2))
     );
-    assert_eq!(one.events_kept, 2);
+    assert_eq!(one.events_stored, 2);
     assert!(one.corosync_age_ms.unwrap() >= 1_000);
     let links: Vec<_> = one
         .links
@@ -240,10 +245,10 @@ fn check_status(status: &v1::GetStatusResponse) {
         .collect();
     assert_eq!(links, [(0, 1, 2), (1, 1, 2)]);
     assert_eq!(
-        (two.node.as_str(), two.standing()),
-        ("pve-02", v1::Standing::NeverHeard)
+        (two.node.as_str(), two.agent_state()),
+        ("pve-02", v1::AgentState::NeverHeard)
     );
-    assert_eq!((two.heard_ago_ms, two.quorate), (None, None));
+    assert_eq!((two.last_seen_ago_ms, two.quorate), (None, None));
     assert_eq!(cluster.findings.len(), 1, "{:?}", cluster.findings);
     assert!(cluster.findings[0].starts_with("pve-02 "));
 }
@@ -301,11 +306,11 @@ async fn what_an_agent_tells_is_what_a_viewer_sees() {
         .unwrap()
         .into_inner();
     let kept = followed.message().await.unwrap().unwrap();
-    assert_eq!((kept.place, kept.event), (2, Some(event(2))));
+    assert_eq!((kept.position, kept.event), (2, Some(event(2))));
     line.say(events(&[3])).await;
     let kept = followed.message().await.unwrap().unwrap();
     assert_eq!(
-        (kept.place, kept.node.as_str(), kept.event),
+        (kept.position, kept.node.as_str(), kept.event),
         (3, "pve-01", Some(event(3)))
     );
 }
@@ -334,7 +339,7 @@ async fn an_agent_does_not_rename_its_cluster() {
         query.get_status(asked_by(VIEWER, request)).await
     };
     let status = ask("pve").await.unwrap().into_inner();
-    assert_eq!(status.clusters[0].cluster.as_ref().unwrap().name, "pve");
+    assert_eq!(status.clusters[0].name, "pve");
     let findings = &status.clusters[0].findings;
     let said = findings.iter().filter(|said| said.contains("\"lab\""));
     assert_eq!(said.count(), 1, "{findings:?}");

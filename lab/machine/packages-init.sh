@@ -170,7 +170,7 @@ join_all() {
   check 'the command that init printed joins pve-01' on pve-01 $command
   check 'the invitation is in /etc/pve' test -s "$pve/priv/quorate/join.json"
   until_so 'the other nodes have followed by the timer, and quorate status shows all of them' status_says \
-    ".clusters[0].nodes | length == $nodes and all(.[]; .standing == \"connected\" and .total_votes == $nodes and
+    ".clusters[0].nodes | length == $nodes and all(.[]; .agent_state == \"connected\" and .total_votes == $nodes and
       (.links | length == 2 and all(.[]; .peers_connected == $nodes - 1)))"
   check 'every agent runs by its unit' all agent_is active
   check 'in its sandbox' all is_confined
@@ -197,7 +197,7 @@ fails() { # WORDS RULE SUBJECT STRIKE... -- MEND...
   "${strike[@]}"
   until_so "$words: one message comes" was_told "opened $rule $subject"
   tell "  $(tail -n 1 "/lab/collector/root$received" | jq -r .summary)"
-  check 'quorate incidents says it' incident ".rule == \"$rule\" and .subject == \"$subject\" and .closed == null"
+  check 'quorate incidents says it' incident ".rule == \"$rule\" and .subject.label == \"$subject\" and .closed == null"
   check 'quorate status says it' status_prints "$rule" "$subject"
   sleep "$aftermath_s"
   check 'a reboot of pve-02 is no GO any more' is_no_go_any_more
@@ -212,7 +212,7 @@ is_no_go_any_more() { ! answers 0 check pve-02 && ! answers 3 check pve-02; }
 status_prints() { # RULE SUBJECT: the headline of this open incident
   local news
   news=$(quorate incidents --json | jq -er --arg rule "$1" --arg subject "$2" \
-    '[.clusters[0].incidents[] | select(.rule == $rule and .subject == $subject and .closed == null)][0].headline') &&
+    '[.clusters[0].incidents[] | select(.rule == $rule and .subject.label == $subject and .closed == null)][0].headline') &&
     quorate status | tr -s ' \n' ' ' | grep -qF "$news"
 }
 
@@ -237,7 +237,7 @@ upgrade_all() {
   check 'it was started anew' was_restarted "$before"
   set_ports up p2-1
   check 'all nodes have the next version' all has_version "$next"
-  until_so 'the collector hears all of them' status_says ".clusters[0].nodes | length == $nodes and all(.[]; .standing == \"connected\")"
+  until_so 'the collector hears all of them' status_says ".clusters[0].nodes | length == $nodes and all(.[]; .agent_state == \"connected\")"
   until_so 'they are all whole' nothing_is_wrong
   sleep "$aftermath_s"
   check 'nobody was told of a silent node, or anything but the port' told_of_nothing_but_the_port

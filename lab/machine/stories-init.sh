@@ -38,7 +38,7 @@ ask() { quorate "$@" --json --identity "$operator"; }
 incidents() { ask incidents --all; }
 
 is_whole() {
-  ask status | jq -e '.clusters[0].nodes | length == 3 and all(.[]; .standing == "connected" and .total_votes == 3
+  ask status | jq -e '.clusters[0].nodes | length == 3 and all(.[]; .agent_state == "connected" and .total_votes == 3
     and (.links | length == 2 and all(.[]; .peers_connected == 2)))'
 }
 
@@ -48,13 +48,13 @@ told='
   ($before[0].clusters[0].incidents | map({key: (.number | tostring), value: .}) | from_entries) as $was
   | [.clusters[0].incidents[] | select(.severity != "info")
      | $was[.number | tostring] as $old
-     | select($old == null or ($old.closed != null and (.closed == null or .returns > $old.returns)))]'
+     | select($old == null or ($old.closed != null and (.closed == null or .recurrences > $old.recurrences)))]'
 look() { # FILTER: of the incidents that are new
   incidents > "$after" && jq -re --slurpfile before "$before" "$told | $1" "$after"
 }
 root='[.[] | select(.cause == null)]'
 words='.[] | "  \(.number), \(if .cause then "under \(.cause)" else "alone" end), \(if .closed then "over" else "open" end), "
-  + "\(.severity): \(.rule) \(.subject): \([.headline, .detail] - [""] | join(": "))"'
+  + "\(.severity): \(.rule) \(.subject.label): \([.headline, .detail] - [""] | join(": "))"'
 
 all_over() { look 'all(.[]; .closed != null)'; }
 
@@ -67,7 +67,7 @@ wait_for_calm() {
       failed=1
       return 0
     fi
-    now=$(incidents | jq -c '[.clusters[0].incidents[] | select(.closed == null) | [.rule, .subject]] | sort')
+    now=$(incidents | jq -c '[.clusters[0].incidents[] | select(.closed == null) | [.rule, .subject.label]] | sort')
     if [ "$now" != "$standing" ]; then
       standing=$now
       since=$SECONDS
@@ -87,7 +87,7 @@ play() { # NAME WORDS RULE SUBJECT: functions NAME_strikes and NAME_is_mended do
   since=$SECONDS
   end=$((SECONDS + patience_s))
   "${name}_strikes"
-  local is_it=".rule == \"$rule\" and .subject == \"$subject\" and .cause == null"
+  local is_it=".rule == \"$rule\" and .subject.label == \"$subject\" and .cause == null"
   until look "any(.[]; $is_it)" >/dev/null; do
     if [ "$SECONDS" -ge "$end" ]; then break; fi
     sleep 1

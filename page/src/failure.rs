@@ -2,7 +2,7 @@
 
 use facts::name::enumerated;
 use proto::v1::failure::Part;
-use proto::v1::{Absent, Failure};
+use proto::v1::{Absent, Failure, NodeInterface};
 
 use crate::text::quoted;
 
@@ -11,12 +11,13 @@ const UNKNOWN_SWITCHES: &str = "switches:unknown";
 /// Before the word of a thing that keeps its carrier and passes nothing.
 const MUTE: &str = "mute:";
 
-/// `pve-01`, `switch:sw-a`, `port:pve-01/eno1`, `link:1`, `vlan:20`
+/// `pve-01`, `switch:sw-a`, `lacp:02:00:00:00:00:01`, `port:pve-01/eno1`, `link:1`, `vlan:20`
 pub fn word(failure: &Failure) -> Option<String> {
     let word = match failure.part.as_ref()? {
         Part::Node(name) => name.clone(),
         Part::Interface(name) => format!("port:{name}"),
         Part::Switch(id) => format!("switch:{id}"),
+        Part::LacpSystem(id) => format!("lacp:{id}"),
         Part::Network(link) => format!("link:{link}"),
         Part::Vlan(id) => format!("vlan:{id}"),
         Part::Qdevice(Absent {}) => QDEVICE.to_owned(),
@@ -50,7 +51,8 @@ fn part(word: &str) -> Part {
         _ if word == QDEVICE => Some(Part::Qdevice(Absent {})),
         _ if word == UNKNOWN_SWITCHES => Some(Part::UnknownSwitches(Absent {})),
         Some(("switch", id)) => Some(Part::Switch(id.to_owned())),
-        Some(("port", name)) => Some(Part::Interface(name.to_owned())),
+        Some(("lacp", id)) => Some(Part::LacpSystem(id.to_owned())),
+        Some(("port", name)) => NodeInterface::parse(name).map(Part::Interface),
         Some(("link", link)) => number(link).map(Part::Network),
         Some(("vlan", id)) => number(id).map(Part::Vlan),
         _ => None,
@@ -58,36 +60,18 @@ fn part(word: &str) -> Part {
     part.unwrap_or_else(|| Part::Node(word.to_owned()))
 }
 
-/// As the model names what failed in a risk: `node pve-01`, `switch sw-a, mute`.
-pub(crate) fn from_risk(name: &str) -> Option<Failure> {
-    let (name, is_mute) = match name.strip_suffix(", mute") {
-        Some(name) => (name, true),
-        None => (name, false),
-    };
-    let part = match name.split_once(' ').unwrap_or((name, "")) {
-        ("qdevice", "") => Part::Qdevice(Absent {}),
-        ("unknown", "switch") => Part::UnknownSwitches(Absent {}),
-        ("node", name) => Part::Node(name.to_owned()),
-        ("interface", name) => Part::Interface(name.to_owned()),
-        ("switch", id) => Part::Switch(id.to_owned()),
-        ("VLAN", id) => Part::Vlan(id.parse().ok()?),
-        ("corosync", rest) => Part::Network(rest.strip_prefix("network ")?.parse().ok()?),
-        _ => return None,
-    };
-    let part = Some(part);
-    Some(Failure { part, is_mute })
-}
-
 /// `pve-01`, `switch sw-a`
 pub(crate) fn name(failure: &Failure) -> String {
     let name = match &failure.part {
-        Some(Part::Node(name) | Part::Interface(name)) => name.clone(),
+        Some(Part::Node(name)) => name.clone(),
+        Some(Part::Interface(interface)) => interface.to_string(),
+        Some(Part::LacpSystem(id)) => format!("LACP system {id}"),
         Some(Part::Switch(id)) => format!("switch {id}"),
         Some(Part::Network(link)) => format!("corosync link {link}"),
         Some(Part::Vlan(id)) => format!("VLAN {id}"),
         Some(Part::Qdevice(Absent {})) => "qdevice".to_owned(),
         Some(Part::UnknownSwitches(Absent {})) => "an unknown switch".to_owned(),
-        None => "nothing".to_owned(),
+        None => "an unknown part".to_owned(),
     };
     match failure.is_mute {
         true => format!("{name} (mute)"),
@@ -99,48 +83,41 @@ pub(crate) fn names(failures: &[Failure]) -> String {
     enumerated(failures.iter().map(name))
 }
 
-/// The same question at a terminal.
+/// The command that asks the same question in a terminal.
 pub(crate) fn command(failures: &[Failure]) -> String {
-    let mut command = "quorate what-if".to_owned();
-    let mut values = |option: &str, value: fn(&Part) -> Option<String>| {
-        let parts = failures.iter().filter_map(|failure| failure.part.as_ref());
-        let values: Vec<String> = parts.filter_map(value).collect();
-        if !values.is_empty() {
-            command = format!("{command} {option} {}", quoted(&values.join(",")));
+    let parts = failures.iter().filter_map(|failure| failure.part.as_ref());
+    let mut options: Vec<(&str, Vec<String>)> = Vec::new();
+    for (name, value) in parts.map(option) {
+        match options.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, values)) => values.extend(value),
+            None => options.push((name, Vec::from_iter(value))),
         }
-    };
-    values("--down", |part| match part {
-        Part::Node(name) => Some(name.clone()),
-        _ => None,
-    });
-    values("--switch", |part| match part {
-        Part::Switch(id) => Some(id.clone()),
-        _ => None,
-    });
-    values("--nic", |part| match part {
-        Part::Interface(name) => Some(name.clone()),
-        _ => None,
-    });
-    values("--network", |part| match part {
-        Part::Network(link) => Some(link.to_string()),
-        _ => None,
-    });
-    values("--vlan", |part| match part {
-        Part::Vlan(id) => Some(id.to_string()),
-        _ => None,
-    });
-    let has = |is: fn(&Part) -> bool| failures.iter().filter_map(|it| it.part.as_ref()).any(is);
-    let flags = [
-        (has(|part| matches!(part, Part::Qdevice(_))), " --qdevice"),
-        (
-            has(|part| matches!(part, Part::UnknownSwitches(_))),
-            " --unknown-switches",
-        ),
-        (failures.iter().any(|it| it.is_mute), " --mute"),
-    ];
-    let set = flags.iter().filter(|(is_set, _)| *is_set);
-    command.extend(set.map(|(_, flag)| *flag));
-    command
+    }
+    let mut words = vec!["quorate what-if".to_owned()];
+    for (name, values) in options {
+        words.push(name.to_owned());
+        if !values.is_empty() {
+            words.push(quoted(&values.join(",")));
+        }
+    }
+    if failures.iter().any(|failure| failure.is_mute) {
+        words.push("--mute".to_owned());
+    }
+    words.join(" ")
+}
+
+/// The option of `quorate what-if` for this part, with its value if it takes one.
+fn option(part: &Part) -> (&'static str, Option<String>) {
+    match part {
+        Part::Node(name) => ("--down", Some(name.clone())),
+        Part::Switch(id) => ("--switch", Some(id.clone())),
+        Part::LacpSystem(id) => ("--lacp-system", Some(id.clone())),
+        Part::Interface(interface) => ("--nic", Some(interface.to_string())),
+        Part::Network(link) => ("--network", Some(link.to_string())),
+        Part::Vlan(id) => ("--vlan", Some(id.to_string())),
+        Part::Qdevice(Absent {}) => ("--qdevice", None),
+        Part::UnknownSwitches(Absent {}) => ("--unknown-switches", None),
+    }
 }
 
 #[cfg(test)]
@@ -153,6 +130,7 @@ mod tests {
             "pve-01",
             "switch:sw a",
             "mute:switch:aa:bb:cc:00:11:22",
+            "lacp:02:00:00:00:00:01",
             "port:pve-01/eno1",
             "link:1",
             "vlan:20",
@@ -166,21 +144,11 @@ mod tests {
             command(&from_words(&["pve-01", "pve-02", "switch:sw a"])),
             "quorate what-if --down pve-01,pve-02 --switch 'sw a'"
         );
-    }
-
-    #[test]
-    fn what_the_model_names_in_a_risk_is_understood() {
-        for (risk, expected) in [
-            ("node pve-01", "pve-01"),
-            ("switch sw-a, mute", "mute:switch:sw-a"),
-            ("interface pve-01/eno1", "port:pve-01/eno1"),
-            ("corosync network 1", "link:1"),
-            ("VLAN 20", "vlan:20"),
-            ("qdevice", "device:qdevice"),
-            ("unknown switch, mute", "mute:switches:unknown"),
-        ] {
-            let found = from_risk(risk).and_then(|failure| word(&failure));
-            assert_eq!(found.as_deref(), Some(expected), "{risk}");
-        }
+        assert_eq!(
+            command(&failures),
+            "quorate what-if --down pve-01 --switch 'sw a,aa:bb:cc:00:11:22' --lacp-system \
+             02:00:00:00:00:01 --nic pve-01/eno1 --network 1 --vlan 20 --qdevice \
+             --unknown-switches --mute"
+        );
     }
 }

@@ -73,7 +73,7 @@ impl IncidentPage<'_> {
     /// Each receiver with the messages to it, who was told first first.
     fn told(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
         let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
-        for one in &self.incident.told {
+        for one in &self.incident.deliveries {
             match receivers.iter_mut().find(|(name, _)| *name == one.receiver) {
                 Some((_, messages)) => messages.push(one),
                 None => receivers.push((&one.receiver, vec![one])),
@@ -84,7 +84,7 @@ impl IncidentPage<'_> {
 
     /// An effect does not count: the message is about its cause.
     fn is_told_to_nobody(&self) -> bool {
-        self.incident.told.is_empty() && self.incident.cause.is_none()
+        self.incident.deliveries.is_empty() && self.incident.cause.is_none()
     }
 
     /// Steps of other incidents are left out, but for those that this one hides.

@@ -66,7 +66,7 @@ impl IncidentsPage<'_> {
         if effects > 0 {
             remarks.push(count(effects, "effect"));
         }
-        match one.returns {
+        match one.recurrences {
             0 => {}
             1 => remarks.push("came back once".to_owned()),
             many => remarks.push(format!("came back {many} times")),

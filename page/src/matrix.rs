@@ -1,51 +1,24 @@
 //! Who has whom connected over one corosync link, as a picture and in words.
 
 use askama::Template;
-use proto::v1::{LinkMatrix, LinkWays, Way};
+use proto::link_matrix::LinkMark;
+use proto::v1::{LinkMatrix, LinkRows};
 
 use crate::parts::{self, Symbol};
 use crate::text::{count, cut};
 
-/// Longer ends of names do not stand above a column; nodes are counted then.
-const MAX_LABEL: usize = 3;
 /// Letters of a name beside its row.
 const MAX_NAME: usize = 16;
 /// Lines of what is not well; more are counted.
 const MAX_LINES: usize = 8;
 
-/// What the row's node says of the column's, held against what that says of it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mark {
-    Connected,
-    Disconnected,
-    OnlyThere,
-    OnlyBack,
-    Unknown,
-    NotConfigured,
-    Same,
-}
-
-impl Mark {
-    fn of(there: Way, back: Way) -> Self {
-        match (there, back) {
-            (Way::Self_, _) => Self::Same,
-            (Way::NotConfigured, _) => Self::NotConfigured,
-            (Way::Connected, Way::Disconnected) => Self::OnlyThere,
-            (Way::Disconnected, Way::Connected) => Self::OnlyBack,
-            (Way::Connected, _) => Self::Connected,
-            (Way::Disconnected, _) => Self::Disconnected,
-            (Way::Unspecified, _) => Self::Unknown,
-        }
-    }
-}
-
 /// One link between all nodes.
 #[derive(Debug)]
 pub(crate) struct LinkPicture<'a> {
-    nodes: &'a [String],
+    matrix: &'a LinkMatrix,
     pub(crate) link: u32,
     /// Row by row.
-    marks: Vec<Mark>,
+    marks: Vec<LinkMark>,
 }
 
 /// What the template draws: lines of one colour are one path, so that a thousand cells are a few bytes each.
@@ -67,50 +40,44 @@ pub(crate) fn of_links(matrix: Option<&LinkMatrix>) -> Vec<LinkPicture<'_>> {
     let Some(matrix) = matrix.filter(|matrix| matrix.nodes.len() > 1) else {
         return Vec::new();
     };
-    let picture = |ways| LinkPicture::new(&matrix.nodes, ways);
+    let picture = |rows| LinkPicture::new(matrix, rows);
     matrix.links.iter().map(picture).collect()
 }
 
 impl<'a> LinkPicture<'a> {
-    fn new(nodes: &'a [String], ways: &LinkWays) -> Self {
-        let count = nodes.len();
-        let way = |from: usize, to: usize| {
-            let way = ways.ways.get(from * count + to).copied();
-            // Also a word of a newer collector.
-            way.and_then(|way| Way::try_from(way).ok())
-                .unwrap_or_default()
-        };
-        let mark = |at: usize| {
-            let (from, to) = (at / count, at % count);
-            Mark::of(way(from, to), way(to, from))
-        };
+    fn new(matrix: &'a LinkMatrix, rows: &LinkRows) -> Self {
+        let count = matrix.nodes.len();
+        let mark = |at: usize| rows.mark(at / count, at % count);
         Self {
-            nodes,
-            link: ways.link,
+            matrix,
+            link: rows.link,
             marks: (0..count * count).map(mark).collect(),
         }
     }
 
-    fn mark(&self, from: usize, to: usize) -> Mark {
-        let mark = self.marks.get(from * self.nodes.len() + to);
-        mark.copied().unwrap_or(Mark::Unknown)
+    fn mark(&self, from: usize, to: usize) -> LinkMark {
+        let mark = self.marks.get(from * self.matrix.nodes.len() + to);
+        mark.copied().unwrap_or(LinkMark::Unknown)
     }
 
     /// Each pair once.
-    fn pairs(&self) -> impl Iterator<Item = (usize, usize, Mark)> {
-        let count = self.nodes.len();
+    fn pairs(&self) -> impl Iterator<Item = (usize, usize, LinkMark)> {
+        let count = self.matrix.nodes.len();
         let pairs = (0..count).flat_map(move |from| (from + 1..count).map(move |to| (from, to)));
         let pairs = pairs.map(|(from, to)| (from, to, self.mark(from, to)));
-        pairs.filter(|(_, _, mark)| *mark != Mark::NotConfigured)
+        pairs.filter(|(_, _, mark)| *mark != LinkMark::NotConfigured)
     }
 
     /// How all of it is.
     pub(crate) fn symbol(&self) -> Symbol {
         let (mut is_down, mut is_unknown, mut is_any) = (false, false, false);
         for mark in &self.marks {
-            is_any |= *mark == Mark::Connected;
-            is_down |= matches!(mark, Mark::Disconnected | Mark::OnlyThere | Mark::OnlyBack);
-            is_unknown |= *mark == Mark::Unknown;
+            is_any |= *mark == LinkMark::Connected;
+            is_down |= matches!(
+                mark,
+                LinkMark::Disconnected | LinkMark::OnlyReceives | LinkMark::OnlySends
+            );
+            is_unknown |= *mark == LinkMark::Unknown;
         }
         match (is_down, is_unknown) {
             (true, _) if !is_any => Symbol::Bad,
@@ -123,7 +90,9 @@ impl<'a> LinkPicture<'a> {
     /// `all 28 pairs connected`, `27 of 28 pairs connected`
     pub(crate) fn summary(&self) -> String {
         let all = self.pairs().count();
-        let connected = self.pairs().filter(|(_, _, mark)| *mark == Mark::Connected);
+        let connected = self
+            .pairs()
+            .filter(|(_, _, mark)| *mark == LinkMark::Connected);
         match connected.count() {
             1 if all == 1 => "connected".to_owned(),
             connected if connected == all => format!("all {} connected", count(all, "pair")),
@@ -134,16 +103,17 @@ impl<'a> LinkPicture<'a> {
 
     /// What is not well, a line each: first nodes that reach nobody, then pairs.
     pub(crate) fn troubles(&self) -> Vec<(Symbol, String)> {
-        let count = self.nodes.len();
+        let count = self.matrix.nodes.len();
         let marks_of = |node: usize| {
             let others = (0..count).filter(move |other| *other != node);
             others.map(move |other| self.mark(node, other))
         };
         let reaches_nobody = |node: &usize| {
-            marks_of(*node).any(|mark| mark == Mark::Disconnected)
-                && marks_of(*node).all(|mark| matches!(mark, Mark::Disconnected | Mark::Unknown))
+            marks_of(*node).any(|mark| mark == LinkMark::Disconnected)
+                && marks_of(*node)
+                    .all(|mark| matches!(mark, LinkMark::Disconnected | LinkMark::Unknown))
         };
-        let is_silent = |node: &usize| marks_of(*node).all(|mark| mark == Mark::Unknown);
+        let is_silent = |node: &usize| marks_of(*node).all(|mark| mark == LinkMark::Unknown);
         let cut_off: Vec<usize> = (0..count).filter(reaches_nobody).collect();
         let silent: Vec<usize> = (0..count).filter(is_silent).collect();
         let mut lines = Vec::new();
@@ -166,20 +136,20 @@ impl<'a> LinkPicture<'a> {
             lines.push((Symbol::Unknown, format!("{names} {verb} not report")));
         }
         let is_told = |node: &usize| cut_off.contains(node) || silent.contains(node);
-        let name = |node: usize| self.nodes.get(node).map_or("", String::as_str);
+        let name = |node: usize| self.matrix.nodes.get(node).map_or("", String::as_str);
         let rest = self
             .pairs()
             .filter(|(from, to, _)| !is_told(from) && !is_told(to));
         lines.extend(rest.filter_map(|(from, to, mark)| {
             let (from, to) = (name(from), name(to));
             match mark {
-                Mark::Disconnected => {
+                LinkMark::Disconnected => {
                     Some((Symbol::Bad, format!("{from} and {to} are not connected")))
                 }
-                Mark::OnlyThere => Some((Symbol::Doubtful, one_way(from, to))),
-                Mark::OnlyBack => Some((Symbol::Doubtful, one_way(to, from))),
-                Mark::Unknown => Some((Symbol::Unknown, format!("{from} to {to} is unknown"))),
-                Mark::Connected | Mark::NotConfigured | Mark::Same => None,
+                LinkMark::OnlyReceives => Some((Symbol::Doubtful, one_way(from, to))),
+                LinkMark::OnlySends => Some((Symbol::Doubtful, one_way(to, from))),
+                LinkMark::Unknown => Some((Symbol::Unknown, format!("{from} to {to} is unknown"))),
+                LinkMark::Connected | LinkMark::NotConfigured | LinkMark::SameNode => None,
             }
         }));
         if lines.len() > MAX_LINES {
@@ -193,7 +163,7 @@ impl<'a> LinkPicture<'a> {
     fn names(&self, nodes: &[usize]) -> String {
         let names: Vec<&String> = nodes
             .iter()
-            .filter_map(|node| self.nodes.get(*node))
+            .filter_map(|node| self.matrix.nodes.get(*node))
             .collect();
         parts::names(&names)
     }
@@ -204,8 +174,8 @@ impl<'a> LinkPicture<'a> {
     }
 
     fn drawing(&self) -> MatrixDrawing {
-        let labels = MatrixLabels::of(self.nodes);
-        let nodes = u32::try_from(self.nodes.len()).unwrap_or(u32::MAX);
+        let labels = MatrixLabels::of(self.matrix);
+        let nodes = u32::try_from(self.matrix.nodes.len()).unwrap_or(u32::MAX);
         let cell = match nodes {
             0..=12 => 20,
             13..=20 => 16,
@@ -221,7 +191,7 @@ impl<'a> LinkPicture<'a> {
         for ((row, column), mark) in places.zip(&self.marks) {
             let (x, y) = (left + middle(column), TOP + middle(row));
             match mark {
-                Mark::Unknown => unknown.push((x - 5, y - 5)),
+                LinkMark::Unknown => unknown.push((x - 5, y - 5)),
                 mark => paths.add(*mark, x, y, cell),
             }
         }
@@ -259,7 +229,7 @@ struct Paths {
 }
 
 impl Paths {
-    fn add(&mut self, mark: Mark, x: u32, y: u32, cell: u32) {
+    fn add(&mut self, mark: LinkMark, x: u32, y: u32, cell: u32) {
         let r = cell / 5;
         let half = |sweep: u32| format!("M{x} {}a{r} {r} 0 0 {sweep} 0 {}z", y - r, 2 * r);
         let ring = format!(
@@ -269,20 +239,20 @@ impl Paths {
             2 * r
         );
         match mark {
-            Mark::Connected => self.connected.push_str(&format!("M{x} {y}h0")),
-            Mark::Disconnected => self.disconnected.push_str(&format!(
+            LinkMark::Connected => self.connected.push_str(&format!("M{x} {y}h0")),
+            LinkMark::Disconnected => self.disconnected.push_str(&format!(
                 "M{} {}l{d} {d}m0-{d}l-{d} {d}",
                 x - r,
                 y - r,
                 d = 2 * r
             )),
-            Mark::OnlyThere | Mark::OnlyBack => {
+            LinkMark::OnlyReceives | LinkMark::OnlySends => {
                 self.half
-                    .push_str(&half(u32::from(mark == Mark::OnlyThere)));
+                    .push_str(&half(u32::from(mark == LinkMark::OnlyReceives)));
                 self.ring.push_str(&ring);
             }
-            Mark::Same => self.same.push_str(&format!("M{} {y}h{r}", x - r / 2)),
-            Mark::Unknown | Mark::NotConfigured => {}
+            LinkMark::SameNode => self.same.push_str(&format!("M{} {y}h{r}", x - r / 2)),
+            LinkMark::Unknown | LinkMark::NotConfigured => {}
         }
     }
 
@@ -308,10 +278,9 @@ struct MatrixLabels {
 
 impl MatrixLabels {
     /// The end of each name where that is short, else its number.
-    fn of(nodes: &[String]) -> Self {
-        let ends = ends(nodes);
-        let is_label = |end: &&str| (1..=MAX_LABEL).contains(&end.len()) && end.is_ascii();
-        if ends.iter().all(is_label) {
+    fn of(matrix: &LinkMatrix) -> Self {
+        let nodes = &matrix.nodes;
+        if let Some(ends) = matrix.column_labels() {
             return Self {
                 rows: nodes.iter().map(|name| cut(name, MAX_NAME)).collect(),
                 columns: ends.into_iter().map(str::to_owned).collect(),
@@ -326,18 +295,4 @@ impl MatrixLabels {
             columns: (1..=nodes.len()).map(|number| number.to_string()).collect(),
         }
     }
-}
-
-/// The names without what all begin with.
-pub(crate) fn ends(nodes: &[String]) -> Vec<&str> {
-    let first = nodes.first().map_or("", String::as_str);
-    let alike = |name: &String| {
-        let pairs = first.bytes().zip(name.bytes());
-        pairs.take_while(|(one, other)| one == other).count()
-    };
-    let common = nodes.iter().map(alike).min().unwrap_or_default();
-    nodes
-        .iter()
-        .map(|name| name.get(common..).unwrap_or(name))
-        .collect()
 }

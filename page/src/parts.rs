@@ -4,9 +4,7 @@ use std::fmt::Write as _;
 
 use askama::filters::Safe;
 use jiff::Timestamp;
-pub(crate) use proto::json::{
-    rank_words as rank_word, ranks as both_ranks, severity as severity_word,
-};
+pub(crate) use proto::json::word as severity_word;
 use proto::v1::{Answer, Incident, Rank, Severity};
 
 use crate::text;

@@ -1,11 +1,11 @@
 //! Every failure, played before it happens: the worst first, each a what-if.
 
 use askama::Template;
-use proto::v1::{ListRisksResponse, Rank, Risk};
+use proto::v1::{Failure, ListRisksResponse, Rank, Risk};
 
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
-use crate::{failure, text};
+use crate::text;
 
 #[derive(Debug, Template)]
 #[template(path = "risks.html", blocks = ["edge", "risks"])]
@@ -59,13 +59,9 @@ impl RisksPage<'_> {
             .collect()
     }
 
-    /// Empty where a part of it cannot be asked for.
-    fn address(&self, risk: &Risk) -> String {
-        let failures: Option<Vec<_>> = risk
-            .failures
-            .iter()
-            .map(|it| failure::from_risk(it))
-            .collect();
-        failures.map_or_else(String::new, |it| self.context.links.what_if(&it))
+    /// `node pve-01, switch sw-a`
+    fn names(failures: &[Failure]) -> String {
+        let names: Vec<String> = failures.iter().map(Failure::to_string).collect();
+        names.join(", ")
     }
 }

@@ -75,15 +75,6 @@ pub(crate) fn count(number: usize, one: &str) -> String {
     }
 }
 
-/// What stands behind `If switch sw-a dies, `.
-pub(crate) fn consequence(sentence: &str) -> &str {
-    let rest = sentence
-        .strip_prefix("If ")
-        .and_then(|it| it.split_once(", "));
-    let words = rest.map_or(sentence, |(_, rest)| rest);
-    words.trim_end_matches('.')
-}
-
 /// As a shell takes it.
 pub(crate) fn quoted(value: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._:/,@".contains(letter);

@@ -3,7 +3,8 @@
 use askama::Template;
 use proto::v1::failure::Part;
 use proto::v1::{
-    BondStatus, ClusterStatus, Failure, HistoryEntry, Incident, NodeStatus, Reason, Verdict,
+    BondStatus, ClusterStatus, Failure, HistoryEntry, Incident, NodeStatus, Reason, Subject,
+    Verdict,
 };
 
 use crate::cabling::{Cabling, CablingPort};
@@ -76,14 +77,14 @@ impl ThingPage<'_> {
     }
 
     fn symbol_of_bond(bond: &BondStatus) -> Symbol {
-        match bond.wrong.is_empty() && bond.ports_up == bond.ports {
+        match bond.problems.is_empty() && bond.ports_up == bond.ports {
             true => Symbol::Good,
             false => Symbol::Bad,
         }
     }
 
     fn heard(node: &NodeStatus) -> String {
-        match node.heard_ago_ms {
+        match node.last_seen_ago_ms {
             Some(ago) => format!("reported {}", text::ago(ago)),
             None => "no report since the collector started".to_owned(),
         }
@@ -92,16 +93,22 @@ impl ThingPage<'_> {
     /// Causes that are about it or rest on what it says.
     fn incidents(&self) -> Vec<&Incident> {
         let name = self.name();
+        let is_own = |subject: &Subject| match &self.take_down.target {
+            TakeDownTarget::Node(node) => subject.is_on_node(node),
+            TakeDownTarget::Switch { id, name } => {
+                subject.switch().is_some_and(|it| it == id || it == name)
+            }
+        };
         let is_about = |one: &&Incident| {
-            let words = one.subject.split(['/', ' ']);
-            words.into_iter().any(|word| word == name)
-                || one.evidence.iter().any(|seen| seen.node == name)
+            let involves_node = one.subject.iter().any(|it| it.involves_node(name))
+                || one.evidence.iter().any(|seen| seen.node == name);
+            one.subject.iter().any(is_own) || (involves_node && !self.is_switch())
         };
         let causes = CauseList::of(self.status);
         let all = causes.found.into_iter().chain(causes.not_found);
         let mut those: Vec<&Incident> = all.filter(is_about).collect();
         let effects = causes::open(self.status).filter(|one| one.cause.is_some());
-        those.extend(effects.filter(|one| one.subject.split('/').next() == Some(name)));
+        those.extend(effects.filter(|one| one.subject.iter().any(is_own)));
         those
     }
 

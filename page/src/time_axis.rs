@@ -58,7 +58,7 @@ struct AxisDot {
 
 /// In the order in which it happened, by the clocks of the nodes.
 pub(crate) fn moments<'a>(entries: impl Iterator<Item = &'a HistoryEntry>) -> Vec<AxisMoment<'a>> {
-    let at = |entry: &HistoryEntry| entry.at_unix_ms.unwrap_or(entry.kept_unix_ms);
+    let at = |entry: &HistoryEntry| entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
     let mut entries: Vec<&HistoryEntry> = entries.collect();
     entries.sort_by_key(|entry| at(entry));
     let first = entries.first().map_or(0, |entry| at(entry));
@@ -73,7 +73,7 @@ pub(crate) fn moments<'a>(entries: impl Iterator<Item = &'a HistoryEntry>) -> Ve
 pub(crate) fn draw(moments: &[AxisMoment<'_>]) -> Html {
     let mut rows: BTreeMap<(bool, String), Vec<&AxisMoment<'_>>> = BTreeMap::new();
     for moment in moments {
-        let row = match moment.entry.node.as_str() {
+        let row = match moment.entry.node() {
             "" => (true, "Quorate".to_owned()),
             node => (false, text::cut(node, MAX_NAME)),
         };

@@ -2,14 +2,13 @@
 
 use askama::Template;
 use proto::v1::failure::Part;
-use proto::v1::{Absent, ClusterStatus, Failure, Rank, WhatIfResponse};
-use serde::Deserialize;
+use proto::v1::{Absent, ClusterStatus, Failure, Fencing, Partition, Rank, WhatIfResponse};
 
 use crate::cabling::Cabling;
 use crate::map::MapMarks;
 use crate::parts::{self, Html, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
-use crate::{failure, map, text};
+use crate::{failure, map};
 
 #[derive(Debug, Template)]
 #[template(path = "what_if.html", blocks = ["picture", "outcome", "one_more"])]
@@ -30,7 +29,8 @@ pub struct WhatIfPage<'a> {
 pub struct OneMore {
     pub failure: Failure,
     pub worst: Rank,
-    pub sentence: String,
+    /// `quorum is lost everywhere: 1 of 8 votes, 5 needed`
+    pub consequence: String,
 }
 
 impl Page for WhatIfPage<'_> {
@@ -54,36 +54,11 @@ impl Page for WhatIfPage<'_> {
     }
 }
 
-/// What the page reads of `quorate what-if --json`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct OutcomeView {
-    camps: Vec<OutcomePart>,
-    fencing: Vec<OutcomeReset>,
-}
-
-/// Nodes that stay together.
-#[derive(Debug, Deserialize)]
-struct OutcomePart {
-    nodes: Vec<String>,
-    quorate: String,
-    reason: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct OutcomeReset {
-    node: String,
-    after_s: u32,
-    is_certain: bool,
-}
-
-impl OutcomePart {
-    fn symbol(&self) -> Symbol {
-        match self.quorate.as_str() {
-            "yes" => Symbol::Good,
-            "no" => Symbol::Bad,
-            _ => Symbol::Unknown,
-        }
+fn symbol_of(partition: &Partition) -> Symbol {
+    match partition.quorate {
+        Some(true) => Symbol::Good,
+        Some(false) => Symbol::Bad,
+        None => Symbol::Unknown,
     }
 }
 
@@ -94,7 +69,7 @@ struct Fate {
     words: String,
 }
 
-fn fate_of_parts(parts: &[OutcomePart]) -> Option<Fate> {
+fn fate_of_parts(parts: &[Partition]) -> Option<Fate> {
     let first = parts.first()?;
     let nodes: Vec<&str> = parts
         .iter()
@@ -108,9 +83,9 @@ fn fate_of_parts(parts: &[OutcomePart]) -> Option<Fate> {
     };
     let reason = &first.reason;
     Some(Fate {
-        symbol: first.symbol(),
+        symbol: symbol_of(first),
         nodes: parts::names(&nodes),
-        words: match first.symbol() {
+        words: match symbol_of(first) {
             Symbol::Good => format!("{apart}quorate: {reason}"),
             Symbol::Bad => format!("{apart}not quorate: {reason}"),
             _ => format!("{apart}{reason}"),
@@ -118,7 +93,7 @@ fn fate_of_parts(parts: &[OutcomePart]) -> Option<Fate> {
     })
 }
 
-fn fate_of_resets(resets: &[OutcomeReset]) -> Option<Fate> {
+fn fate_of_resets(resets: &[Fencing]) -> Option<Fate> {
     let first = resets.first()?;
     let nodes: Vec<&str> = resets.iter().map(|reset| reset.node.as_str()).collect();
     let (symbol, verb) = match (first.is_certain, nodes.len()) {
@@ -140,7 +115,7 @@ impl WhatIfPage<'_> {
     fn news(played: &WhatIfResponse) -> String {
         match played.worst() {
             Rank::Nothing => "Nothing is lost".to_owned(),
-            worst => parts::both_ranks(played.rank(), worst),
+            worst => played.rank().label_with_worst(worst),
         }
     }
 
@@ -186,20 +161,17 @@ impl WhatIfPage<'_> {
         parts.map(other).collect()
     }
 
-    fn played(&self) -> OutcomeView {
-        let json = self.played.map_or("", |played| &played.json);
-        serde_json::from_str(json).unwrap_or_default()
-    }
-
     /// Parts that are alike are one line.
     fn fates(&self) -> Vec<Fate> {
-        let outcome = self.played();
-        let alike = |one: &OutcomePart, next: &OutcomePart| {
+        let Ok(outcome) = self.played else {
+            return Vec::new();
+        };
+        let alike = |one: &Partition, next: &Partition| {
             (&one.quorate, &one.reason) == (&next.quorate, &next.reason)
         };
-        let parts = outcome.camps.chunk_by(alike);
+        let parts = outcome.partitions.chunk_by(alike);
         let mut fates: Vec<Fate> = parts.filter_map(fate_of_parts).collect();
-        let alike = |one: &OutcomeReset, next: &OutcomeReset| {
+        let alike = |one: &Fencing, next: &Fencing| {
             (one.after_s, one.is_certain) == (next.after_s, next.is_certain)
         };
         fates.extend(outcome.fencing.chunk_by(alike).filter_map(fate_of_resets));
@@ -208,10 +180,10 @@ impl WhatIfPage<'_> {
 
     /// How each node fares, for the map.
     fn tones(&self) -> Vec<(String, Symbol)> {
-        let parts = self.played().camps.into_iter();
+        let parts = self.played.iter().flat_map(|played| &played.partitions);
         let tones = parts.flat_map(|part| {
-            let symbol = part.symbol();
-            part.nodes.into_iter().map(move |node| (node, symbol))
+            let symbol = symbol_of(part);
+            part.nodes.iter().map(move |node| (node.clone(), symbol))
         });
         tones.collect()
     }

@@ -7,8 +7,11 @@ pub mod broken;
 pub mod codec;
 pub mod dial;
 pub mod fact;
+pub mod failure;
 pub mod hex;
+mod history;
 pub mod json;
+pub mod link_matrix;
 pub mod machine;
 pub mod redirect;
 pub mod role;
@@ -17,6 +20,7 @@ pub mod text;
 pub mod tls;
 pub mod token;
 mod verdict;
+mod what_if;
 mod words;
 
 /// The messages and services, as generated.

@@ -3,7 +3,7 @@
 use model::finding::Thing;
 
 use crate::v1::subject::Kind;
-use crate::v1::{Absent, InterfaceVlan, KnetPath, NodeInterface, Subject};
+use crate::v1::{Absent, Incident, InterfaceVlan, KnetPath, NodeInterface, Subject};
 
 impl From<&Thing> for Subject {
     fn from(thing: &Thing) -> Self {
@@ -36,6 +36,13 @@ impl From<&Thing> for Subject {
             label: thing.to_string(),
             kind: Some(kind),
         }
+    }
+}
+
+impl Incident {
+    /// The name of the subject, for people.
+    pub fn subject_label(&self) -> &str {
+        self.subject.as_ref().map_or("", |subject| &subject.label)
     }
 }
 

@@ -100,7 +100,7 @@ fn evidence(evidence: ReasonEvidence) -> v1::Evidence {
     v1::Evidence {
         node: evidence.node.to_string(),
         family: crate::fact::family_to_wire(evidence.family).into(),
-        words: evidence.words,
+        text: evidence.words,
         age_ms: Some(evidence.age_ms),
     }
 }

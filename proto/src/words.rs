@@ -58,7 +58,7 @@ impl Lease {
 impl Incident {
     /// Whether it is open, and fresh data no longer shows it.
     pub fn is_recovering(&self) -> bool {
-        !self.recovery.is_empty()
+        self.recovery.is_some()
     }
 
     /// Why it is open although its rule does not find it now.

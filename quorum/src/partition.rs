@@ -37,8 +37,10 @@ pub enum QuorumReason {
     },
 }
 
+/// The alternate form (`{:#}`) has no semicolon, so it can be one clause of a longer sentence.
 impl fmt::Display for QuorumReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let stop = if f.alternate() { ',' } else { ';' };
         match self {
             Self::Enough {
                 votes,
@@ -63,11 +65,11 @@ impl fmt::Display for QuorumReason {
             Self::TwoNode { votes, of } => {
                 write!(
                     f,
-                    "{votes} of {of} votes; two_node lets one be enough while at most two are there"
+                    "{votes} of {of} votes{stop} two_node lets one be enough while at most two are there"
                 )
             }
             Self::WaitsForAll { votes, of, needed } => {
-                write!(f, "{votes} of {of} votes; ")?;
+                write!(f, "{votes} of {of} votes{stop} ")?;
                 if votes < needed {
                     write!(f, "{needed} needed, and ")?;
                 }
@@ -83,7 +85,7 @@ impl fmt::Display for QuorumReason {
             } => {
                 write!(
                     f,
-                    "{votes} of {of} votes; auto_tie_breaker lets this half keep quorum"
+                    "{votes} of {of} votes{stop} auto_tie_breaker lets this half keep quorum"
                 )
             }
             Self::Tie {
@@ -93,7 +95,7 @@ impl fmt::Display for QuorumReason {
             } => {
                 write!(
                     f,
-                    "{votes} of {of} votes; auto_tie_breaker does not let this half keep quorum"
+                    "{votes} of {of} votes{stop} auto_tie_breaker does not let this half keep quorum"
                 )
             }
         }

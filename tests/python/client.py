@@ -173,7 +173,7 @@ def query(args, pb):
         )
         services = ProtoReflectionDescriptorDatabase(open_channel).get_services()
     nodes = [
-        {"cluster": cluster.cluster.id, "node": node.node, "standing": pb.query.Standing.Name(node.standing)}
+        {"cluster": cluster.id, "node": node.node, "agent_state": pb.query.AgentState.Name(node.agent_state)}
         for cluster in status.clusters
         for node in cluster.nodes
     ]

@@ -219,9 +219,9 @@ impl Collector {
             let nodes = status
                 .pointer("/clusters/0/nodes")
                 .and_then(Value::as_array);
-            let standings = nodes.into_iter().flatten();
-            let standings = standings.filter_map(|node| node.get("standing")?.as_str());
-            let connected = standings.filter(|standing| *standing == "connected");
+            let states = nodes.into_iter().flatten();
+            let states = states.filter_map(|node| node.get("agent_state")?.as_str());
+            let connected = states.filter(|state| *state == "connected");
             Ok((connected.count() == agents).then_some(()))
         })
     }
@@ -284,7 +284,7 @@ impl Collector {
     }
 
     /// All events of a cluster, in the collector's order.
-    pub fn events(&self, rack: &Rack, cluster: &str) -> Result<Vec<v1::KeptEvent>> {
+    pub fn events(&self, rack: &Rack, cluster: &str) -> Result<Vec<v1::StoredEvent>> {
         let request = v1::ListEventsRequest {
             cluster: cluster.to_owned(),
             ..Default::default()

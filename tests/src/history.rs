@@ -59,7 +59,7 @@ impl History {
     #[must_use]
     pub fn returns(&self) -> u64 {
         let all = self.by_number.values();
-        all.map(|incident| u64::from(incident.returns)).sum()
+        all.map(|incident| u64::from(incident.recurrences)).sum()
     }
 
     /// Nothing like it was there before, or it was over for long.
@@ -87,32 +87,33 @@ fn grew(before: &Incident, now: &Incident) -> Result<()> {
         key(before) == key(now) && before.opened_unix_ms == now.opened_unix_ms,
         "its number is given to another: {before:?} {now:?}"
     );
-    let is_forgotten = now.lines.len() < before.lines.len() || now.returns < before.returns;
+    let is_forgotten =
+        now.history.len() < before.history.len() || now.recurrences < before.recurrences;
     ensure!(!is_forgotten, "of {before:?} only this is left: {now:?}");
-    let is_full = now.lines.len() >= MAX_LINES;
+    let is_full = now.history.len() >= MAX_LINES;
     ensure!(
-        is_full || now.lines.starts_with(&before.lines),
+        is_full || now.history.starts_with(&before.history),
         "{before:?} had other lines than {now:?}"
     );
     let is_over_still = before.closed_unix_ms == now.closed_unix_ms;
     ensure!(
-        before.closed_unix_ms.is_none() || is_over_still || now.returns > before.returns,
+        before.closed_unix_ms.is_none() || is_over_still || now.recurrences > before.recurrences,
         "{before:?} was over, and did not come back: {now:?}"
     );
     Ok(())
 }
 
 fn key(incident: &Incident) -> Key {
-    (incident.rule.clone(), incident.subject.clone())
+    (incident.rule.clone(), incident.subject_label().to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::v1::IncidentLine;
+    use proto::v1::IncidentUpdate;
 
     fn incident(number: u64, subject: &str, closed: Option<i64>) -> Incident {
-        let line = |sentence: &str| IncidentLine {
+        let line = |sentence: &str| IncidentUpdate {
             at_unix_ms: 1,
             sentence: sentence.to_owned(),
         };
@@ -121,10 +122,13 @@ mod tests {
         Incident {
             number,
             rule: "rule".to_owned(),
-            subject: subject.to_owned(),
+            subject: Some(proto::v1::Subject {
+                label: subject.to_owned(),
+                kind: None,
+            }),
             opened_unix_ms: number.cast_signed() * 1_000,
             closed_unix_ms: closed,
-            lines,
+            history: lines,
             ..Incident::default()
         }
     }
@@ -146,7 +150,7 @@ mod tests {
             .unwrap();
         let mut again = incident(1, "a", Some(9));
         again.closed_unix_ms = None;
-        again.returns = 1;
+        again.recurrences = 1;
         history.look(&[again, incident(2, "b", None)]).unwrap();
         assert_eq!((history.count(), history.returns()), (2, 1));
     }

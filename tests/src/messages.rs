@@ -259,10 +259,10 @@ fn play_one(trouble: &Trouble) -> Result<Told> {
     thread::sleep(HEARD_FOR);
     let begun_ms = begun_unix.duration_since(UNIX_EPOCH)?.as_millis();
     let status = stage.collector.cluster(&stage.rack, false)?;
-    let id = status.cluster.map(|cluster| cluster.id).unwrap_or_default();
+    let id = status.id;
     let events = stage.collector.events(&stage.rack, &id)?.into_iter();
     let after = events.filter_map(|event| {
-        let kept_ms = u128::try_from(event.kept_unix_ms).ok()?;
+        let kept_ms = u128::try_from(event.stored_unix_ms).ok()?;
         let after_ms = u64::try_from(kept_ms.checked_sub(begun_ms)?).ok()?;
         Some(Duration::from_millis(after_ms))
     });

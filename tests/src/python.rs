@@ -147,8 +147,8 @@ pub fn check(seen: &Value) -> Result<()> {
     let is_it = |node: &Value| {
         node.get("node").is_some_and(|name| name == "pve-01")
             && node
-                .get("standing")
-                .is_some_and(|standing| standing == "STANDING_CONNECTED")
+                .get("agent_state")
+                .is_some_and(|state| state == "AGENT_STATE_CONNECTED")
             && node
                 .get("cluster")
                 .and_then(Value::as_str)

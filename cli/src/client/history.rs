@@ -17,14 +17,15 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 /// An entry of the history, or a change of the connection.
 #[derive(Debug)]
 pub(crate) enum HistoryUpdate<'a> {
-    Entry {
-        place: v1::HistoryPlace,
-        entry: &'a v1::HistoryEntry,
-    },
+    Entry(&'a v1::HistoryEntry),
     /// It is asked again until it answers.
-    Lost { why: String },
+    Lost {
+        why: String,
+    },
     /// It answers again, and goes on where it was.
-    Back { address: &'a str },
+    Back {
+        address: &'a str,
+    },
 }
 
 /// The reason why no more came.
@@ -109,7 +110,8 @@ impl Client {
     async fn open_history(
         &self,
         request: &v1::ListHistoryRequest,
-    ) -> Result<(String, Result<Streaming<v1::HistoryPart>, Status>), Vec<AddressError>> {
+    ) -> Result<(String, Result<Streaming<v1::ListHistoryResponse>, Status>), Vec<AddressError>>
+    {
         self.first_answer(&async |line| query(line).list_history(request.clone()).await)
             .await
     }
@@ -117,7 +119,7 @@ impl Client {
 
 async fn read(
     address: &str,
-    mut stream: Streaming<v1::HistoryPart>,
+    mut stream: Streaming<v1::ListHistoryResponse>,
     request: &mut v1::ListHistoryRequest,
     reader: &mut Reader<'_>,
 ) -> HistoryEnd {
@@ -136,13 +138,14 @@ async fn read(
         };
         match part {
             Ok(Some(part)) => {
-                if let (Some(place), Some(entry)) = (part.place, &part.entry)
-                    && reader(HistoryUpdate::Entry { place, entry }).is_break()
+                let cursor = part.cursor();
+                if let Some(entry) = part.into_entry()
+                    && reader(HistoryUpdate::Entry(&entry)).is_break()
                 {
                     return HistoryEnd::Enough;
                 }
                 // Only now: what the reader did not take is asked for again.
-                request.after = part.place.or(request.after);
+                request.after = cursor.or(request.after);
             }
             Ok(None) if request.follow => {
                 return HistoryEnd::Lost(AddressError::Ended {
@@ -164,7 +167,7 @@ async fn read(
 /// What a person who follows is told on standard error.
 pub(crate) fn notice(told: &HistoryUpdate<'_>) -> Option<String> {
     match told {
-        HistoryUpdate::Entry { .. } => None,
+        HistoryUpdate::Entry(_) => None,
         HistoryUpdate::Lost { why } => Some(format!(
             "lost the connection to the collector: {why}; retrying, no event will be skipped"
         )),

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use proto::v1;
 use tonic::{Response, Status};
 
 use super::server::{Line, Server};
-use super::{AddressError, Client, ClientError, StatusAnswer, ask_one};
+use super::{AddressError, Client, ClientError, ask_one};
 
 impl Client {
     /// The same person at other addresses. Root on a node has no such way: its agent knows the right member.
@@ -50,39 +51,35 @@ impl Client {
         Err(tried)
     }
 
-    /// Asks all members that have wanted clusters. Clusters without an answer stay in `store.elsewhere`.
+    /// Asks all members that have wanted clusters. Clusters without an answer stay in `store.remote_clusters`.
     pub(super) fn of_all_members(
         &self,
-        ask: impl Fn(&Self) -> Result<StatusAnswer, ClientError>,
-    ) -> Result<StatusAnswer, ClientError> {
+        ask: impl Fn(&Self) -> Result<v1::GetStatusResponse, ClientError>,
+    ) -> Result<v1::GetStatusResponse, ClientError> {
         let mut all = ask(self)?;
-        let Some(store) = &mut all.status.store else {
+        let Some(store) = &mut all.store else {
             return Ok(all);
         };
         for member in &store.members {
             if store
-                .elsewhere
+                .remote_clusters
                 .iter()
-                .any(|cluster| cluster.member == member.name)
+                .any(|cluster| cluster.member.as_ref() == Some(&member.name))
                 && let Ok(more) = ask(&self.at(&member.addresses))
             {
-                all.receivers.extend(more.receivers);
-                for status in more.status.clusters {
-                    let id = status.cluster.as_ref().map(|cluster| &cluster.id);
+                for status in more.clusters {
                     if let Some(at) = store
-                        .elsewhere
+                        .remote_clusters
                         .iter()
-                        .position(|cluster| Some(&cluster.id) == id)
+                        .position(|cluster| cluster.id == status.id)
                     {
-                        store.elsewhere.remove(at);
-                        all.status.clusters.push(status);
+                        store.remote_clusters.remove(at);
+                        all.clusters.push(status);
                     }
                 }
             }
         }
-        all.status
-            .clusters
-            .sort_by_cached_key(|status| status.cluster.as_ref().map(|cluster| cluster.id.clone()));
+        all.clusters.sort_by(|one, other| one.id.cmp(&other.id));
         Ok(all)
     }
 }

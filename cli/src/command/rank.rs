@@ -1,7 +1,6 @@
-//! How bad an outcome is, in the words and colours of what-if and risks.
+//! How bad an outcome is, in the colours of what-if and risks.
 
 use anstyle::Style;
-pub(super) use proto::json::ranks as both;
 use proto::v1::Rank;
 
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};

@@ -111,9 +111,12 @@ fn list(args: &Args) -> Result<String, ReplayError> {
     if list.verdicts.is_empty() {
         return Ok("no verdicts are saved\n".to_owned());
     }
-    let line = |given: &v1::GivenVerdict| {
+    let line = |given: &v1::VerdictSummary| {
         let at = at(given.at_unix_ms);
-        let line = format!("{} {at} {}: {}", given.id, given.asker, given.sentence);
+        let line = format!(
+            "{} {at} {}: {}",
+            given.id, given.requested_by, given.sentence
+        );
         terminal::wrap(&terminal::foreign(&line), 2, terminal::width())
     };
     Ok(list.verdicts.iter().map(line).collect())

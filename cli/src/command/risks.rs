@@ -19,7 +19,7 @@ use crate::{answer, terminal};
 Examples:
   quorate risks
   quorate risks --depth 2 --all
-  quorate risks --json | jq .edge
+  quorate risks --json | jq .margin
 
 Exit codes:
    0  the failures were simulated
@@ -59,27 +59,28 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     };
     let found = Client::new(&args.whom)?.risks(&request)?;
     Ok(if args.json {
-        proto::json::risks(&found)
+        answer::to_line(&found)
     } else {
         render(&found, args.all, terminal::width())
     })
 }
 
 fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {
-    let parts: Vec<String> = found
-        .edge_parts
+    let margin = found.margin.clone().unwrap_or_default();
+    let parts: Vec<String> = margin
+        .example
         .iter()
-        .map(|part| terminal::foreign(part))
+        .map(|failure| terminal::foreign(&failure.to_string()))
         .collect();
     let mut line = format!(
         "Failures until quorum is lost: {}",
-        terminal::foreign(&found.edge)
+        terminal::foreign(&margin.summary)
     );
     if !parts.is_empty() {
         let _ = write!(line, ", for example {}", enumerated(parts));
     }
     let mut text = terminal::wrap(&line, 2, width);
-    if found.edge_failures > Some(1) && found.risks.iter().all(is_harmless) {
+    if margin.failures > Some(1) && found.risks.iter().all(is_harmless) {
         text.insert_str(
             0,
             &terminal::wrap(
@@ -99,7 +100,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         let style = rank::style(first.worst());
         let head = format!(
             "Result of each failure below: {}",
-            rank::both(first.rank(), first.worst())
+            first.rank().label_with_worst(first.worst())
         );
         let head = terminal::wrap(&head, 2, width);
         let _ = writeln!(text, "\n{style}{}{style:#}", head.trim_end());

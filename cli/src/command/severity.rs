@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use anstyle::Style;
-pub(super) use proto::json::severity as word;
+pub(super) use proto::json::word;
 use proto::v1::{Incident, Severity};
 
 use crate::terminal::{BAD, DOUBTFUL, PLAIN};

@@ -25,7 +25,7 @@ Examples:
   quorate silence list
   quorate silence expire 3
 
-In patterns `*` is any text, `?` one letter, `[a-c]` one letter of these. A subject is what `quorate incidents --json` calls it; the
+In patterns `*` is any text, `?` one letter, `[a-c]` one letter of these. A subject is the `subject.label` of `quorate incidents --json`; the
 name of a node matches everything on that node. All given options must match.
 
 Exit codes:

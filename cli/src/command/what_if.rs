@@ -35,9 +35,12 @@ pub(crate) struct Args {
     /// A switch, by its name or its chassis id
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     switch: Vec<String>,
+    /// All switches with this LACP system id, such as both halves of an MLAG pair
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    lacp_system: Vec<String>,
     /// A port, bond, bridge or VLAN interface that loses its carrier
-    #[arg(long, value_name = "NODE/IFACE", value_delimiter = ',')]
-    nic: Vec<String>,
+    #[arg(long, value_name = "NODE/IFACE", value_delimiter = ',', value_parser = interface)]
+    nic: Vec<v1::NodeInterface>,
     /// A corosync network: link N of all nodes
     #[arg(long, value_name = "LINK", value_delimiter = ',')]
     network: Vec<u32>,
@@ -68,6 +71,10 @@ pub(crate) struct Args {
     json: bool,
 }
 
+fn interface(text: &str) -> Result<v1::NodeInterface, &'static str> {
+    v1::NodeInterface::parse(text).ok_or("an interface is NODE/IFACE, as in pve-03/eno1")
+}
+
 pub(crate) fn run(args: &Args) -> ExitCode {
     answer::give(ask(args), args.json)
 }
@@ -79,7 +86,7 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     };
     let played = Client::new(&args.whom)?.what_if(&request)?;
     Ok(if args.json {
-        played.json + "\n"
+        answer::to_line(&played)
     } else {
         render(&played, terminal::width())
     })
@@ -95,6 +102,8 @@ fn failures(args: &Args) -> Vec<v1::Failure> {
     all.extend(nodes.map(|part| failure(part, false)));
     let switches = args.switch.iter().cloned().map(Part::Switch);
     all.extend(switches.map(|part| failure(part, true)));
+    let systems = args.lacp_system.iter().cloned().map(Part::LacpSystem);
+    all.extend(systems.map(|part| failure(part, true)));
     let nics = args.nic.iter().cloned().map(Part::Interface);
     all.extend(nics.map(|part| failure(part, true)));
     let networks = args.network.iter().copied().map(Part::Network);
@@ -112,29 +121,25 @@ fn failures(args: &Args) -> Vec<v1::Failure> {
 
 fn render(played: &v1::WhatIfResponse, width: Option<usize>) -> String {
     let style = rank::style(played.worst());
-    let premise = match played.premise.as_str() {
-        "" => "nothing fails",
-        premise => premise,
-    };
     let mut text = terminal::wrap(
-        &format!("Simulation: {}", terminal::foreign(premise)),
+        &format!("Simulation: {}", terminal::foreign(&played.premise)),
         2,
         width,
     );
-    let result = format!("Result: {}", rank::both(played.rank(), played.worst()));
+    let result = format!("Result: {}", played.rank().label_with_worst(played.worst()));
     let _ = writeln!(
         text,
         "{style}{}{style:#}",
         terminal::wrap(&result, 2, width).trim_end()
     );
-    for line in &played.trace {
+    for line in &played.explanation {
         text.push_str(&terminal::wrap(
             &format!("  - {}", terminal::foreign(line)),
             4,
             width,
         ));
     }
-    for line in &played.unknown {
+    for line in &played.unknowns {
         text.push_str(&terminal::wrap(
             &format!("  ? {}", terminal::foreign(line)),
             4,

@@ -141,16 +141,16 @@ fn ask(args: &Args) -> Result<Story, ClientError> {
     };
     let mut journals = Journals::new();
     client.history(request, &mut |told: HistoryUpdate<'_>| {
-        if let HistoryUpdate::Entry { entry, .. } = told
-            && let Ok(node) = NodeName::new(entry.node.clone())
-            && let Ok(event) = serde_json::from_str(&entry.json)
+        if let HistoryUpdate::Entry(entry) = told
+            && let Ok(node) = NodeName::new(entry.node())
+            && let Ok(event) = serde_json::from_str(entry.event_json())
         {
             journals.entry(node).or_default().push(event);
         }
         ControlFlow::Continue(())
     })?;
     let cluster = Some(args.cluster.as_str()).filter(|name| !name.is_empty());
-    let status = client.status(cluster, true)?.status;
+    let status = client.complete_status(cluster, true)?;
     let incidents: Vec<v1::Incident> = status
         .clusters
         .into_iter()
@@ -234,7 +234,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
         };
         // The first words are what began; later ones can be of its end.
         let first = one
-            .lines
+            .history
             .first()
             .map_or_else(|| one.text().to_string(), |line| line.sentence.clone());
         let at = Timestamp::from_millisecond(one.opened_unix_ms).unwrap_or_default();

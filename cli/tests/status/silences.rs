@@ -64,27 +64,6 @@ impl Alerts for Words {
         let said = format!("#{} is known: {}", asked.incident, asked.reason);
         answer(asked.incident, &said)
     }
-
-    async fn list_receivers(
-        &self,
-        request: Request<v1::ListReceiversRequest>,
-    ) -> Result<Response<v1::ListReceiversResponse>, Status> {
-        assert_eq!(request.into_inner().cluster, ID);
-        let receiver = |name: &str, failing_since_unix_ms, why: Option<&str>| v1::Receiver {
-            name: name.to_owned(),
-            kind: "slack".to_owned(),
-            pending: Some(3),
-            failing_since_unix_ms,
-            last_error: why.map(str::to_owned),
-        };
-        Ok(Response::new(v1::ListReceiversResponse {
-            receivers: vec![
-                receiver("well", None, None),
-                receiver("ops-slack", Some(1_000), Some("answered 403")),
-            ],
-            given_up: Some(2),
-        }))
-    }
 }
 
 fn answer(number: u64, sentence: &str) -> Result<Response<v1::AlertResponse>, Status> {
@@ -252,7 +231,7 @@ fn what_silence_and_ack_do_not_understand_is_wrong_usage() {
 #[test]
 fn a_receiver_at_which_nothing_arrives_stands_in_the_status() {
     let dir = tempfile::tempdir().unwrap();
-    let output = ask_in(dir.path(), &["status"]);
+    let output = ask_in(dir.path(), &["status", "--cluster", "failing"]);
     let shown = text(&output.stdout);
     // Where the line is broken depends on how many days it is.
     let shown: Vec<&str> = shown.split_whitespace().collect();
@@ -262,16 +241,16 @@ fn a_receiver_at_which_nothing_arrives_stands_in_the_status() {
     assert!(line.contains(" d,") && line.contains(" 3 "), "{shown}");
     assert!(!shown.contains(" well ("), "{shown}");
 
-    let output = ask_in(dir.path(), &["status", "--json"]);
+    let output = ask_in(dir.path(), &["status", "--cluster", "failing", "--json"]);
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
     let cluster = &answer["clusters"][0];
     assert_eq!(
         cluster["receivers"],
         json!([
-            {"name": "well", "kind": "slack", "pending": 3, "failing_since": null, "last_error": null},
+            {"name": "well", "kind": "slack", "pending": 3, "failing_since": null, "error": null},
             {"name": "ops-slack", "kind": "slack", "pending": 3, "failing_since": "1970-01-01T00:00:01Z",
-             "last_error": "answered 403"},
+             "error": "answered 403"},
         ])
     );
-    assert_eq!(cluster["given_up"], 2);
+    assert_eq!(cluster["undelivered_alerts"], 2);
 }

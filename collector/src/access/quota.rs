@@ -29,7 +29,6 @@ pub const QUOTAS: &[Row] = &[
     ("quorate.v1.Alerts/Expire", 8, 600),
     ("quorate.v1.Alerts/Acknowledge", 8, 600),
     ("quorate.v1.Alerts/ListSilences", 32, 3_000),
-    ("quorate.v1.Alerts/ListReceivers", 64, 30_000),
     ("quorate.v1.Fleet/Stream", 32, 600),
     ("quorate.v1.Fleet/GetDecider", 8, 600),
     ("quorate.v1.Fleet/Renew", 8, 600),

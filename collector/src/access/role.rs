@@ -75,10 +75,6 @@ pub const MATRIX: &[Row] = &[
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     ("quorate.v1.Alerts/Acknowledge", [No, No, OwnCluster, No]),
-    (
-        "quorate.v1.Alerts/ListReceivers",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
     ("quorate.v1.Fleet/Stream", [OwnNode, No, No, No]),
     ("quorate.v1.Fleet/GetDecider", [OwnNode, No, No, No]),
     ("quorate.v1.Fleet/Renew", [OwnNode, No, No, No]),

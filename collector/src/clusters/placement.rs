@@ -67,16 +67,16 @@ impl ClusterPlacement {
         };
         let elsewhere = wanted()
             .filter(|(_, placed)| !placed.is_own)
-            .map(|(id, placed)| v1::ClusterElsewhere {
+            .map(|(id, placed)| v1::RemoteCluster {
                 id: id.to_string(),
                 name: placed.name.clone(),
-                member: placed.decider.clone(),
+                member: Some(placed.decider.clone()).filter(|name| !name.is_empty()),
             });
         v1::StoreStatus {
             members: self.members.iter().map(member).collect(),
-            trouble: self.trouble.clone(),
-            synchronous_standbys: self.standbys.clone(),
-            elsewhere: elsewhere.collect(),
+            error: self.trouble.clone(),
+            synchronous_standbys: Some(self.standbys.clone()).filter(|names| !names.is_empty()),
+            remote_clusters: elsewhere.collect(),
         }
     }
 }

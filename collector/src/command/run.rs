@@ -41,6 +41,7 @@ use crate::process::systemd::SystemdWatchdog;
 use crate::serve::Collector;
 use crate::services::alerts::AlertsService;
 use crate::services::gate::GateService;
+use crate::services::receivers::Receivers;
 use crate::services::registrar::Registrar;
 use crate::services::routes::routes;
 use crate::verdicts::{VERDICTS, Verdicts};
@@ -109,10 +110,10 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         Arc::clone(&ledger),
         &config.state_dir,
     );
-    let (routes, health) = services(&collector, &keepers).await?;
+    let (routes, health) = services(&collector, &keepers, receivers).await?;
     let routes = routes
         .add_service(Arc::clone(&judge).service())
-        .add_service(AlertsService::service(Arc::clone(&judge), receivers));
+        .add_service(AlertsService::service(Arc::clone(&judge)));
     let (routes, page) = serve_page(page, &collector, routes, judge);
     let changes = collector.changes();
     let member = be_member(collector.identities(), Arc::clone(&keepers), &ledger);
@@ -156,6 +157,7 @@ async fn be_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: &
 async fn services(
     collector: &Collector,
     keepers: &Arc<Keepers>,
+    receivers: Receivers,
 ) -> anyhow::Result<(Routes, HealthReporter)> {
     let registrar = Registrar {
         identities: collector.identities(),
@@ -165,6 +167,7 @@ async fn services(
         Arc::clone(keepers),
         Arc::new(registrar),
         collector.refusals(),
+        receivers,
     )
     .await?)
 }

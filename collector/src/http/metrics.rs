@@ -23,7 +23,7 @@ use super::listener::line;
 use crate::access::quota::Quotas;
 use crate::access::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
-use crate::services::alerts::Receivers;
+use crate::services::receivers::Receivers;
 use crate::services::tally::AnswerCounts;
 use crate::tls::connections::Connections;
 use snapshot::{ClusterMetrics, MetricsSnapshot};

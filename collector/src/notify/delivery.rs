@@ -17,7 +17,7 @@ use super::worker::Worker;
 use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::OwingClusters;
 
-use crate::services::alerts::Receivers;
+use crate::services::receivers::Receivers;
 
 /// The receivers and the policy.
 #[derive(Debug)]

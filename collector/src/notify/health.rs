@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::services::alerts::ReceiverHealth;
+use crate::services::receivers::ReceiverHealth;
 
 /// Shared by the messengers and those who show it.
 #[derive(Debug, Default)]

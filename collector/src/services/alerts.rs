@@ -12,7 +12,6 @@ use tonic::{Request, Response, Status};
 
 use crate::access::role::{Asker, asker};
 use crate::identity::node::KnownCluster;
-use crate::keeper::view::ClusterView;
 use crate::services::gate::GateService;
 use crate::services::lease::LeaseView;
 use crate::services::{lookup, silence};
@@ -20,26 +19,9 @@ use crate::services::{lookup, silence};
 /// Two patterns and a reason fit well.
 const MESSAGE_BYTES: usize = 64 << 10;
 
-/// The health of one receiver.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ReceiverHealth {
-    /// As the configuration has it.
-    pub name: String,
-    /// `slack`, as in `[[receiver.slack]]`.
-    pub kind: String,
-    /// Since when nothing arrives though it should; 0: all is well.
-    pub failing_since_unix_ms: i64,
-    /// Why the last attempt failed; empty: it did not.
-    pub why: String,
-}
-
-/// All receivers of the collector, in the order of its configuration, as they are when it is called.
-pub type Receivers = Arc<dyn Fn() -> Vec<ReceiverHealth> + Send + Sync>;
-
 /// The service.
 pub struct AlertsService {
     judge: Arc<GateService>,
-    receivers: Receivers,
 }
 
 impl fmt::Debug for AlertsService {
@@ -49,8 +31,8 @@ impl fmt::Debug for AlertsService {
 }
 
 impl AlertsService {
-    pub fn service(judge: Arc<GateService>, receivers: Receivers) -> AlertsServer<Self> {
-        AlertsServer::new(Self { judge, receivers }).max_decoding_message_size(MESSAGE_BYTES)
+    pub fn service(judge: Arc<GateService>) -> AlertsServer<Self> {
+        AlertsServer::new(Self { judge }).max_decoding_message_size(MESSAGE_BYTES)
     }
 
     /// Asks the one who keeps the cluster; what was asked and became of it can be read in the log afterwards.
@@ -133,37 +115,8 @@ impl Alerts for AlertsService {
         let list = self.judge.at_leases(keeper, silence::list).await?;
         Ok(Response::new(list))
     }
-
-    async fn list_receivers(
-        &self,
-        request: Request<v1::ListReceiversRequest>,
-    ) -> Result<Response<v1::ListReceiversResponse>, Status> {
-        let asker = asker(&request)?;
-        let wanted = request.into_inner().cluster;
-        let cluster = self.judge.authorise(&asker, &wanted, &[])?;
-        let keeper = self.judge.serving_keeper(&cluster).await;
-        let keeper = keeper.map_err(|unknown| not_known("receivers", &unknown))?;
-        let receivers = (self.receivers)();
-        Ok(Response::new(list_of(receivers, &keeper.view())))
-    }
 }
 
 fn not_known(what: &str, why: &Unavailable) -> Status {
     Status::failed_precondition(format!("{what} are unknown here: {why}"))
-}
-
-fn list_of(receivers: Vec<ReceiverHealth>, view: &ClusterView) -> v1::ListReceiversResponse {
-    // All that is decided is read together: where leases are not known, what is owed is not either.
-    let alerts = view.leases.as_ref().map(|_| &view.alerts);
-    let message = |health: ReceiverHealth| v1::Receiver {
-        pending: alerts.map(|alerts| alerts.owed_to(&health.name).count() as u64),
-        name: health.name,
-        kind: health.kind,
-        failing_since_unix_ms: Some(health.failing_since_unix_ms).filter(|since| *since != 0),
-        last_error: Some(health.why).filter(|why| !why.is_empty()),
-    };
-    v1::ListReceiversResponse {
-        receivers: receivers.into_iter().map(message).collect(),
-        given_up: alerts.map(|alerts| alerts.given_up),
-    }
 }

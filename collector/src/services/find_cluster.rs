@@ -16,7 +16,7 @@ pub(super) async fn cluster(
 ) -> Result<Keeper, Status> {
     let mut found = clusters(keepers, asker, wanted).await;
     if elsewhere(keepers, asker, wanted, found.len())?
-        .is_some_and(|store| !store.elsewhere.is_empty())
+        .is_some_and(|store| !store.remote_clusters.is_empty())
     {
         return Err(Status::failed_precondition(
             "several clusters match: name one with --cluster; `quorate status` shows all",
@@ -51,7 +51,7 @@ pub(super) fn elsewhere(
         )));
     }
     let store = placement.status(|id, name| is_wanted(asker, wanted, id, name));
-    if let (0, [only]) = (here, store.elsewhere.as_slice())
+    if let (0, [only]) = (here, store.remote_clusters.as_slice())
         && let Ok(id) = ClusterId::new(only.id.as_str())
     {
         keepers.member_epoch(&id)?;

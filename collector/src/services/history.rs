@@ -14,6 +14,7 @@ use model::incident::IncidentStep;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::event::Event as Kind;
+use proto::v1::list_history_response::Item;
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -32,7 +33,7 @@ pub(crate) struct HistoryRequest {
     pub(crate) since_unix_ms: Option<i64>,
     pub(crate) last: Option<usize>,
     pub(crate) follow: bool,
-    pub(crate) after: Option<v1::HistoryPlace>,
+    pub(crate) after: Option<v1::HistoryCursor>,
 }
 
 /// One caller who reads.
@@ -40,7 +41,7 @@ pub(crate) struct HistoryReader {
     pub(crate) ledger: Arc<dyn Ledger>,
     pub(crate) cluster: ClusterId,
     pub(crate) wanted: HistoryRequest,
-    pub(crate) parts: mpsc::Sender<Result<v1::HistoryPart, Status>>,
+    pub(crate) parts: mpsc::Sender<Result<v1::ListHistoryResponse, Status>>,
 }
 
 /// The reason why nothing more is sent.
@@ -66,7 +67,7 @@ impl HistoryReader {
     async fn read(&self, keeper: Keeper) -> Result<(), HistoryStop> {
         let mut views = keeper.views();
         let mut place = self.start().await?;
-        self.send(place, None).await?;
+        self.send(Item::Start(place)).await?;
         loop {
             // Before the look: what is decided after it is seen then.
             let (revision, last_place) = {
@@ -87,7 +88,7 @@ impl HistoryReader {
     }
 
     /// Behind which place it begins.
-    async fn start(&self) -> Result<v1::HistoryPlace, HistoryStop> {
+    async fn start(&self) -> Result<v1::HistoryCursor, HistoryStop> {
         let HistoryRequest {
             node,
             since_unix_ms,
@@ -110,7 +111,7 @@ impl HistoryReader {
                     newest.last_event, place.event
                 ))))
             }
-            Some(place) => Ok(v1::HistoryPlace {
+            Some(place) => Ok(v1::HistoryCursor {
                 event: place.event,
                 // Steps of what is long over are taken away, also the last one.
                 step: place.step.min(newest.last_step),
@@ -119,7 +120,7 @@ impl HistoryReader {
     }
 
     /// Sends all that is there now, and says up to where.
-    async fn some(&self, mut place: v1::HistoryPlace) -> Result<v1::HistoryPlace, HistoryStop> {
+    async fn some(&self, mut place: v1::HistoryCursor) -> Result<v1::HistoryCursor, HistoryStop> {
         let mut events = Pages::new(place.event, MAX_EVENTS_READ);
         let mut steps = Pages::new(place.step, MAX_STEPS_READ);
         loop {
@@ -155,22 +156,15 @@ impl HistoryReader {
                 }
                 (Some(_), None) => return Ok(place),
             };
-            if entry.is_some() {
-                self.send(place, entry).await?;
+            if let Some(mut entry) = entry {
+                entry.cursor = Some(place);
+                self.send(Item::Entry(entry)).await?;
             }
         }
     }
 
-    async fn send(
-        &self,
-        place: v1::HistoryPlace,
-        entry: Option<v1::HistoryEntry>,
-    ) -> Result<(), HistoryStop> {
-        let part = v1::HistoryPart {
-            place: Some(place),
-            entry,
-        };
-        let sent = self.parts.send(Ok(part)).await;
+    async fn send(&self, item: Item) -> Result<(), HistoryStop> {
+        let sent = self.parts.send(Ok(item.into())).await;
         sent.map_err(|_| HistoryStop::CallerGone)
     }
 }
@@ -210,10 +204,10 @@ fn is_before(event: &KeptEvent, step: &KeptStep) -> bool {
 }
 
 /// The place behind which the newest `last` of both together stand; without a number, all that were found.
-fn behind(newest: &Newest, last: Option<usize>) -> v1::HistoryPlace {
+fn behind(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
     let mut events = newest.events.as_slice();
     let mut steps = newest.steps.as_slice();
-    let mut place = v1::HistoryPlace {
+    let mut place = v1::HistoryCursor {
         event: newest.last_event,
         step: newest.last_step,
     };
@@ -251,21 +245,22 @@ fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
         )))
     })?;
     let (happened, json) = match event.event {
-        Some(Kind::JournalJson(json)) => (HistoryLine::of_journal(&json), json),
-        Some(Kind::ChangeJson(json)) => (HistoryLine::of_change(&json), json),
-        Some(Kind::JournalGapJson(json)) => (HistoryLine::of_journal_gap(&json), json),
-        Some(Kind::Missing(missing)) => (HistoryLine::of_missing(missing.count), String::new()),
+        Some(Kind::JournalJson(json)) => (HistoryLine::of_journal(&json), Some(json)),
+        Some(Kind::ChangeJson(json)) => (HistoryLine::of_change(&json), Some(json)),
+        Some(Kind::JournalGapJson(json)) => (HistoryLine::of_journal_gap(&json), Some(json)),
+        Some(Kind::Missing(missing)) => (HistoryLine::of_missing(missing.count), None),
         Some(Kind::Passed(v1::Absent {})) | None => return Ok(None),
     };
     Ok(Some(v1::HistoryEntry {
-        kept_unix_ms: kept.event.kept_unix_ms,
+        stored_unix_ms: kept.event.kept_unix_ms,
         at_unix_ms: happened.at.map(jiff::Timestamp::as_millisecond),
-        node: kept.event.node.as_str().to_owned(),
+        node: Some(kept.event.node.to_string()),
         source: happened.source,
         sentence: happened.sentence,
         incident: None,
-        severity: v1::Severity::Unspecified.into(),
-        json,
+        severity: None,
+        event_json: json,
+        cursor: None,
     }))
 }
 
@@ -281,16 +276,18 @@ fn of_step(kept: &KeptStep) -> v1::HistoryEntry {
         }
     };
     v1::HistoryEntry {
-        kept_unix_ms: kept.step.at_unix_ms,
+        stored_unix_ms: kept.step.at_unix_ms,
         at_unix_ms: Some(kept.step.at_unix_ms),
-        node: String::new(),
+        node: None,
         source: happened.source,
         sentence: happened.sentence,
         incident: Some(kept.step.number),
-        severity: said
-            .map_or(v1::Severity::Unspecified, |said| severity(said.severity))
-            .into(),
-        json: String::new(),
+        severity: Some(
+            said.map_or(v1::Severity::Unspecified, |said| severity(said.severity))
+                .into(),
+        ),
+        event_json: None,
+        cursor: None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::alert::Alerts;
+use model::alert::{Alerts, MessageKind};
 use model::finding::{Finding, Severity};
 use model::incident::{Incident, Number};
 use proto::fact::family_to_wire;
@@ -37,7 +37,7 @@ fn message(
     now: Now,
 ) -> v1::Incident {
     let found = incident.finding(&view.found);
-    let lines = incident.lines.iter().map(|line| v1::IncidentLine {
+    let lines = incident.lines.iter().map(|line| v1::IncidentUpdate {
         at_unix_ms: line.at_unix_ms,
         sentence: line.sentence.clone(),
     });
@@ -62,7 +62,7 @@ fn message(
         number: incident.number,
         rule: incident.rule.name.to_owned(),
         nodes: nodes.iter().map(ToString::to_string).collect(),
-        subject: incident.subject.to_string(),
+        subject: Some((&incident.subject).into()),
         severity: severity(lead_severity).into(),
         people: proto::text::people(&text),
         headline: text.headline,
@@ -70,13 +70,11 @@ fn message(
         opened_unix_ms: incident.opened_unix_ms,
         closed_unix_ms: incident.closed_unix_ms,
         cause: incident.under,
-        returns: u32::try_from(incident.returns_unix_ms.len()).unwrap_or(u32::MAX),
-        lines: lines.collect(),
+        recurrences: u32::try_from(incident.returns_unix_ms.len()).unwrap_or(u32::MAX),
+        history: lines.collect(),
         is_found: found.is_some(),
-        recovery: match is_recovering {
-            true => incident.said.recovery.clone(),
-            false => String::new(),
-        },
+        recovery: Some(incident.said.recovery.clone())
+            .filter(|text| is_recovering && !text.is_empty()),
         evidence: found
             .map(|found| evidence(view, found, now))
             .unwrap_or_default(),
@@ -87,20 +85,20 @@ fn message(
             .acknowledged(incident.number)
             .map(acknowledgement),
         silence: silence_of(view, incident, now),
-        told: told(&view.alerts, incident.number),
+        deliveries: deliveries(&view.alerts, incident.number),
     }
 }
 
-/// Messages that are on their way come last.
-fn told(alerts: &Alerts, incident: Number) -> Vec<v1::AlertDelivery> {
+/// The alerts about an incident. Pending ones come last.
+fn deliveries(alerts: &Alerts, incident: Number) -> Vec<v1::AlertDelivery> {
     let settled = alerts
         .deliveries(incident)
         .iter()
         .map(|one| v1::AlertDelivery {
             receiver: one.receiver.clone(),
-            kind: one.kind.name().to_owned(),
+            kind: alert_kind(one.kind).into(),
             at_unix_ms: Some(one.at_unix_ms),
-            failure: one.failure.clone().unwrap_or_default(),
+            error: one.failure.clone(),
         });
     let owed = alerts
         .owed()
@@ -108,11 +106,26 @@ fn told(alerts: &Alerts, incident: Number) -> Vec<v1::AlertDelivery> {
     let waiting = owed.flat_map(|owed| {
         owed.to.iter().map(|receiver| v1::AlertDelivery {
             receiver: receiver.clone(),
-            kind: owed.message.kind.name().to_owned(),
+            kind: alert_kind(owed.message.kind).into(),
             ..v1::AlertDelivery::default()
         })
     });
     settled.chain(waiting).collect()
+}
+
+fn alert_kind(kind: MessageKind) -> v1::AlertKind {
+    match kind {
+        MessageKind::Opened => v1::AlertKind::Opened,
+        MessageKind::Changed => v1::AlertKind::Changed,
+        MessageKind::Worse => v1::AlertKind::Worse,
+        MessageKind::More => v1::AlertKind::More,
+        MessageKind::Again => v1::AlertKind::Again,
+        MessageKind::Reminder => v1::AlertKind::Reminder,
+        MessageKind::Over => v1::AlertKind::Over,
+        MessageKind::Joined => v1::AlertKind::Joined,
+        MessageKind::Closed => v1::AlertKind::Closed,
+        MessageKind::Weekly => v1::AlertKind::Weekly,
+    }
 }
 
 /// The one that ends last of those that keep it back now.
@@ -132,7 +145,7 @@ fn evidence(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> 
         v1::Evidence {
             node: seen.node.to_string(),
             family: family_to_wire(seen.family).into(),
-            words: seen.words.clone(),
+            text: seen.words.clone(),
             age_ms: aged.map(|aged| aged.age_ms(now)),
         }
     };

@@ -15,6 +15,7 @@ pub(crate) mod lease;
 mod lookup;
 pub(crate) mod node_questions;
 pub mod query;
+pub mod receivers;
 pub mod registrar;
 pub mod renew;
 mod requests;

@@ -1,9 +1,9 @@
 //! The Query service: what the keepers' views and the ledger say, put into messages. Nothing here has an effect.
 
+use std::fmt;
 use std::sync::Arc;
 
 use facts::corosync::{Corosync, LinkStatus};
-use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use facts::text::error_chain;
@@ -30,6 +30,7 @@ use crate::ledger::{EventsWanted, Ledger, MAX_EVENTS_READ, MAX_NEWEST};
 use crate::services::glance::{bonds, glance, link_matrix, votes};
 use crate::services::history;
 use crate::services::incidents::incidents;
+use crate::services::receivers::{self, ReceiverHealth, Receivers};
 use crate::services::what_if::{risks, what_if};
 use crate::verdicts::{VerdictLine, VerdictsError};
 
@@ -41,14 +42,20 @@ const VERDICTS_LISTED: u32 = 20;
 const MAX_UNSENT: usize = 64;
 
 /// The service.
-#[derive(Debug)]
 pub struct QueryService {
     keepers: Arc<Keepers>,
+    receivers: Receivers,
+}
+
+impl fmt::Debug for QueryService {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("QueryService").finish_non_exhaustive()
+    }
 }
 
 impl QueryService {
-    pub fn service(keepers: Arc<Keepers>) -> QueryServer<Self> {
-        QueryServer::new(Self { keepers }).max_decoding_message_size(MESSAGE_BYTES)
+    pub fn service(keepers: Arc<Keepers>, receivers: Receivers) -> QueryServer<Self> {
+        QueryServer::new(Self { keepers, receivers }).max_decoding_message_size(MESSAGE_BYTES)
     }
 }
 
@@ -67,20 +74,22 @@ impl Query for QueryService {
         let store = find_cluster::elsewhere(&self.keepers, &asker, &wanted, found.len())?;
         if found.is_empty()
             && !wanted.is_empty()
-            && store.iter().all(|store| store.elsewhere.is_empty())
+            && store.iter().all(|store| store.remote_clusters.is_empty())
         {
             return Err(Status::not_found(format!(
                 "there is no cluster {wanted:?}, or you have no access to it"
             )));
         }
+        let receivers = (self.receivers)();
         let clusters = found
             .iter()
-            .map(|keeper| cluster_status(&keeper.view(), with_closed, keeper.now()));
+            .map(|keeper| cluster_status(&keeper.view(), &receivers, with_closed, keeper.now()));
         Ok(Response::new(v1::GetStatusResponse {
             collector: Some(v1::Software {
                 version: self.keepers.version().to_owned(),
                 capabilities: Vec::new(),
             }),
+            address: None,
             clusters: clusters.collect(),
             store,
             newest_backup_unix_s: self.keepers.newest_backup().map(Timestamp::as_second),
@@ -123,7 +132,7 @@ impl Query for QueryService {
         let declared = self.keepers.declared().clone();
         let play = move || {
             let _turn = turn;
-            what_if(&keeper.view(), &declared, wanted.failures, keeper.now())
+            what_if(&keeper.view(), &declared, &wanted.failures, keeper.now())
         };
         run_blocking(play).await.map(Response::new)
     }
@@ -151,16 +160,16 @@ impl Query for QueryService {
         request: Request<v1::ListVerdictsRequest>,
     ) -> Result<Response<v1::ListVerdictsResponse>, Status> {
         let asker = asker(&request)?;
-        let v1::ListVerdictsRequest { cluster, most } = request.into_inner();
+        let v1::ListVerdictsRequest { cluster, limit } = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
-        let most = if most == 0 { VERDICTS_LISTED } else { most };
-        let listed = self.keepers.verdicts().list(cluster, most).await;
+        let limit = if limit == 0 { VERDICTS_LISTED } else { limit };
+        let listed = self.keepers.verdicts().list(cluster, limit).await;
         let lines = listed.map_err(|error| no_verdicts(&error))?;
-        let given = |line: VerdictLine| v1::GivenVerdict {
+        let given = |line: VerdictLine| v1::VerdictSummary {
             id: line.id,
             at_unix_ms: line.at_unix_ms,
-            asker: line.asker,
+            requested_by: line.asker,
             sentence: line.sentence,
         };
         let verdicts = lines.into_iter().map(given).collect();
@@ -182,7 +191,7 @@ impl Query for QueryService {
         run_blocking(play).await.map(Response::new)
     }
 
-    type ListEventsStream = ReceiverStream<Result<v1::KeptEvent, Status>>;
+    type ListEventsStream = ReceiverStream<Result<v1::StoredEvent, Status>>;
 
     async fn list_events(
         &self,
@@ -210,7 +219,7 @@ impl Query for QueryService {
         Ok(Response::new(ReceiverStream::new(answered)))
     }
 
-    type ListHistoryStream = ReceiverStream<Result<v1::HistoryPart, Status>>;
+    type ListHistoryStream = ReceiverStream<Result<v1::ListHistoryResponse, Status>>;
 
     async fn list_history(
         &self,
@@ -263,7 +272,7 @@ fn known_node(keeper: &Keeper, name: &str) -> Result<NodeName, Status> {
 struct EventListing {
     ledger: Arc<dyn Ledger>,
     wanted: EventsWanted,
-    events: mpsc::Sender<Result<v1::KeptEvent, Status>>,
+    events: mpsc::Sender<Result<v1::StoredEvent, Status>>,
 }
 
 impl EventListing {
@@ -311,19 +320,19 @@ impl EventListing {
     }
 }
 
-fn kept_event(kept: &KeptEvent) -> Result<v1::KeptEvent, Status> {
+fn kept_event(kept: &KeptEvent) -> Result<v1::StoredEvent, Status> {
     let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
         Status::data_loss(format!(
             "the event at place {} is not readable: {error}",
             kept.place
         ))
     })?;
-    Ok(v1::KeptEvent {
-        place: kept.place,
+    Ok(v1::StoredEvent {
+        position: kept.place,
         node: kept.event.node.as_str().to_owned(),
         spool_id: kept.event.spool.0.to_vec(),
         event: Some(event),
-        kept_unix_ms: kept.event.kept_unix_ms,
+        stored_unix_ms: kept.event.kept_unix_ms,
     })
 }
 
@@ -340,37 +349,38 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 }
 
 /// One cluster at a glance, at this moment.
-pub fn cluster_status(view: &ClusterView, with_closed: bool, now: Now) -> v1::ClusterStatus {
+fn cluster_status(
+    view: &ClusterView,
+    receivers: &[ReceiverHealth],
+    with_closed: bool,
+    now: Now,
+) -> v1::ClusterStatus {
     let glance = glance(view, now);
     let of_node = |(name, node): (&NodeName, &Arc<NodeView>)| v1::NodeStatus {
         bonds: bonds(&glance, name),
         ..node_status(name, node, now)
     };
     v1::ClusterStatus {
-        cluster: Some(cluster(&view.cluster, &view.name)),
+        id: view.cluster.to_string(),
+        name: view.name.clone(),
         is_authority: view.is_authority(),
         nodes: view.nodes.iter().map(of_node).collect(),
         findings: view.findings.iter().map(FleetFinding::to_string).collect(),
         incidents: incidents(view, with_closed, now),
-        incident_steps_waiting: view.steps_waiting as u64,
+        unsaved_incident_updates: view.steps_waiting as u64,
         votes: votes(&glance),
         link_matrix: Some(link_matrix(&glance.links)),
-    }
-}
-
-fn cluster(id: &ClusterId, name: &str) -> v1::Cluster {
-    v1::Cluster {
-        id: id.to_string(),
-        name: name.to_owned(),
+        receivers: receivers::messages(receivers, view),
+        undelivered_alerts: receivers::undelivered(view),
     }
 }
 
 fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
-    let standing = match node.hearing {
-        Hearing::Connected => v1::Standing::Connected,
-        Hearing::Silent => v1::Standing::Silent,
-        Hearing::NeverHeard => v1::Standing::NeverHeard,
-        Hearing::Revoked => v1::Standing::Revoked,
+    let agent_state = match node.hearing {
+        Hearing::Connected => v1::AgentState::Connected,
+        Hearing::Silent => v1::AgentState::Silent,
+        Hearing::NeverHeard => v1::AgentState::NeverHeard,
+        Hearing::Revoked => v1::AgentState::Revoked,
     };
     let aged = node.facts.get(&Family::Corosync);
     let corosync = aged.and_then(|aged| match &*aged.fact {
@@ -379,11 +389,11 @@ fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
     });
     v1::NodeStatus {
         node: name.as_str().to_owned(),
-        standing: standing.into(),
-        heard_ago_ms: node
+        agent_state: agent_state.into(),
+        last_seen_ago_ms: node
             .heard_at_ms
             .map(|at_ms| now.mono_ms.saturating_sub(at_ms)),
-        agent_version: node.agent_version.clone(),
+        agent_version: Some(node.agent_version.clone()).filter(|version| !version.is_empty()),
         skew_ms: node.skew_ms,
         corosync_age_ms: aged
             .filter(|_| corosync.is_some())
@@ -393,7 +403,7 @@ fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
         total_votes: corosync.and_then(|corosync| corosync.total_votes),
         quorum: corosync.and_then(|corosync| corosync.quorum),
         links: corosync.map(links).unwrap_or_default(),
-        events_kept: node.events_kept,
+        events_stored: node.events_kept,
         dropped: node.dropped,
         bonds: None,
     }

@@ -11,16 +11,18 @@ use crate::access::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
 use crate::services::fleet::{FleetService, IdentityService};
 use crate::services::query::QueryService;
+use crate::services::receivers::Receivers;
 
 /// The services; others are added with [`Routes::add_service`].
 pub async fn routes(
     keepers: Arc<Keepers>,
     identities: Arc<dyn IdentityService>,
     refusals: Arc<Refusals>,
+    receivers: Receivers,
 ) -> Result<(Routes, HealthReporter), tonic_reflection::server::Error> {
     let (health, health_service) = tonic_health::server::health_reporter();
     let fleet = FleetService::service(Arc::clone(&keepers), identities, refusals);
-    let query = QueryService::service(keepers);
+    let query = QueryService::service(keepers, receivers);
     serving(&health, &fleet).await;
     serving(&health, &query).await;
     let reflection = || {

@@ -9,8 +9,6 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use proto::{json, v1};
-use schemars::JsonSchema;
-use serde::Serialize;
 use tonic::{Code, Status};
 
 use super::access_tokens::AccessTokenKind;
@@ -23,23 +21,6 @@ use super::target::values;
 use super::validator::validator;
 use super::visitor::bearer;
 use crate::access::peer::Peer;
-
-/// For dashboards that take one level of fields. `null`: it is not known.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct GlanceJson {
-    cluster: String,
-    quorate: Option<bool>,
-    votes: Option<u32>,
-    votes_needed: Option<u32>,
-    nodes_it_can_lose: Option<u32>,
-    nodes: usize,
-    nodes_heard: usize,
-    /// Open ones, each cause once.
-    incidents: usize,
-    /// Of the worst of them: `none`, `info`, `warning`, `critical`, or `unknown` for one that is newer than this program.
-    worst: &'static str,
-    sentence: String,
-}
 
 pub(super) async fn show(
     State(server): State<Arc<WebServer>>,
@@ -118,35 +99,20 @@ async fn object(
         "glance" => json::to_line(&glance(&maker.status().await?)),
         "status" | "incidents" => {
             let request = v1::GetStatusRequest {
-                cluster: cluster.clone(),
+                cluster,
                 with_closed_incidents: name == "incidents",
             };
-            let status = maker
-                .services
-                .query()
-                .get_status(request)
-                .await?
-                .into_inner();
-            if name == "incidents" {
-                return Ok(json::incidents(&status));
-            }
-            // Only the collector that decides knows them.
-            let request = v1::ListReceiversRequest { cluster };
-            let receivers = alerts.list_receivers(request).await;
-            let receivers = receivers.map(tonic::Response::into_inner).ok();
-            json::status(&server.settings.address(), &status, |_| receivers.as_ref())
+            let status = maker.services.query().get_status(request).await?;
+            json::to_line(&v1::GetStatusResponse {
+                address: Some(server.settings.address()),
+                ..status.into_inner()
+            })
         }
-        "risks" => json::risks(maker.risks()?),
+        "risks" => json::to_line(maker.risks()?),
         "what-if" => {
             let failures = page::failure::from_words(&values(query, "down"));
             let request = v1::WhatIfRequest { cluster, failures };
-            maker
-                .services
-                .query()
-                .what_if(request)
-                .await?
-                .into_inner()
-                .json
+            json::to_line(maker.services.query().what_if(request).await?.get_ref())
         }
         "check" => {
             let request = v1::CheckRequest {
@@ -179,7 +145,7 @@ async fn object(
     })
 }
 
-fn glance(status: &v1::ClusterStatus) -> GlanceJson {
+fn glance(status: &v1::ClusterStatus) -> v1::Glance {
     let open = status.incidents.iter();
     let open = open.filter(|one| one.closed_unix_ms.is_none() && one.cause.is_none());
     let open: Vec<&v1::Incident> = open.collect();
@@ -194,21 +160,19 @@ fn glance(status: &v1::ClusterStatus) -> GlanceJson {
         .into_iter()
         .find(|severity| of_severity(*severity));
     let votes = status.votes.first();
-    let heard = status.nodes.iter();
-    let heard = heard.filter(|node| node.standing() == v1::Standing::Connected);
-    GlanceJson {
-        cluster: status
-            .cluster
-            .as_ref()
-            .map_or(String::new(), |it| it.name.clone()),
-        quorate: votes.map(|word| word.quorate),
-        votes: votes.and_then(|word| word.votes),
-        votes_needed: votes.and_then(|word| word.needed),
-        nodes_it_can_lose: votes.and_then(|word| word.may_be_lost),
-        nodes: status.nodes.len(),
-        nodes_heard: heard.count(),
-        incidents: open.len(),
-        worst: worst.map_or("none", json::severity),
+    let nodes = status.nodes.iter();
+    let connected = nodes.filter(|node| node.agent_state() == v1::AgentState::Connected);
+    let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    v1::Glance {
+        cluster: status.name.clone(),
+        quorate: votes.map(|it| it.quorate),
+        votes: votes.and_then(|it| it.votes),
+        votes_needed: votes.and_then(|it| it.needed),
+        spare_votes: votes.and_then(|it| it.spare_votes),
+        nodes: count(status.nodes.len()),
+        nodes_connected: count(connected.count()),
+        incidents: count(open.len()),
+        worst: worst.map(i32::from),
         sentence: votes.map_or("no node reports its votes".to_owned(), |it| {
             it.sentence.clone()
         }),

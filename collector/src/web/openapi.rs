@@ -1,13 +1,9 @@
 //! `openapi.json`: all that programs can ask for, and what the answers look like. Their schemas are made of the types that write them.
 
-use model::whatif::Outcome;
-use proto::json::{ErrorJson, IncidentsJson, RisksJson, StatusJson};
 use proto::v1;
 use schemars::generate::SchemaSettings;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
-
-use super::api::GlanceJson;
 
 /// One answer, what it is, and what can be said in its address.
 struct ApiRow {
@@ -35,39 +31,39 @@ const fn row(
 const NODE: &str = "^[A-Za-z0-9._-]{1,63}$";
 const SWITCH: &str = "^[ -~]{1,64}$";
 /// [`page::failure`]
-const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?switch:[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
-                       vlan:[1-9][0-9]{0,2}|device:qdevice|switches:unknown)$";
+const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?(switch|lacp):[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
+                       vlan:[1-9][0-9]{0,2}|device:qdevice|(mute:)?switches:unknown)$";
 
 const ALL: &[ApiRow] = &[
     row(
         "glance",
         "The cluster in ten flat fields",
         &[],
-        SchemaGenerator::subschema_for::<GlanceJson>,
+        SchemaGenerator::subschema_for::<v1::Glance>,
     ),
     row(
         "status",
         "As `quorate status --json`",
         &[],
-        SchemaGenerator::subschema_for::<StatusJson<'static>>,
+        SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
     ),
     row(
         "incidents",
-        "As `quorate incidents --json`",
+        "As `quorate incidents --all --json`",
         &[],
-        SchemaGenerator::subschema_for::<IncidentsJson<'static>>,
+        SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
     ),
     row(
         "risks",
         "As `quorate risks --json`",
         &[],
-        SchemaGenerator::subschema_for::<RisksJson<'static>>,
+        SchemaGenerator::subschema_for::<v1::ListRisksResponse>,
     ),
     row(
         "what-if",
         "As `quorate what-if --json`; `down` as in the page's addresses",
         &[("down", FAILURE)],
-        SchemaGenerator::subschema_for::<Outcome>,
+        SchemaGenerator::subschema_for::<v1::WhatIfResponse>,
     ),
     row(
         "check",
@@ -110,7 +106,7 @@ pub(super) fn document(base: &str) -> Value {
         settings.definitions_path = "/components/schemas".into();
     });
     let mut schemas = settings.into_generator();
-    let error = content(&schemas.subschema_for::<ErrorJson>());
+    let error = content(&schemas.subschema_for::<v1::ErrorResponse>());
     let paths = ALL.iter().map(|row| {
         let schema = (row.schema)(&mut schemas);
         (format!("/{}", row.name), path(row, &schema, &error))

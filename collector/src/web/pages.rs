@@ -291,7 +291,7 @@ impl PageMaker {
             (Some((view, now)), Ok(_)) => {
                 let declared = self.declared.clone();
                 let failures = failures.to_vec();
-                let work = move || one_more(&view, &declared, failures, now);
+                let work = move || one_more(&view, &declared, &failures, now);
                 run_blocking(work).await.unwrap_or_default()
             }
             _ => Vec::new(),
@@ -425,7 +425,7 @@ impl PageMaker {
             .into_inner();
         let mut entries = Vec::new();
         while let Some(part) = parts.message().await? {
-            entries.extend(part.entry);
+            entries.extend(part.into_entry());
             if entries.len() >= MOST_ENTRIES {
                 break;
             }

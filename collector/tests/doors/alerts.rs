@@ -242,9 +242,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
     check_not_allowed(node.silence(silence("bond-*", "")).await);
     let list = v1::ListSilencesRequest::default();
     check_not_allowed(node.list_silences(list).await);
-    let list = v1::ListReceiversRequest::default();
-    check_not_allowed(node.list_receivers(list).await);
-    house.log.not_allowed("Alerts/ListReceivers", "agent").await;
+    house.log.not_allowed("Alerts/ListSilences", "agent").await;
     assert_eq!(silences(&mut grafana).await.silences, []);
 }
 
@@ -300,16 +298,18 @@ async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
 }
 
 #[tokio::test]
-async fn receivers_are_listed_with_their_pending_messages() {
+async fn status_lists_receivers_with_pending_alerts() {
     let house = House::whole().await;
     let agent = house.agent("pve-01").await;
-    let mut root = alerts(&house, &agent).await;
-    let list = as_root(v1::ListReceiversRequest::default());
-    let list = root.list_receivers(list).await.unwrap().into_inner();
+    let mut root = QueryClient::new(house.connect(&agent).await);
+    let status = root
+        .get_status(as_root(v1::GetStatusRequest::default()))
+        .await;
+    let list = status.unwrap().into_inner().clusters.remove(0);
     let told: Vec<(&str, Option<u64>, &str)> = list
         .receivers
         .iter()
-        .map(|one| (one.name.as_str(), one.pending, one.last_error()))
+        .map(|one| (one.name.as_str(), one.pending, one.error()))
         .collect();
     assert_eq!(
         told,
@@ -318,7 +318,7 @@ async fn receivers_are_listed_with_their_pending_messages() {
             ("ops-slack", Some(0), "answered 403")
         ]
     );
-    assert_eq!(list.given_up, Some(0));
+    assert_eq!(list.undelivered_alerts, Some(0));
 }
 
 #[tokio::test]

@@ -25,8 +25,9 @@ use quorate_collector::identity::Identities;
 use quorate_collector::keeper::CollectorRole;
 use quorate_collector::ledger::testing::Memory;
 use quorate_collector::serve::{Collector, ENROLMENT_OPEN_ON, Listen};
-use quorate_collector::services::alerts::{AlertsService, ReceiverHealth};
+use quorate_collector::services::alerts::AlertsService;
 use quorate_collector::services::gate::GateService;
+use quorate_collector::services::receivers::ReceiverHealth;
 use quorate_collector::services::registrar::Registrar;
 use quorate_collector::services::renew;
 use quorate_collector::services::routes::routes;
@@ -202,9 +203,10 @@ impl House {
                 Arc::clone(&keepers),
                 Arc::new(registrar),
                 collector.refusals(),
+                Arc::new(receivers),
             );
             let (routes, _health) = routes.await.unwrap();
-            let alerts = AlertsService::service(Arc::clone(&judge), Arc::new(receivers));
+            let alerts = AlertsService::service(Arc::clone(&judge));
             let routes = routes.add_service(judge.service()).add_service(alerts);
             (routes, keepers)
         })

@@ -82,7 +82,7 @@ fn verdict_times(stage: &Stage) -> Result<Vec<Duration>> {
     let wait_until_found = |is_found: bool| {
         let begun = Instant::now();
         let is_it = |one: &proto::v1::Incident| {
-            one.is_found && one.rule == "corosync-link-down" && one.subject == "pve-03"
+            one.is_found && one.rule == "corosync-link-down" && one.subject_label() == "pve-03"
         };
         while stage
             .collector

@@ -5,8 +5,6 @@
 
 use std::fmt;
 
-use serde::Serialize;
-
 use crate::whatif::{FailureMode, Part, Rank, WhatIf};
 
 /// Shared things that are tried together.
@@ -14,7 +12,7 @@ const MOST_SHARED: usize = 3;
 /// Shared things that are tried at all.
 const MOST_TRIED: usize = 24;
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailureMargin {
     /// Without quorum it is nought; `None`: no failure of what is known costs quorum.
     pub failures: Option<usize>,

@@ -6,13 +6,11 @@ mod edge;
 #[cfg(test)]
 mod tests;
 
-use serde::Serialize;
-
 use crate::whatif::{FailureMode, Part, Risk, WhatIf};
 
 pub use edge::{FailureMargin, edge};
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risks {
     /// The worst first.
     pub risks: Vec<Risk>,

@@ -9,6 +9,7 @@ use super::present::{Membership, Present};
 use facts::name::NodeId;
 use quorum::event::{Event, QdeviceState};
 use quorum::forecast::Forecast;
+use quorum::partition::QuorumReason;
 
 /// Answers that are kept; beyond it each question is played anew.
 const MAX_KEPT: usize = 100_000;
@@ -21,6 +22,8 @@ pub(crate) struct Vote {
     pub(crate) quorate: Certainty,
     /// `7 of 8 votes, 5 needed`, without a full stop.
     pub(crate) reason: Arc<str>,
+    /// The typed reason, if the quorum machine gave one that is certain.
+    pub(crate) cause: Option<QuorumReason>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -70,6 +73,7 @@ fn unknown(why: &str) -> Vote {
         needed: 0,
         quorate: Certainty::Unknown,
         reason: why.into(),
+        cause: None,
     }
 }
 
@@ -81,9 +85,9 @@ fn as_it_is(together: &Membership) -> Vote {
         quorate,
         ..
     } = *together;
-    let said = together.voters.as_ref().ok().and_then(|voters| {
+    let cause = together.voters.as_ref().ok().and_then(|voters| {
         let partition = voters.partitions().into_iter().next()?;
-        Some(partition.reason.to_string())
+        Some(partition.reason)
     });
     Vote {
         votes,
@@ -94,11 +98,12 @@ fn as_it_is(together: &Membership) -> Vote {
             Some(false) => Certainty::No,
             None => Certainty::Unknown,
         },
-        reason: match (said, &together.voters) {
-            (Some(said), _) => said.into(),
+        reason: match (&cause, &together.voters) {
+            (Some(cause), _) => cause.to_string().into(),
             (None, Err(why)) if quorate.is_none() => why.as_str().into(),
             (None, _) => format!("{votes} of {expected} votes, {needed} needed").into(),
         },
+        cause,
     }
 }
 
@@ -139,5 +144,6 @@ fn play(present: &Present, together: &Membership, members: &NodeMask, with_qdevi
             (true, false) => Certainty::No,
         },
         reason: outlook.to_string().into(),
+        cause: outlook.certain.then(|| partition.reason.clone()),
     }
 }

@@ -21,9 +21,6 @@ pub(crate) mod tests;
 
 use core::net::IpAddr;
 
-use schemars::JsonSchema;
-use serde::Serialize;
-
 use crate::cluster::{Cluster, Now};
 use crate::topology::{PathState, ServicePlace, SharedService, Site, Topology, place};
 use crate::unknown_name::UnknownName;
@@ -58,8 +55,7 @@ pub struct WhatIf {
 }
 
 /// Is it so?
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Certainty {
     No,
     Unknown,

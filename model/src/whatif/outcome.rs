@@ -1,10 +1,5 @@
 //! The outcome of a hypothesis, in names and finished sentences.
 
-use std::fmt;
-
-use schemars::JsonSchema;
-use serde::Serialize;
-
 use super::mask::NodeMask;
 use super::play::PlayResult;
 use super::{Certainty, FENCES_AFTER_S, WATCHDOG_MS, WhatIf};
@@ -12,8 +7,7 @@ use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeName};
 
 /// The severity of an outcome, the best first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rank {
     Nothing,
     RedundancyLost,
@@ -24,21 +18,8 @@ pub enum Rank {
     QuorumLostEverywhere,
 }
 
-impl fmt::Display for Rank {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Nothing => "nothing",
-            Self::RedundancyLost => "redundancy lost",
-            Self::NoMargin => "no spare vote",
-            Self::QuorumLostForSome => "quorum lost for some",
-            Self::Fencing => "fencing",
-            Self::QuorumLostEverywhere => "quorum lost everywhere",
-        })
-    }
-}
-
 /// Nodes that are in one membership afterwards.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
     pub nodes: Vec<NodeName>,
     /// The qdevice's included.
@@ -51,7 +32,7 @@ pub struct Partition {
 }
 
 /// A node that would reset itself.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fencing {
     pub node: NodeName,
     pub armed: Armed,
@@ -62,7 +43,7 @@ pub struct Fencing {
 }
 
 /// A corosync network that nodes lose.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkLoss {
     pub link: LinkNumber,
     pub nodes: Vec<NodeName>,
@@ -71,7 +52,7 @@ pub struct NetworkLoss {
 }
 
 /// Forming anew after a node is lost without a word.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reforming {
     /// Token and consensus: nobody can write to `/etc/pve` for so long.
     pub ms: u64,
@@ -81,13 +62,14 @@ pub struct Reforming {
     pub twice_outlasts_the_watchdog: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
     /// In one sentence.
     pub sentence: String,
-    /// What fails: `switch sw-a dies`. The sentence has it too.
-    #[serde(skip)]
+    /// The first part of the sentence: `switch sw-a dies`, or `nothing fails`.
     pub premise: String,
+    /// The second part of the sentence: `quorum is kept: 8 of 8 votes, 5 needed`.
+    pub consequence: String,
     /// As far as it is certain.
     pub rank: Rank,
     /// If all that is unknown turns out badly.
@@ -117,7 +99,8 @@ impl WhatIf {
     pub(super) fn outcome(&self, played: &PlayResult) -> Outcome {
         let mut outcome = Outcome {
             sentence: String::new(),
-            premise: self.what_fails(played),
+            premise: self.premise(played),
+            consequence: self.consequence(played),
             rank: played.rank,
             worst: played.worst,
             camps: self.camps(played),

@@ -1,7 +1,5 @@
 //! What the ranking of risks asks for: ranks without words.
 
-use serde::Serialize;
-
 use super::part::{FailureMode, Part};
 use super::{Rank, WhatIf};
 use crate::topology::SwitchOf;
@@ -11,15 +9,17 @@ use crate::whatif::Failure;
 pub(crate) type Known = (usize, FailureMode);
 
 /// One failure, or a pair that is worse than either of its two.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risk {
     pub failures: Vec<Failure>,
     /// As far as it is certain.
     pub rank: Rank,
     /// If all that is unknown turns out badly.
     pub worst: Rank,
-    /// Finished.
+    /// The failures and their consequence in one sentence.
     pub sentence: String,
+    /// The consequence alone.
+    pub consequence: String,
 }
 
 impl WhatIf {
@@ -44,6 +44,7 @@ impl WhatIf {
             rank: played.rank,
             worst: played.worst,
             sentence: self.sentence(&played),
+            consequence: self.consequence(&played),
         }
     }
 

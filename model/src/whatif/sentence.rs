@@ -8,6 +8,7 @@ use super::{Certainty, WhatIf};
 use crate::topology::{NoStack, ServicePlace, SwitchOf};
 use facts::ha::Armed;
 use facts::name::{NodeName, enumerated};
+use quorum::partition::QuorumReason;
 
 /// Names that are told one by one.
 const MOST_NAMES: usize = 4;
@@ -17,17 +18,27 @@ const MOST_REASONS: usize = 8;
 impl WhatIf {
     /// `If switch sw-a dies, all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
     pub(crate) fn sentence(&self, played: &PlayResult) -> String {
+        let consequence = self.consequence(played);
+        match played.failed.is_empty() {
+            true => format!("Now {consequence}."),
+            false => format!("If {}, {consequence}.", self.premise(played)),
+        }
+    }
+
+    /// `all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed`
+    pub(super) fn consequence(&self, played: &PlayResult) -> String {
         let mut clauses = vec![self.losses(played)];
         clauses.extend(self.quorum(played));
         clauses.extend(self.resets(played));
         clauses.retain(|clause| !clause.is_empty());
-        if played.failed.is_empty() {
-            return format!("Now {}.", clauses.join("; "));
-        }
-        format!("If {}, {}.", self.what_fails(played), clauses.join("; "))
+        clauses.join("; ")
     }
 
-    pub(crate) fn what_fails(&self, played: &PlayResult) -> String {
+    /// `switch sw-a dies and node pve-01 fails`
+    pub(super) fn premise(&self, played: &PlayResult) -> String {
+        if played.failed.is_empty() {
+            return "nothing fails".to_owned();
+        }
         let words = |(id, mode): &(usize, FailureMode)| {
             let item = self.graph.items.get(*id)?;
             Some(what_fails(&item.part, &item.label, *mode))
@@ -366,12 +377,7 @@ impl WhatIf {
     }
 
     fn unknown_stacks(&self) -> impl Iterator<Item = String> {
-        let why = |stack: &Result<_, NoStack>| {
-            stack
-                .as_ref()
-                .err()
-                .map(|why| format!("{}.", capital(&why.to_string())))
-        };
+        let why = |stack: &Result<_, NoStack>| stack.as_ref().err().map(no_stack);
         self.topology
             .stacks
             .values()
@@ -429,19 +435,15 @@ fn what_fails(part: &Part, label: &str, mode: FailureMode) -> String {
     }
 }
 
+/// The votes of a partition and the rule that decides, as one clause.
 fn numbers(camp: &RawPartition) -> String {
-    let vote = &camp.vote;
-    let plain = format!(
-        "{} of {} votes; {} ",
-        vote.votes, vote.expected, vote.needed
-    );
-    if vote.reason.starts_with(&plain) && !vote.reason.contains("; but") {
-        format!(
-            "{} of {} votes, {} needed",
-            vote.votes, vote.expected, vote.needed
-        )
-    } else {
-        vote.reason.replace("; ", ", ")
+    match &camp.vote.cause {
+        // wait_for_all makes no difference while there are too few votes.
+        Some(QuorumReason::WaitsForAll { votes, of, needed }) if votes < needed => {
+            format!("{votes} of {of} votes, {needed} needed")
+        }
+        Some(cause) => format!("{cause:#}"),
+        None => camp.vote.reason.to_string(),
     }
 }
 
@@ -464,12 +466,14 @@ fn seconds(ms: u64) -> String {
     format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
 }
 
-fn capital(text: &str) -> String {
-    let mut letters = text.chars();
-    let first = letters.next().map(|letter| letter.to_ascii_uppercase());
-    // Names of nodes and interfaces keep their spelling.
-    match first {
-        Some(first) if text.starts_with("no ") => format!("{first}{}", letters.as_str()),
-        _ => text.to_owned(),
+fn no_stack(why: &NoStack) -> String {
+    match why {
+        NoStack::NoInterface {
+            node,
+            link,
+            address,
+        } => format!("No interface of {node} has the address {address} of corosync link {link}."),
+        // These start with a name, which keeps its spelling.
+        NoStack::Silent { .. } | NoStack::NoPort { .. } => format!("{why}."),
     }
 }

@@ -425,7 +425,7 @@ impl Collector {
             .collect();
         let line = match answer {
             Ok(outcome) => format!(
-                "{} what if {}: {}\n          {}",
+                "{} what if {}: {:?}\n          {}",
                 self.clock(now_ms),
                 asked.join(", "),
                 outcome.rank,

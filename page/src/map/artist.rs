@@ -2,7 +2,7 @@
 
 use askama::Template;
 use proto::v1::failure::Part;
-use proto::v1::{Absent, Failure};
+use proto::v1::{Absent, Failure, NodeInterface};
 
 use super::MapMarks;
 use crate::cabling::{Cabling, CablingNode, CablingPort};
@@ -129,7 +129,7 @@ impl Artist<'_> {
     fn state(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
         let parts = [
             Part::Node(node.name.clone()),
-            Part::Interface(format!("{}/{}", node.name, port.name)),
+            Part::Interface(interface(node, port)),
             match &port.switch {
                 Some(id) => Part::Switch(id.clone()),
                 None => Part::UnknownSwitches(Absent {}),
@@ -154,7 +154,7 @@ impl Artist<'_> {
     }
 
     pub(super) fn port(&self, node: &CablingNode, port: &CablingPort, x: u32, y: u32) -> Spot {
-        let id = format!("{}/{}", node.name, port.name);
+        let id = interface(node, port);
         let links: Vec<String> = port.links.iter().map(u32::to_string).collect();
         let state = self.state(node, port);
         let carries = match links.as_slice() {
@@ -194,4 +194,11 @@ impl Drawing {
 
 pub(super) fn size(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+fn interface(node: &CablingNode, port: &CablingPort) -> NodeInterface {
+    NodeInterface {
+        node: node.name.clone(),
+        name: port.name.clone(),
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::artist::{Artist, Drawing, PORT, Spot, size};
 use crate::cabling::{Cabling, CablingNode, CablingPort};
-use crate::matrix::ends;
+use proto::link_matrix::name_ends;
 
 const GRID_LEFT: u32 = 150;
 const GRID_HEAD: u32 = 36;
@@ -13,7 +13,7 @@ impl Artist<'_> {
     pub(super) fn grid(&self) -> Drawing {
         let nodes = &self.cabling.nodes;
         let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
-        let ends = ends(&names);
+        let ends = name_ends(&names);
         let rows = MapRows::of(self.cabling);
         let width = GRID_LEFT + GRID_COLUMN * size(nodes.len());
         let mut drawing = Drawing::new(width, rows.end(), self.marks.stays);

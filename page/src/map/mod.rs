@@ -57,7 +57,7 @@ impl MapPage<'_> {
         draw(self.cabling, &marks, &|failure| match &failure.part {
             Some(Part::Switch(id)) => links.switch(id),
             Some(Part::Node(name)) => links.node(name),
-            Some(Part::Interface(port)) => links.node(port.split('/').next().unwrap_or_default()),
+            Some(Part::Interface(port)) => links.node(&port.node),
             _ => links.what_if(&[failure]),
         })
     }

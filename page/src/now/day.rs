@@ -1,7 +1,8 @@
 //! The last 24 hours on one axis: what was wrong when, and who worked on what.
 
 use jiff::Timestamp;
-use proto::v1::Incident;
+use proto::v1::subject::Kind;
+use proto::v1::{Incident, Subject};
 
 use super::NowPage;
 use crate::causes;
@@ -39,9 +40,13 @@ impl NowPage<'_> {
             if let Some(span) = self.span(one) {
                 let address = self.context.links.incident(one.number);
                 // Of the cluster as a whole many things can be wrong.
-                let name = match one.subject.as_str() {
-                    "the cluster" => &one.headline,
-                    subject => subject,
+                let name = match &one.subject {
+                    None
+                    | Some(Subject {
+                        kind: Some(Kind::Cluster(_)),
+                        ..
+                    }) => &one.headline,
+                    Some(subject) => &subject.label,
                 };
                 add(&mut rows, name, address, span);
             }

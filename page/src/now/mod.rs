@@ -6,7 +6,7 @@ mod next;
 mod take_down;
 
 use askama::Template;
-use proto::v1::{ClusterStatus, Incident, Lease, ListRisksResponse, VotesWord};
+use proto::v1::{ClusterStatus, Incident, Lease, ListRisksResponse, PartitionVotes};
 
 use crate::causes::CauseList;
 use crate::matrix::{self, LinkPicture};
@@ -76,7 +76,7 @@ impl NowPage<'_> {
     }
 
     /// Those that are needed, those to spare, and those that are missing.
-    fn squares(&self, word: &VotesWord) -> Vec<VoteSquare> {
+    fn squares(&self, word: &PartitionVotes) -> Vec<VoteSquare> {
         let (Some(votes), Some(needed)) = (word.votes, word.needed) else {
             return Vec::new();
         };
@@ -96,8 +96,8 @@ impl NowPage<'_> {
         (0..all).map(square).collect()
     }
 
-    fn symbol_of(word: &VotesWord) -> Symbol {
-        match (word.quorate, word.may_be_lost) {
+    fn symbol_of(word: &PartitionVotes) -> Symbol {
+        match (word.quorate, word.spare_votes) {
             (false, _) => Symbol::Bad,
             (true, Some(0)) => Symbol::Doubtful,
             (true, _) => Symbol::Good,

@@ -1,6 +1,6 @@
 //! What is wrong, each cause once; or that nothing is, and how fresh that is.
 
-use proto::v1::{Incident, NodeStatus, Standing};
+use proto::v1::{AgentState, Incident, NodeStatus};
 
 use super::NowPage;
 use crate::causes::{self, CauseList};
@@ -63,9 +63,12 @@ impl NowPage<'_> {
                 details: "`quorate-collector token create`, on the collector, shows how".to_owned(),
             };
         }
-        let speaks = |node: &&NodeStatus| node.standing() == Standing::Connected;
+        let speaks = |node: &&NodeStatus| node.agent_state() == AgentState::Connected;
         let (speaking, silent): (Vec<_>, Vec<_>) = nodes.iter().partition(speaks);
-        let oldest = speaking.iter().filter_map(|node| node.heard_ago_ms).max();
+        let oldest = speaking
+            .iter()
+            .filter_map(|node| node.last_seen_ago_ms)
+            .max();
         let oldest = text::age(at_most(oldest.unwrap_or_default()));
         if silent.is_empty() && self.is_all_seen() {
             return Calm {
@@ -98,7 +101,7 @@ impl NowPage<'_> {
         let is_quorate = !status.votes.is_empty() && status.votes.iter().all(|word| word.quorate);
         is_quorate
             && status.findings.is_empty()
-            && status.incident_steps_waiting == 0
+            && status.unsaved_incident_updates == 0
             && self.causes().not_found.is_empty()
             && self.without_agent().is_empty()
     }
@@ -144,7 +147,7 @@ impl NowPage<'_> {
             ));
         }
         notices.extend(status.findings.iter().cloned());
-        if status.incident_steps_waiting > 0 {
+        if status.unsaved_incident_updates > 0 {
             let waiting = "Newer changes are not shown: the collector has not saved them yet";
             notices.push(waiting.to_owned());
         }

@@ -6,7 +6,6 @@ use proto::v1::{Failure, Risk};
 use super::NowPage;
 use crate::failure;
 use crate::parts::{self, Symbol};
-use crate::text;
 
 const MOST_ROWS: usize = 4;
 
@@ -24,7 +23,6 @@ pub(super) struct NextRow {
 /// What fails by itself and costs the same.
 struct Alike<'a> {
     risk: &'a Risk,
-    words: &'a str,
     failures: Vec<Failure>,
 }
 
@@ -33,30 +31,28 @@ impl NowPage<'_> {
         let mut groups: Vec<Alike<'_>> = Vec::new();
         let risks = self.risks.iter().flat_map(|risks| &risks.risks);
         for risk in risks {
-            let [name] = risk.failures.as_slice() else {
+            let [failure] = risk.failures.as_slice() else {
                 continue;
             };
-            let Some(failure) = failure::from_risk(name).filter(is_shown) else {
+            if !is_shown(failure) {
                 continue;
-            };
+            }
             if matches!(&failure.part, Some(Part::Switch(id)) if self.is_switch_down(id)) {
                 continue;
             }
             // Its worse manner came first.
-            if groups.iter().any(|group| has(group, &failure)) {
+            if groups.iter().any(|group| has(group, failure)) {
                 continue;
             }
-            let words = text::consequence(&risk.sentence);
             let same = |group: &&mut Alike<'_>| {
                 let ranks = (group.risk.rank, group.risk.worst);
-                ranks == (risk.rank, risk.worst) && group.words == words
+                ranks == (risk.rank, risk.worst) && group.risk.consequence == risk.consequence
             };
             match groups.iter_mut().find(same) {
-                Some(group) => group.failures.push(failure),
+                Some(group) => group.failures.push(failure.clone()),
                 None => groups.push(Alike {
                     risk,
-                    words,
-                    failures: vec![failure],
+                    failures: vec![failure.clone()],
                 }),
             }
         }
@@ -93,18 +89,25 @@ impl NowPage<'_> {
             symbol: Symbol::of_rank(worst),
             what: self.what(&group.failures),
             address: self.context.links.what_if(&Vec::from_iter(first)),
-            rank: parts::both_ranks(rank, worst),
-            words: group.words.to_owned(),
+            rank: rank.label_with_worst(worst),
+            words: group.risk.consequence.clone(),
         }
     }
 }
 
-/// What somebody can take down or lose as a whole.
+/// Whether the part fails as a whole device. The other kinds are only listed on the risks page.
 fn is_shown(failure: &Failure) -> bool {
-    matches!(
-        failure.part,
-        Some(Part::Node(_) | Part::Switch(_) | Part::Qdevice(_) | Part::UnknownSwitches(_))
-    )
+    match failure.part {
+        Some(Part::Interface(_) | Part::Network(_) | Part::Vlan(_)) => false,
+        Some(
+            Part::Node(_)
+            | Part::Switch(_)
+            | Part::LacpSystem(_)
+            | Part::UnknownSwitches(_)
+            | Part::Qdevice(_),
+        )
+        | None => true,
+    }
 }
 
 fn has(group: &Alike<'_>, failure: &Failure) -> bool {

@@ -111,9 +111,10 @@ impl NowPage<'_> {
     }
 
     pub(super) fn is_switch_down(&self, id: &str) -> bool {
-        let subject = format!("switch {id}");
-        causes::open(self.status)
-            .any(|one| one.rule == model::rule::switch_down::RULE.name && one.subject == subject)
+        causes::open(self.status).any(|one| {
+            one.rule == model::rule::switch_down::RULE.name
+                && one.subject.iter().any(|it| it.switch() == Some(id))
+        })
     }
 
     /// The worst first, and of these what is true of most.

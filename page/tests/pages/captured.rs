@@ -11,7 +11,7 @@ use model::risks::{self, Depth};
 use model::rule;
 use model::scene::Scene;
 use model::topology::Topology;
-use model::whatif::{Hypothesis, Outcome, Part, Rank, Risk, WhatIf};
+use model::whatif::{Hypothesis, Part, WhatIf};
 use page::cabling::Cabling;
 use page::corosync::NodeSetting;
 use page::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
@@ -50,24 +50,22 @@ fn captured(state: &'static str) -> Sample {
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;
-    sample.risks.risks = risks.into_iter().map(risk).collect();
+    sample.risks.risks = risks.into_iter().map(v1::Risk::from).collect();
     let first = cluster.nodes.keys().next().unwrap().clone();
     let outcome = what_if.play(&Hypothesis::dark([Part::Node(first)]));
-    sample.played = played(outcome.unwrap());
+    sample.played = outcome.unwrap().into();
     sample
 }
 
 fn look(status: &mut v1::ClusterStatus, basis: &Basis, found: &[Finding]) {
     let glance = Glance::from_cluster(&basis.cluster, found, basis.now);
     status.votes = glance.votes.iter().map(votes).collect();
-    let ways = |ways: &LinkRows| v1::LinkWays {
+    let row = |row: &Vec<Option<LinkState>>| v1::LinkRow {
+        states: row.iter().map(|way| way_of(*way).into()).collect(),
+    };
+    let ways = |ways: &LinkRows| v1::LinkRows {
         link: ways.link.into(),
-        ways: ways
-            .rows
-            .iter()
-            .flatten()
-            .map(|way| i32::from(way_of(*way)))
-            .collect(),
+        rows: ways.rows.iter().map(row).collect(),
     };
     status.link_matrix = Some(v1::LinkMatrix {
         nodes: glance.links.nodes.iter().map(ToString::to_string).collect(),
@@ -84,7 +82,7 @@ fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
     v1::Incident {
         number,
         rule: finding.rule.to_string(),
-        subject: finding.subject.to_string(),
+        subject: Some((&finding.subject).into()),
         severity: severity.into(),
         headline: finding.text.headline.clone(),
         detail: finding.text.detail.clone(),
@@ -108,57 +106,25 @@ fn take_down(basis: &Basis, name: &str) -> TakeDown {
     }
 }
 
-fn risk(risk: Risk) -> v1::Risk {
-    v1::Risk {
-        failures: risk.failures.iter().map(ToString::to_string).collect(),
-        rank: rank(risk.rank).into(),
-        worst: rank(risk.worst).into(),
-        sentence: risk.sentence,
-    }
-}
-
-fn played(outcome: Outcome) -> v1::WhatIfResponse {
-    v1::WhatIfResponse {
-        premise: String::new(),
-        json: serde_json::to_string(&outcome).unwrap(),
-        sentence: outcome.sentence,
-        rank: rank(outcome.rank).into(),
-        worst: rank(outcome.worst).into(),
-        trace: outcome.trace,
-        unknown: outcome.unknown,
-    }
-}
-
-fn votes(word: &model::glance::PartitionVotes) -> v1::VotesWord {
-    v1::VotesWord {
+fn votes(word: &model::glance::PartitionVotes) -> v1::PartitionVotes {
+    v1::PartitionVotes {
         sentence: word.to_string(),
         quorate: word.quorate,
         votes: word.votes,
         needed: word.needed,
         expected: word.expected,
-        may_be_lost: word.may_be_lost(),
+        spare_votes: word.may_be_lost(),
         nodes: Vec::new(),
-        whose: word.whose(3),
+        reported_by: word.whose(3),
     }
 }
 
-fn way_of(way: Option<LinkState>) -> v1::Way {
+fn way_of(way: Option<LinkState>) -> v1::LinkState {
     match way {
-        None => v1::Way::Self_,
-        Some(LinkState::Connected) => v1::Way::Connected,
-        Some(LinkState::Disconnected) => v1::Way::Disconnected,
-        Some(LinkState::Unknown) => v1::Way::Unspecified,
-        Some(LinkState::NotConfigured) => v1::Way::NotConfigured,
-    }
-}
-
-fn rank(rank: Rank) -> v1::Rank {
-    match rank {
-        Rank::Nothing => v1::Rank::Nothing,
-        Rank::RedundancyLost => v1::Rank::RedundancyLost,
-        Rank::NoMargin => v1::Rank::NoMargin,
-        Rank::QuorumLostForSome => v1::Rank::QuorumLostForSome,
-        Rank::Fencing => v1::Rank::Fencing,
-        Rank::QuorumLostEverywhere => v1::Rank::QuorumLostEverywhere,
+        None => v1::LinkState::SameNode,
+        Some(LinkState::Connected) => v1::LinkState::Connected,
+        Some(LinkState::Disconnected) => v1::LinkState::Disconnected,
+        Some(LinkState::Unknown) => v1::LinkState::Unspecified,
+        Some(LinkState::NotConfigured) => v1::LinkState::NotConfigured,
     }
 }

@@ -16,6 +16,7 @@ use std::path::Path;
 use expect_test::expect_file;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use model::whatif::{Failure, Part, Rank, Risk};
 use page::corosync::CorosyncPage;
 use page::frame::Frame;
 use page::incident::IncidentPage;
@@ -44,11 +45,14 @@ struct Gallery<'a> {
 
 impl Gallery<'_> {
     fn add(&mut self, address: &str, page: &dyn Page) {
-        let cluster = self.sample.status.cluster.as_ref();
+        let cluster = v1::Cluster {
+            id: self.sample.status.id.clone(),
+            name: self.sample.status.name.clone(),
+        };
         let frame = Frame {
             context: self.context,
             clusters: &[],
-            cluster,
+            cluster: Some(&cluster),
             operator: Some("anna").filter(|_| !address.starts_with("/login") && address != "/wall"),
             token: "0123",
             live: &match address {
@@ -97,11 +101,11 @@ impl Gallery<'_> {
         );
         self.add("/map", &MapPage { context, cabling });
         let failures = failure::from_words(&["switch:sw-a"]);
-        let sentence = "If node pve-02 fails, quorum is lost everywhere: 1 of 8 votes, 5 needed.";
+        let consequence = "quorum is lost everywhere: 1 of 8 votes, 5 needed";
         let one_more = [OneMore {
             failure: failure::from_words(&["pve-02"]).remove(0),
             worst: v1::Rank::QuorumLostEverywhere,
-            sentence: sentence.to_owned(),
+            consequence: consequence.to_owned(),
         }];
         let what_if = WhatIfPage {
             context,
@@ -278,6 +282,49 @@ fn the_first_page_of_32_nodes_is_small() {
 fn a_dead_switch_is_one_cause_and_no_node_is_a_go() {
     let text = checks::words(&first_page("dead-switch"));
     expect_file!["dead-switch.txt"].assert_eq(&text);
+}
+
+/// Without LLDP, the worst risk of an MLAG pair is that both halves fail.
+#[test]
+fn first_screen_shows_the_risk_of_an_lacp_system() {
+    let consequence = "quorum is lost everywhere";
+    let risk = Risk {
+        failures: vec![Failure::dark(Part::System("02:00:00:00:00:01".to_owned()))],
+        rank: Rank::QuorumLostEverywhere,
+        worst: Rank::QuorumLostEverywhere,
+        sentence: String::new(),
+        consequence: consequence.to_owned(),
+    };
+    let mut sample = sample::all().remove(0);
+    sample.risks.risks.insert(0, risk.into());
+    let (_, html) = pages(&sample, &Links::default()).remove(0);
+    let link = r#"href="/what-if?down=lacp:02:00:00:00:00:01">LACP system 02:00:00:00:00:01<"#;
+    assert!(html.contains(link), "{html}");
+    assert!(html.contains(consequence), "{html}");
+}
+
+/// Rewording a subject or a risk changes no row and no link.
+#[test]
+fn links_do_not_depend_on_wording() {
+    let links_of = |sample: &Sample| -> Vec<String> {
+        let pages = pages(sample, &Links::default());
+        let links = pages.iter().flat_map(|(address, html)| {
+            let targets = html.split("href=\"").skip(1);
+            targets.map(move |rest| format!("{address} {}", rest.split('"').next().unwrap()))
+        });
+        links.collect()
+    };
+    for mut sample in sample::all() {
+        let before = links_of(&sample);
+        for incident in &mut sample.status.incidents {
+            let label = &mut incident.subject.as_mut().unwrap().label;
+            *label = label.chars().rev().collect();
+        }
+        for risk in &mut sample.risks.risks {
+            risk.sentence = "reworded".to_owned();
+        }
+        assert_eq!(links_of(&sample), before, "{}", sample.name);
+    }
 }
 
 #[test]

@@ -1,11 +1,13 @@
 //! Made-up clusters, as the collector would tell of them. The sentences are those of the model.
 
+use facts::name::{IfaceName, NodeName};
 use jiff::Timestamp;
+use model::finding::Thing;
 use page::cabling::{Cabling, CablingNode, CablingPort, CablingSwitch};
 use page::corosync::NodeSetting;
 use page::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use proto::v1;
-use serde_json::json;
+use proto::v1::failure::Part;
 
 pub(crate) const NOW: &str = "2026-12-23T14:08:40Z";
 
@@ -51,7 +53,7 @@ pub(crate) fn numbered(count: usize) -> Vec<String> {
 fn node(name: &str) -> v1::NodeStatus {
     let bond = v1::BondStatus {
         name: "bond0".to_owned(),
-        mode: "802.3ad".to_owned(),
+        mode: Some("802.3ad".to_owned()),
         ports: 2,
         ports_up: 2,
         sentence: "bond0 2/2 802.3ad".to_owned(),
@@ -59,21 +61,21 @@ fn node(name: &str) -> v1::NodeStatus {
     };
     v1::NodeStatus {
         node: name.to_owned(),
-        standing: v1::Standing::Connected.into(),
-        heard_ago_ms: Some(400),
-        agent_version: "0.1.0".to_owned(),
+        agent_state: v1::AgentState::Connected.into(),
+        last_seen_ago_ms: Some(400),
+        agent_version: Some("0.1.0".to_owned()),
         skew_ms: Some(-3),
         corosync_age_ms: Some(900),
         quorate: Some(true),
         bonds: Some(v1::BondsStatus {
-            unknown: String::new(),
+            unknown_reason: None,
             bonds: vec![bond],
         }),
         ..v1::NodeStatus::default()
     }
 }
 
-fn votes(have: usize, all: usize, whose: String) -> v1::VotesWord {
+fn votes(have: usize, all: usize, whose: String) -> v1::PartitionVotes {
     let [votes, expected] = [have, all].map(|count| u32::try_from(count).unwrap());
     let needed = expected / 2 + 1;
     let quorate = votes >= needed;
@@ -90,33 +92,35 @@ fn votes(have: usize, all: usize, whose: String) -> v1::VotesWord {
         ),
         (false, _) => format!("lost, {votes} of {expected} votes, {needed} needed"),
     };
-    v1::VotesWord {
+    v1::PartitionVotes {
         sentence,
         quorate,
         votes: Some(votes),
         needed: Some(needed),
         expected: Some(expected),
-        may_be_lost: quorate.then(|| votes - needed),
+        spare_votes: quorate.then(|| votes - needed),
         nodes: Vec::new(),
-        whose,
+        reported_by: whose,
     }
 }
 
-fn link(number: u32, count: usize) -> v1::LinkWays {
-    let way = |at: usize| match at / count == at % count {
-        true => i32::from(v1::Way::Self_),
-        false => i32::from(v1::Way::Connected),
+fn link(number: u32, count: usize) -> v1::LinkRows {
+    let state = |is_same: bool| match is_same {
+        true => i32::from(v1::LinkState::SameNode),
+        false => i32::from(v1::LinkState::Connected),
     };
-    v1::LinkWays {
+    let row = |from: usize| v1::LinkRow {
+        states: (0..count).map(|to| state(from == to)).collect(),
+    };
+    v1::LinkRows {
         link: number,
-        ways: (0..count * count).map(way).collect(),
+        rows: (0..count).map(row).collect(),
     }
 }
 
-fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::Way) {
+fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::LinkState) {
     let matrix = status.link_matrix.as_mut().unwrap();
-    let count = matrix.nodes.len();
-    matrix.links[link].ways[from * count + to] = way.into();
+    matrix.links[link].rows[from].states[to] = way.into();
 }
 
 fn verdict(answer: v1::Answer, headline: &str, reasons: Vec<v1::Reason>) -> TakeDownAnswer {
@@ -154,13 +158,26 @@ fn switch(name: &str) -> TakeDownTarget {
     }
 }
 
-fn risk(failure: &str, rank: v1::Rank, sentence: &str) -> v1::Risk {
+fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
+    let failure = v1::Failure::from(part);
     v1::Risk {
-        failures: vec![failure.to_owned()],
+        sentence: format!("If {failure} fails, {consequence}."),
+        failures: vec![failure],
         rank: rank.into(),
         worst: rank.into(),
-        sentence: sentence.to_owned(),
+        consequence: consequence.to_owned(),
     }
+}
+
+fn node_thing(name: &str) -> Thing {
+    Thing::Node(NodeName::new(name).unwrap())
+}
+
+fn bond_thing(node: &str) -> Thing {
+    Thing::Iface(
+        NodeName::new(node).unwrap(),
+        IfaceName::new("bond0").unwrap(),
+    )
 }
 
 fn cabling(nodes: &[String], switches: &[&str]) -> Cabling {
@@ -222,10 +239,8 @@ fn status(nodes: &[String], links: usize) -> v1::ClusterStatus {
     let count = nodes.len();
     let name = if count > 3 { "lab" } else { "home" };
     v1::ClusterStatus {
-        cluster: Some(v1::Cluster {
-            id: "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c".to_owned(),
-            name: name.to_owned(),
-        }),
+        id: "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c".to_owned(),
+        name: name.to_owned(),
         is_authority: true,
         votes: vec![votes(count, count, format!("all {count} nodes agree"))],
         link_matrix: Some(v1::LinkMatrix {
@@ -288,10 +303,10 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
     let needed = count / 2 + 1;
     let mut risks = Vec::new();
     for (name, link) in switches.iter().zip(0..) {
-        let lost = format!("If switch {name} dies, all {count} nodes lose corosync link {link}");
+        let lost = format!("all {count} nodes lose corosync link {link}");
         risks.push(match switches.len() {
-            1 => risk(&format!("switch {name}"), v1::Rank::QuorumLostEverywhere, &format!("{lost}; quorum is lost everywhere: the largest of {count} parts has 1 of {count} votes, {needed} needed.")),
-            _ => risk(&format!("switch {name}"), v1::Rank::RedundancyLost, &format!("{lost}; quorum is kept: {count} of {count} votes, {needed} needed.")),
+            1 => risk(Part::Switch((*name).to_owned()), v1::Rank::QuorumLostEverywhere, &format!("{lost}; quorum is lost everywhere: the largest of {count} parts has 1 of {count} votes, {needed} needed")),
+            _ => risk(Part::Switch((*name).to_owned()), v1::Rank::RedundancyLost, &format!("{lost}; quorum is kept: {count} of {count} votes, {needed} needed")),
         });
     }
     for name in nodes {
@@ -301,21 +316,24 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
             _ => (v1::Rank::RedundancyLost, "kept"),
         };
         let votes = format!("{} of {count} votes, {needed} needed", count - 1);
-        let sentence = format!("If node {name} fails, quorum is {fate}: {votes}.");
-        risks.push(risk(&format!("node {name}"), rank, &sentence));
+        let consequence = format!("quorum is {fate}: {votes}");
+        risks.push(risk(Part::Node(name.clone()), rank, &consequence));
     }
     risks.sort_by_key(|risk| std::cmp::Reverse(risk.worst));
     let edge = if count > 3 { 4 } else { 1 };
     v1::ListRisksResponse {
-        played: u32::try_from(risks.len()).unwrap(),
+        simulated: u32::try_from(risks.len()).unwrap(),
         risks,
-        edge: edge.to_string(),
-        edge_parts: nodes
-            .iter()
-            .take(edge)
-            .map(|name| format!("node {name}"))
-            .collect(),
-        edge_failures: u32::try_from(edge).ok(),
+        margin: Some(v1::FailureMargin {
+            failures: u32::try_from(edge).ok(),
+            is_uncertain: false,
+            example: nodes
+                .iter()
+                .take(edge)
+                .map(|name| Part::Node(name.clone()).into())
+                .collect(),
+            summary: edge.to_string(),
+        }),
     }
 }
 
@@ -359,7 +377,7 @@ fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
         all.push(v1::Incident {
             number: u64::try_from(all.len()).unwrap() + 1,
             rule: rule.to_owned(),
-            subject: "the cluster".to_owned(),
+            subject: Some((&Thing::Cluster).into()),
             severity: v1::Severity::Info.into(),
             headline,
             detail,
@@ -417,7 +435,7 @@ fn past_leases(nodes: &[String]) -> v1::ListLeasesResponse {
 fn incident(
     number: u64,
     rule: &str,
-    subject: &str,
+    subject: &Thing,
     severity: v1::Severity,
     sentence: &str,
 ) -> v1::Incident {
@@ -425,7 +443,7 @@ fn incident(
     v1::Incident {
         number,
         rule: rule.to_owned(),
-        subject: subject.to_owned(),
+        subject: Some(subject.into()),
         severity: severity.into(),
         headline,
         detail,
@@ -444,10 +462,17 @@ fn dead_switch() -> Sample {
     for (take_down, place) in sample.take_downs.iter_mut().zip(0..) {
         take_down.answer = doubtful(place, take_down.target.name());
     }
-    let lost = "If switch sw-a dies, all eight nodes lose corosync link 0; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; pve-01..05 reset themselves 44 s after corosync reports the loss, at the earliest.";
+    let lost = "all eight nodes lose corosync link 0; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; pve-01..05 reset themselves 44 s after corosync reports the loss, at the earliest";
     let risks = &mut sample.risks.risks;
-    risks.retain(|risk| !risk.failures[0].starts_with("switch"));
-    risks.insert(0, risk("switch sw-a", v1::Rank::QuorumLostEverywhere, lost));
+    risks.retain(|risk| !matches!(risk.failures[0].part, Some(Part::Switch(_))));
+    risks.insert(
+        0,
+        risk(
+            Part::Switch("sw-a".to_owned()),
+            v1::Rank::QuorumLostEverywhere,
+            lost,
+        ),
+    );
     let ports = sample
         .cabling
         .nodes
@@ -457,20 +482,26 @@ fn dead_switch() -> Sample {
         port.is_up = Some(false);
     }
     sample.history = story(&nodes);
-    let alone = |name: &String| json!({"nodes": [name], "quorate": "no", "reason": "1 of 8 votes, 5 needed"});
-    let reset = |name: &String| json!({"node": name, "after_s": 44, "is_certain": true});
-    let outcome = json!({
-        "camps": nodes.iter().map(alone).collect::<Vec<_>>(),
-        "fencing": nodes.iter().take(5).map(reset).collect::<Vec<_>>(),
-    });
+    let alone = |name: &String| v1::Partition {
+        nodes: vec![name.clone()],
+        quorate: Some(false),
+        reason: "1 of 8 votes, 5 needed".to_owned(),
+        ..v1::Partition::default()
+    };
+    let reset = |name: &String| v1::Fencing {
+        node: name.clone(),
+        is_armed: Some(true),
+        after_s: 44,
+        is_certain: true,
+    };
     sample.played = v1::WhatIfResponse {
-        premise: String::new(),
-        sentence: lost.to_owned(),
+        sentence: format!("If switch sw-a dies, {lost}."),
         rank: v1::Rank::QuorumLostEverywhere.into(),
         worst: v1::Rank::QuorumLostEverywhere.into(),
-        trace: vec!["switch sw-a carries corosync link 0 of all eight nodes".to_owned()],
-        unknown: vec![],
-        json: outcome.to_string(),
+        partitions: nodes.iter().map(alone).collect(),
+        fencing: nodes.iter().take(5).map(reset).collect(),
+        explanation: vec!["switch sw-a carries corosync link 0 of all eight nodes".to_owned()],
+        ..v1::WhatIfResponse::default()
     };
     sample
 }
@@ -479,18 +510,18 @@ fn dead_switch() -> Sample {
 fn lose_link(status: &mut v1::ClusterStatus) {
     for from in 0..8 {
         for to in (0..8).filter(|to| *to != from) {
-            set(status, 1, from, to, v1::Way::Disconnected);
+            set(status, 1, from, to, v1::LinkState::Disconnected);
         }
     }
     for other in (0..8).filter(|other| *other != 6) {
         for link in 0..2 {
-            set(status, link, 6, other, v1::Way::Unspecified);
-            set(status, link, other, 6, v1::Way::Unspecified);
+            set(status, link, 6, other, v1::LinkState::Unspecified);
+            set(status, link, other, 6, v1::LinkState::Unspecified);
         }
     }
-    set(status, 0, 3, 2, v1::Way::Disconnected);
-    status.nodes[6].standing = v1::Standing::Silent.into();
-    status.nodes[6].heard_ago_ms = Some(9_000);
+    set(status, 0, 3, 2, v1::LinkState::Disconnected);
+    status.nodes[6].agent_state = v1::AgentState::Silent.into();
+    status.nodes[6].last_seen_ago_ms = Some(9_000);
     for bonds in status
         .nodes
         .iter_mut()
@@ -498,7 +529,7 @@ fn lose_link(status: &mut v1::ClusterStatus) {
     {
         let bond = &mut bonds.bonds[0];
         bond.ports_up = 1;
-        bond.wrong = vec!["eno2 down".to_owned()];
+        bond.problems = vec!["eno2 down".to_owned()];
         bond.sentence = "bond0 1/2 802.3ad: eno2 down".to_owned();
     }
 }
@@ -509,28 +540,28 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     let evidence = |name: &String| v1::Evidence {
         node: name.clone(),
         family: v1::Family::Links.into(),
-        words: "eno2: no carrier; eno4: no carrier".to_owned(),
+        text: "eno2: no carrier; eno4: no carrier".to_owned(),
         age_ms: Some(800),
     };
     let cause = incident(
         12,
         "switch-down",
-        "switch sw-b",
+        &Thing::Switch("sw-b".to_owned()),
         v1::Severity::Critical,
         SWITCH_DOWN,
     );
-    let told = |receiver: &str, kind: &str, seconds: Option<i64>| v1::AlertDelivery {
+    let told = |receiver: &str, kind: v1::AlertKind, seconds: Option<i64>| v1::AlertDelivery {
         receiver: receiver.to_owned(),
-        kind: kind.to_owned(),
+        kind: kind.into(),
         at_unix_ms: seconds.map(ago),
-        failure: String::new(),
+        error: None,
     };
     let mut incidents = vec![v1::Incident {
-        told: vec![
-            told("ops-slack", "opened", Some(388)),
-            told("oncall", "opened", Some(386)),
-            told("ops-slack", "more", Some(9)),
-            told("oncall", "more", None),
+        deliveries: vec![
+            told("ops-slack", v1::AlertKind::Opened, Some(388)),
+            told("oncall", v1::AlertKind::Opened, Some(386)),
+            told("ops-slack", v1::AlertKind::More, Some(9)),
+            told("oncall", v1::AlertKind::More, None),
         ],
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
         undo: "Undo the last change of its configuration.".to_owned(),
@@ -539,7 +570,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     }];
     for (name, number) in nodes.iter().zip(13..) {
         let sentence = format!("bond0 of {name} runs on 1 of 2 ports: eno2 is down");
-        let subject = format!("{name}/bond0");
+        let subject = bond_thing(name);
         incidents.push(v1::Incident {
             cause: Some(12),
             ..incident(
@@ -554,7 +585,13 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     let silent = "the agent on pve-07 stopped reporting";
     incidents.push(v1::Incident {
         opened_unix_ms: ago(9),
-        ..incident(21, "node-silent", "pve-07", v1::Severity::Warning, silent)
+        ..incident(
+            21,
+            "node-silent",
+            &node_thing("pve-07"),
+            v1::Severity::Warning,
+            silent,
+        )
     });
     let over = "bond0 of pve-05 changed its port 9 times in 5 min";
     incidents.push(v1::Incident {
@@ -563,7 +600,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         ..incident(
             11,
             "bond-flapping",
-            "pve-05/bond0",
+            &bond_thing("pve-05"),
             v1::Severity::Warning,
             over,
         )
@@ -611,9 +648,9 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
 fn story(nodes: &[String]) -> Vec<v1::HistoryEntry> {
     let start = ago(390);
     let entry = |ms: i64, node: &str, source: &str, sentence: String| v1::HistoryEntry {
-        kept_unix_ms: start + ms + 80,
+        stored_unix_ms: start + ms + 80,
         at_unix_ms: Some(start + ms),
-        node: node.to_owned(),
+        node: Some(node.to_owned()).filter(|node| !node.is_empty()),
         source: source.to_owned(),
         sentence,
         ..v1::HistoryEntry::default()
@@ -647,7 +684,7 @@ fn story(nodes: &[String]) -> Vec<v1::HistoryEntry> {
     }
     story.push(v1::HistoryEntry {
         incident: Some(12),
-        severity: v1::Severity::Critical.into(),
+        severity: Some(v1::Severity::Critical.into()),
         ..entry(
             640,
             "",
@@ -657,7 +694,7 @@ fn story(nodes: &[String]) -> Vec<v1::HistoryEntry> {
     });
     story.push(v1::HistoryEntry {
         incident: Some(13),
-        severity: v1::Severity::Warning.into(),
+        severity: Some(v1::Severity::Warning.into()),
         ..entry(
             3_200,
             "",
@@ -677,10 +714,10 @@ fn troubled_three() -> Sample {
     let mut sample = healthy("three", &nodes);
     let status = &mut sample.status;
     status.votes = vec![votes(2, 3, "nuc-left, nuc-right say so".to_owned())];
-    status.nodes[2].standing = v1::Standing::Silent.into();
+    status.nodes[2].agent_state = v1::AgentState::Silent.into();
     for other in 0..2 {
-        set(status, 0, 2, other, v1::Way::Unspecified);
-        set(status, 0, other, 2, v1::Way::Disconnected);
+        set(status, 0, 2, other, v1::LinkState::Unspecified);
+        set(status, 0, other, 2, v1::LinkState::Disconnected);
     }
     status.incidents.push(v1::Incident {
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
@@ -693,7 +730,7 @@ fn troubled_three() -> Sample {
         ..incident(
             4,
             "corosync-node-left",
-            "storage",
+            &node_thing("storage"),
             v1::Severity::Critical,
             "storage is not in the cluster any more: 2 of 3 votes, 2 needed, no vote to spare",
         )
@@ -736,13 +773,13 @@ fn thirty_two() -> Sample {
     let mut sample = healthy("thirty-two", &nodes);
     let status = &mut sample.status;
     for other in (0..32).filter(|other| *other != 20) {
-        set(status, 1, 20, other, v1::Way::Disconnected);
-        set(status, 1, other, 20, v1::Way::Disconnected);
+        set(status, 1, 20, other, v1::LinkState::Disconnected);
+        set(status, 1, other, 20, v1::LinkState::Disconnected);
     }
     status.incidents.push(incident(
         3,
         "corosync-link-down",
-        "hv-rack3-21",
+        &node_thing("hv-rack3-21"),
         v1::Severity::Warning,
         "corosync link 1 of hv-rack3-21 is down to all 31 peers: eno4 has no carrier",
     ));
@@ -753,10 +790,8 @@ fn empty() -> Sample {
     Sample {
         name: "empty",
         status: v1::ClusterStatus {
-            cluster: Some(v1::Cluster {
-                id: "1".to_owned(),
-                name: "new".to_owned(),
-            }),
+            id: "1".to_owned(),
+            name: "new".to_owned(),
             is_authority: true,
             ..v1::ClusterStatus::default()
         },
@@ -803,7 +838,7 @@ fn foreign() -> Sample {
         undo: MARKUP.to_owned(),
         evidence: vec![v1::Evidence {
             node: MARKUP.to_owned(),
-            words: MARKUP.to_owned(),
+            text: MARKUP.to_owned(),
             ..v1::Evidence::default()
         }],
         silence: Some(v1::Silence {
@@ -815,7 +850,7 @@ fn foreign() -> Sample {
         ..incident(
             5,
             "switch-down",
-            &format!("switch {evil}"),
+            &Thing::Switch(evil.to_owned()),
             v1::Severity::Critical,
             &sentence,
         )
@@ -823,11 +858,11 @@ fn foreign() -> Sample {
     sample.status.findings = vec![MARKUP.to_owned()];
     sample.history = vec![v1::HistoryEntry {
         sentence: MARKUP.to_owned(),
-        node: MARKUP.to_owned(),
+        node: Some(MARKUP.to_owned()),
         source: MARKUP.to_owned(),
         ..v1::HistoryEntry::default()
     }];
-    sample.played.trace = vec![MARKUP.to_owned()];
-    sample.status.votes[0].whose = MARKUP.to_owned();
+    sample.played.explanation = vec![MARKUP.to_owned()];
+    sample.status.votes[0].reported_by = MARKUP.to_owned();
     sample
 }

@@ -517,9 +517,9 @@ pub struct Evidence {
     )]
     #[schemars(with = "crate::v1::Family")]
     pub family: i32,
-    /// The reading in a few words.
+    /// What was read, for people: `eno2: MII status down`.
     #[prost(string, tag = "3")]
-    pub words: ::prost::alloc::string::String,
+    pub text: ::prost::alloc::string::String,
     /// The age at the time of the answer. Not set if the reading is gone.
     #[prost(uint64, optional, tag = "4")]
     pub age_ms: ::core::option::Option<u64>,
@@ -2042,42 +2042,6 @@ pub struct Acknowledgement {
     #[prost(string, tag = "5")]
     pub sentence: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListReceiversRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-}
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListReceiversResponse {
-    /// In the order of the collector's configuration.
-    #[prost(message, repeated, tag = "1")]
-    pub receivers: ::prost::alloc::vec::Vec<Receiver>,
-    /// The number of this cluster's messages that were never delivered, over all receivers. Not set if the ledger cannot be read.
-    #[prost(uint64, optional, tag = "2")]
-    pub given_up: ::core::option::Option<u64>,
-}
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Receiver {
-    /// The name in the configuration.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// `slack`, as in `\[[receiver.slack]\]`.
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    /// The number of this cluster's messages that wait for delivery. Not set if the ledger cannot be read.
-    #[prost(uint64, optional, tag = "3")]
-    pub pending: ::core::option::Option<u64>,
-    /// Set while delivery fails.
-    #[prost(int64, optional, tag = "4")]
-    #[serde(rename = "failing_since", serialize_with = "crate::json::field::unix_ms")]
-    #[schemars(with = "Option<jiff::Timestamp>")]
-    pub failing_since_unix_ms: ::core::option::Option<i64>,
-    /// Set if the last attempt failed.
-    #[prost(string, optional, tag = "5")]
-    pub last_error: ::core::option::Option<::prost::alloc::string::String>,
-}
 /// Generated client implementations.
 pub mod alerts_client {
     #![allow(
@@ -2256,31 +2220,6 @@ pub mod alerts_client {
                 .insert(GrpcMethod::new("quorate.v1.Alerts", "Acknowledge"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the receivers of alerts, and whether delivery to them works.
-        pub async fn list_receivers(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListReceiversRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListReceiversResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Alerts/ListReceivers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Alerts", "ListReceivers"));
-            self.inner.unary(req, path, codec).await
-        }
     }
 }
 /// Generated server implementations.
@@ -2320,14 +2259,6 @@ pub mod alerts_server {
             &self,
             request: tonic::Request<super::AcknowledgeRequest>,
         ) -> std::result::Result<tonic::Response<super::AlertResponse>, tonic::Status>;
-        /// Lists the receivers of alerts, and whether delivery to them works.
-        async fn list_receivers(
-            &self,
-            request: tonic::Request<super::ListReceiversRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListReceiversResponse>,
-            tonic::Status,
-        >;
     }
     #[derive(Debug)]
     pub struct AlertsServer<T> {
@@ -2581,51 +2512,6 @@ pub mod alerts_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Alerts/ListReceivers" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListReceiversSvc<T: Alerts>(pub Arc<T>);
-                    impl<
-                        T: Alerts,
-                    > tonic::server::UnaryService<super::ListReceiversRequest>
-                    for ListReceiversSvc<T> {
-                        type Response = super::ListReceiversResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListReceiversRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Alerts>::list_receivers(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListReceiversSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -2667,7 +2553,6 @@ pub mod alerts_server {
     }
 }
 /// A cluster, as its nodes know it. Many clusters are called `pve`: the id tells them apart.
-#[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Cluster {
     /// The UUID in the subject of /etc/pve/pve-root-ca.pem, in small letters; or `sha256-` and 64 hex digits of that CA's
@@ -4350,46 +4235,60 @@ pub mod page_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Replaces the answer in `--json` and in the HTTP API when a request fails. gRPC uses its status instead.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErrorResponse {
+    /// What failed, and why.
+    #[prost(string, tag = "1")]
+    pub error: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetStatusRequest {
-    /// Id or name of a cluster; empty for all.
+    /// The id or name of a cluster. Empty for all clusters.
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// The incidents that are over too, the newest of them.
+    /// Also return the most recently closed incidents.
     #[prost(bool, tag = "2")]
     pub with_closed_incidents: bool,
 }
+/// The state of a collector and its clusters.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetStatusResponse {
     #[prost(message, optional, tag = "1")]
     pub collector: ::core::option::Option<Software>,
+    /// The address at which the collector was reached. Set by the terminal and the HTTP API, never over gRPC.
+    #[prost(string, optional, tag = "5")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "2")]
     pub clusters: ::prost::alloc::vec::Vec<ClusterStatus>,
-    /// When the newest backup of the collector was made; not set if there was none.
+    /// The time of the collector's newest backup, if there is one.
     #[prost(int64, optional, tag = "3")]
     #[serde(rename = "newest_backup", serialize_with = "crate::json::field::unix_s")]
     #[schemars(with = "Option<jiff::Timestamp>")]
     pub newest_backup_unix_s: ::core::option::Option<i64>,
-    /// Only of a collector on PostgreSQL.
+    /// Only set if the collector runs on PostgreSQL.
     #[prost(message, optional, tag = "4")]
     pub store: ::core::option::Option<StoreStatus>,
 }
+/// The PostgreSQL store, and the collectors that share it.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoreStatus {
     #[prost(message, repeated, tag = "1")]
     pub members: ::prost::alloc::vec::Vec<StoreMember>,
-    /// Why this member cannot use the store. All else is from before then.
+    /// Set while this member cannot use the store. The other fields are then out of date.
     #[prost(string, optional, tag = "2")]
-    pub trouble: ::core::option::Option<::prost::alloc::string::String>,
-    /// PostgreSQL's `synchronous_standby_names`.
-    #[prost(string, tag = "3")]
-    pub synchronous_standbys: ::prost::alloc::string::String,
-    /// Wanted clusters that are not in this answer: ask their members.
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// PostgreSQL's `synchronous_standby_names`. Not set if commits wait for no standby.
+    #[prost(string, optional, tag = "3")]
+    pub synchronous_standbys: ::core::option::Option<::prost::alloc::string::String>,
+    /// Requested clusters that are missing from this answer because another member has them.
     #[prost(message, repeated, tag = "4")]
-    pub elsewhere: ::prost::alloc::vec::Vec<ClusterElsewhere>,
+    pub remote_clusters: ::prost::alloc::vec::Vec<RemoteCluster>,
 }
+/// One of the collectors that share a store.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreMember {
@@ -4399,51 +4298,122 @@ pub struct StoreMember {
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "3")]
     pub is_alive: bool,
-    /// How many of the wanted clusters it decides for.
+    /// How many of the requested clusters it decides for.
     #[prost(uint64, tag = "4")]
     pub clusters: u64,
 }
+/// A cluster for which the answering member does not decide.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterElsewhere {
+pub struct RemoteCluster {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// Empty: none has taken it yet.
-    #[prost(string, tag = "3")]
-    pub member: ::prost::alloc::string::String,
+    /// The member to ask. Not set if no member has taken the cluster yet.
+    #[prost(string, optional, tag = "3")]
+    pub member: ::core::option::Option<::prost::alloc::string::String>,
 }
+/// The current state of one cluster.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterStatus {
-    #[prost(message, optional, tag = "1")]
-    pub cluster: ::core::option::Option<Cluster>,
+    /// Unique, unlike the name.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The name in corosync.conf.
+    #[prost(string, tag = "11")]
+    pub name: ::prost::alloc::string::String,
     /// False while another collector claims the cluster: this one then gives no verdicts and no leases.
     #[prost(bool, tag = "2")]
     pub is_authority: bool,
     #[prost(message, repeated, tag = "4")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
-    /// Finished sentences about what is wrong with the fleet itself.
+    /// Problems of Quorate itself, such as a node without an agent, one sentence each.
     #[prost(string, repeated, tag = "5")]
     pub findings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Those that are open, by their numbers; then those that are over, if they were asked for.
+    /// The open incidents by number, followed by closed ones if they were requested.
     #[prost(message, repeated, tag = "7")]
     pub incidents: ::prost::alloc::vec::Vec<Incident>,
-    /// What was decided about incidents and is not on the collector's disk yet.
+    /// The number of incident updates that the collector has not written to disk yet. `incidents` does not include them.
     #[prost(uint64, tag = "8")]
-    pub incident_steps_waiting: u64,
-    /// What each partition says of its votes, the quorate one first. Empty: no node tells.
+    pub unsaved_incident_updates: u64,
+    /// The votes of each partition, the quorate one first. Empty if no node reports its votes.
     #[prost(message, repeated, tag = "9")]
-    pub votes: ::prost::alloc::vec::Vec<VotesWord>,
+    pub votes: ::prost::alloc::vec::Vec<PartitionVotes>,
     #[prost(message, optional, tag = "10")]
     pub link_matrix: ::core::option::Option<LinkMatrix>,
+    /// The receivers of alerts, in the order of the collector's configuration.
+    #[prost(message, repeated, tag = "12")]
+    pub receivers: ::prost::alloc::vec::Vec<Receiver>,
+    /// How many alerts of this cluster were ever given up. Not set if the ledger cannot be read.
+    #[prost(uint64, optional, tag = "13")]
+    pub undelivered_alerts: ::core::option::Option<u64>,
 }
-/// What the nodes of one partition say alike. What is not known is not set.
+/// A configured destination of alerts.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct VotesWord {
-    /// `OK, 8 of 8 votes, 5 needed, can lose 3 nodes`
+pub struct Receiver {
+    /// The name in the configuration.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The service, such as `slack` for `\[[receiver.slack]\]`.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// How many alerts of this cluster wait for delivery. Not set if the ledger cannot be read.
+    #[prost(uint64, optional, tag = "3")]
+    pub pending: ::core::option::Option<u64>,
+    /// Since when every delivery has failed. Not set while deliveries succeed.
+    #[prost(int64, optional, tag = "4")]
+    #[serde(rename = "failing_since", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "Option<jiff::Timestamp>")]
+    pub failing_since_unix_ms: ::core::option::Option<i64>,
+    /// Why the last attempt failed, if it did.
+    #[prost(string, optional, tag = "5")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A summary of one cluster, for dashboards that cannot read nested fields. Only in the HTTP API.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Glance {
+    /// The name of the cluster.
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// Not set if no node reports its votes. The same holds for the three numbers of votes.
+    #[prost(bool, optional, tag = "2")]
+    pub quorate: ::core::option::Option<bool>,
+    #[prost(uint32, optional, tag = "3")]
+    pub votes: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "4")]
+    pub votes_needed: ::core::option::Option<u32>,
+    /// How many votes the cluster can lose and still keep quorum.
+    #[prost(uint32, optional, tag = "5")]
+    pub spare_votes: ::core::option::Option<u32>,
+    #[prost(uint32, tag = "6")]
+    pub nodes: u32,
+    /// The number of nodes whose agent is connected.
+    #[prost(uint32, tag = "7")]
+    pub nodes_connected: u32,
+    /// The number of open incidents, without those that another one causes.
+    #[prost(uint32, tag = "8")]
+    pub incidents: u32,
+    /// The highest severity among those incidents. Not set if there are none.
+    #[prost(enumeration = "Severity", optional, tag = "9")]
+    #[serde(
+        rename = "worst",
+        serialize_with = "crate::json::field::word::<crate::v1::Severity, _>"
+    )]
+    #[schemars(with = "Option<crate::v1::Severity>")]
+    pub worst: ::core::option::Option<i32>,
+    /// The state of quorum, for people.
+    #[prost(string, tag = "10")]
+    pub sentence: ::prost::alloc::string::String,
+}
+/// The votes that the nodes of one partition report. Unknown numbers are not set.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PartitionVotes {
+    /// For people: `OK, 8 of 8 votes, 5 needed, can lose 3 nodes`.
     #[prost(string, tag = "1")]
     pub sentence: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]
@@ -4454,83 +4424,93 @@ pub struct VotesWord {
     pub needed: ::core::option::Option<u32>,
     #[prost(uint32, optional, tag = "5")]
     pub expected: ::core::option::Option<u32>,
-    /// Until quorum is lost.
+    /// How many votes the partition can lose and still keep quorum.
     #[prost(uint32, optional, tag = "6")]
-    pub may_be_lost: ::core::option::Option<u32>,
-    /// Who says so.
+    pub spare_votes: ::core::option::Option<u32>,
+    /// The nodes that report these numbers.
     #[prost(string, repeated, tag = "7")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The same in words: `all 8 nodes say so`.
+    /// The same nodes, for people: `all 8 nodes agree`.
     #[prost(string, tag = "8")]
-    pub whose: ::prost::alloc::string::String,
+    pub reported_by: ::prost::alloc::string::String,
 }
-/// Who has whom connected, over each corosync link.
+/// The connections between all nodes over each corosync link.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LinkMatrix {
-    /// All that are enrolled or in the nodelist, by name.
+    /// All nodes that are enrolled or in the nodelist, sorted by name.
     #[prost(string, repeated, tag = "1")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "2")]
-    pub links: ::prost::alloc::vec::Vec<LinkWays>,
+    pub links: ::prost::alloc::vec::Vec<LinkRows>,
 }
+/// The connections over one corosync link.
 #[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LinkWays {
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LinkRows {
     #[prost(uint32, tag = "1")]
     pub link: u32,
-    /// Row by row, in the order of the nodes: what the row's node says of its link to the column's.
-    #[prost(enumeration = "Way", repeated, tag = "2")]
+    /// One row per node, in the order of `nodes`.
+    #[prost(message, repeated, tag = "2")]
+    pub rows: ::prost::alloc::vec::Vec<LinkRow>,
+}
+/// What one node reports about its connections over one link.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkRow {
+    /// One state per peer, in the order of `nodes`.
+    #[prost(enumeration = "LinkState", repeated, tag = "1")]
     #[serde(
-        rename = "ways",
-        serialize_with = "crate::json::field::word::<crate::v1::Way, _>"
+        rename = "states",
+        serialize_with = "crate::json::field::word::<crate::v1::LinkState, _>"
     )]
-    #[schemars(with = "Vec<crate::v1::Way>")]
-    pub ways: ::prost::alloc::vec::Vec<i32>,
+    #[schemars(with = "Vec<crate::v1::LinkState>")]
+    pub states: ::prost::alloc::vec::Vec<i32>,
 }
 /// The bonds of one node.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BondsStatus {
-    /// Why nothing is known of them; empty if they are known.
-    #[prost(string, tag = "1")]
-    pub unknown: ::prost::alloc::string::String,
+    /// Set if the bonds are not known. `bonds` is then empty.
+    #[prost(string, optional, tag = "1")]
+    pub unknown_reason: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "2")]
     pub bonds: ::prost::alloc::vec::Vec<BondStatus>,
 }
+/// One bond and its ports.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BondStatus {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Empty: not known.
-    #[prost(string, tag = "2")]
-    pub mode: ::prost::alloc::string::String,
+    /// The bonding mode, such as `802.3ad`, if it is known.
+    #[prost(string, optional, tag = "2")]
+    pub mode: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, tag = "3")]
     pub ports: u32,
     #[prost(uint32, tag = "4")]
     pub ports_up: u32,
     #[prost(uint32, tag = "5")]
     pub ports_unknown: u32,
-    /// `eno2 down`, and the rules that find something else.
+    /// What is wrong with it, for people: `eno2 down`, or the name of a rule.
     #[prost(string, repeated, tag = "6")]
-    pub wrong: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// `bond0 1/2 802.3ad: eno2 down`
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For people: `bond0 1/2 802.3ad: eno2 down`.
     #[prost(string, tag = "7")]
     pub sentence: ::prost::alloc::string::String,
 }
-/// Something that is wrong, from when it was found until it was over.
+/// A problem, from the time when a rule found it until it ended.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Incident {
-    /// Counts up within its cluster. It stays the same over flaps and over restarts of the collector.
+    /// Counts up within a cluster. It stays the same if the problem flaps or the collector restarts.
     #[prost(uint64, tag = "1")]
     pub number: u64,
     /// `quorate explain RULE` says what it means.
     #[prost(string, tag = "2")]
     pub rule: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub subject: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub subject: ::core::option::Option<Subject>,
     #[prost(enumeration = "Severity", tag = "4")]
     #[serde(
         rename = "severity",
@@ -4550,24 +4530,24 @@ pub struct Incident {
     #[serde(rename = "opened", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "jiff::Timestamp")]
     pub opened_unix_ms: i64,
-    /// Not set: it is open.
+    /// Not set while the incident is open.
     #[prost(int64, optional, tag = "7")]
     #[serde(rename = "closed", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "Option<jiff::Timestamp>")]
     pub closed_unix_ms: ::core::option::Option<i64>,
-    /// The incident that is its cause, and hides it.
+    /// The number of the incident that causes this one, and under which it is shown.
     #[prost(uint64, optional, tag = "8")]
     pub cause: ::core::option::Option<u64>,
-    /// How often it came back after it was over.
+    /// How often the incident was reopened.
     #[prost(uint32, tag = "9")]
-    pub returns: u32,
-    /// What happened to it, the first and the newest lines.
+    pub recurrences: u32,
+    /// The first and the latest updates, oldest first.
     #[prost(message, repeated, tag = "10")]
-    pub lines: ::prost::alloc::vec::Vec<IncidentLine>,
-    /// The rule finds it now. An open one that is not found may be over soon, or cannot be looked at.
+    pub history: ::prost::alloc::vec::Vec<IncidentUpdate>,
+    /// Whether the rule finds the problem now. If not, an open incident is about to close or lacks fresh data.
     #[prost(bool, tag = "11")]
     pub is_found: bool,
-    /// As it is found now.
+    /// The readings that show the problem now.
     #[prost(message, repeated, tag = "12")]
     pub evidence: ::prost::alloc::vec::Vec<Evidence>,
     /// What to do, step by step.
@@ -4576,44 +4556,49 @@ pub struct Incident {
     /// How to undo the remedy; empty where it changes nothing.
     #[prost(string, tag = "14")]
     pub undo: ::prost::alloc::string::String,
-    /// Somebody knows of it: there are no reminders.
+    /// Set if somebody acknowledged the incident, which stops reminders.
     #[prost(message, optional, tag = "15")]
     pub acknowledgement: ::core::option::Option<Acknowledgement>,
-    /// It is open, and nobody is told of it as long as this holds: the one that ends last.
+    /// The silence that suppresses alerts for this open incident. Of several, the one that ends last.
     #[prost(message, optional, tag = "16")]
     pub silence: ::core::option::Option<Silence>,
-    /// Who was told of it, the first message first. Only the collector that decides tells anybody.
+    /// The alerts about this incident, oldest first.
     #[prost(message, repeated, tag = "17")]
-    pub told: ::prost::alloc::vec::Vec<AlertDelivery>,
-    /// `switch sw-a is back`. Only while it is open and fresh data no longer shows it: it closes unless it comes back.
-    #[prost(string, tag = "18")]
-    pub recovery: ::prost::alloc::string::String,
+    pub deliveries: ::prost::alloc::vec::Vec<AlertDelivery>,
+    /// For people: `switch sw-a is back`. Only set while the incident is open and fresh data no longer shows the problem.
+    #[prost(string, optional, tag = "18")]
+    pub recovery: ::core::option::Option<::prost::alloc::string::String>,
     /// The affected nodes.
     #[prost(string, repeated, tag = "40")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// One message about an incident to one receiver.
+/// One alert about an incident to one receiver.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AlertDelivery {
-    /// As the configuration names it.
+    /// The receiver's name in the configuration.
     #[prost(string, tag = "1")]
     pub receiver: ::prost::alloc::string::String,
-    /// `opened`, `worse`, `over` and others: docs/alerts.md has all.
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    /// When it arrived, or was given up. Not set: it is on its way.
+    #[prost(enumeration = "AlertKind", tag = "2")]
+    #[serde(
+        rename = "kind",
+        serialize_with = "crate::json::field::word::<crate::v1::AlertKind, _>"
+    )]
+    #[schemars(with = "crate::v1::AlertKind")]
+    pub kind: i32,
+    /// When the alert was delivered or given up. Not set while it is pending.
     #[prost(int64, optional, tag = "3")]
     #[serde(rename = "at", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "Option<jiff::Timestamp>")]
     pub at_unix_ms: ::core::option::Option<i64>,
-    /// Why it never arrived; empty: it did, or still can.
-    #[prost(string, tag = "4")]
-    pub failure: ::prost::alloc::string::String,
+    /// Set if the alert was given up.
+    #[prost(string, optional, tag = "4")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
 }
+/// One line in the history of an incident.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct IncidentLine {
+pub struct IncidentUpdate {
     #[prost(int64, tag = "1")]
     #[serde(rename = "at", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "jiff::Timestamp")]
@@ -4621,49 +4606,52 @@ pub struct IncidentLine {
     #[prost(string, tag = "2")]
     pub sentence: ::prost::alloc::string::String,
 }
-/// One node, as the collector sees it. What is not known is not set.
+/// One node, as the collector sees it. Unknown values are not set.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    #[prost(enumeration = "Standing", tag = "2")]
+    #[prost(enumeration = "AgentState", tag = "2")]
     #[serde(
-        rename = "standing",
-        serialize_with = "crate::json::field::word::<crate::v1::Standing, _>"
+        rename = "agent_state",
+        serialize_with = "crate::json::field::word::<crate::v1::AgentState, _>"
     )]
-    #[schemars(with = "crate::v1::Standing")]
-    pub standing: i32,
-    /// Since the last message of its agent, on the collector's own clock. Not set: not heard since the collector started.
+    #[schemars(with = "crate::v1::AgentState")]
+    pub agent_state: i32,
+    /// The time since the agent's last message. Not set if it has sent none since the collector started.
     #[prost(uint64, optional, tag = "3")]
-    pub heard_ago_ms: ::core::option::Option<u64>,
-    #[prost(string, tag = "4")]
-    pub agent_version: ::prost::alloc::string::String,
-    /// Of its wall clock against the collector's; positive: ahead.
+    pub last_seen_ago_ms: ::core::option::Option<u64>,
+    #[prost(string, optional, tag = "4")]
+    pub agent_version: ::core::option::Option<::prost::alloc::string::String>,
+    /// How far the node's wall clock is ahead of the collector's. Negative if it is behind.
     #[prost(int64, optional, tag = "5")]
     pub skew_ms: ::core::option::Option<i64>,
-    /// Since corosync was read on it, at the time of this answer.
+    /// The age of `quorate`, `votes`, `total_votes`, `quorum` and `links`.
     #[prost(uint64, optional, tag = "6")]
     pub corosync_age_ms: ::core::option::Option<u64>,
     #[prost(bool, optional, tag = "7")]
     pub quorate: ::core::option::Option<bool>,
+    /// The node's own votes.
     #[prost(uint32, optional, tag = "8")]
     pub votes: ::core::option::Option<u32>,
+    /// The votes of its partition.
     #[prost(uint32, optional, tag = "9")]
     pub total_votes: ::core::option::Option<u32>,
+    /// The votes needed for quorum.
     #[prost(uint32, optional, tag = "10")]
     pub quorum: ::core::option::Option<u32>,
     #[prost(message, repeated, tag = "11")]
     pub links: ::prost::alloc::vec::Vec<LinkStatus>,
-    /// Events of it that the collector has on disk.
+    /// How many events of this node the collector has on disk.
     #[prost(uint64, tag = "12")]
-    pub events_kept: u64,
+    pub events_stored: u64,
     #[prost(message, optional, tag = "13")]
     pub dropped: ::core::option::Option<Dropped>,
     #[prost(message, optional, tag = "14")]
     pub bonds: ::core::option::Option<BondsStatus>,
 }
-/// One corosync link of a node, towards all its peers.
+/// One corosync link of a node, to all its peers.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinkStatus {
@@ -4687,6 +4675,7 @@ pub struct GetReportResponse {
     #[prost(message, repeated, tag = "1")]
     pub facts: ::prost::alloc::vec::Vec<AgedFact>,
 }
+/// A fact with its age at the time of the answer.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AgedFact {
@@ -4699,21 +4688,23 @@ pub struct AgedFact {
 pub struct ListEventsRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// Empty: of all nodes.
+    /// Only the events of this node. Empty for all nodes.
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
-    /// Behind this place; 0 from the first one kept.
+    /// Start after this position. 0 starts at the oldest stored event.
     #[prost(uint64, tag = "3")]
     pub after: u64,
+    /// Keep the stream open for new events.
     #[prost(bool, tag = "4")]
     pub follow: bool,
 }
+/// An event as the collector stored it.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeptEvent {
-    /// The place in the collector's order.
+pub struct StoredEvent {
+    /// Its position in the collector's order of events.
     #[prost(uint64, tag = "1")]
-    pub place: u64,
+    pub position: u64,
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "3")]
@@ -4723,94 +4714,112 @@ pub struct KeptEvent {
     #[prost(message, optional, tag = "4")]
     pub event: ::core::option::Option<Event>,
     #[prost(int64, tag = "5")]
-    #[serde(rename = "kept", serialize_with = "crate::json::field::unix_ms")]
+    #[serde(rename = "stored", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "jiff::Timestamp")]
-    pub kept_unix_ms: i64,
+    pub stored_unix_ms: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListHistoryRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// Only of this node: its events, and incidents about it or resting on what it said. Empty: all.
+    /// Only this node's events, and the incidents that concern it. Empty for all nodes.
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
-    /// Only what the collector took from then on, in milliseconds since 1970.
+    /// Only entries that the collector stored at or after this time.
     #[prost(int64, optional, tag = "3")]
     pub since_unix_ms: ::core::option::Option<i64>,
-    /// Only the newest so many.
+    /// Only this many of the newest entries.
     #[prost(uint32, optional, tag = "4")]
     pub last: ::core::option::Option<u32>,
-    /// And what is still to come.
+    /// Keep the stream open for new entries.
     #[prost(bool, tag = "5")]
     pub follow: bool,
-    /// Behind this place; the other limits do not count then.
+    /// Resume after this cursor. `since_unix_ms` and `last` are then ignored.
     #[prost(message, optional, tag = "6")]
-    pub after: ::core::option::Option<HistoryPlace>,
+    pub after: ::core::option::Option<HistoryCursor>,
 }
-/// Where somebody has read up to. The places of a collector mean nothing to another one.
+/// A position in the history. It is only valid for the ledger that it came from.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HistoryPlace {
+pub struct HistoryCursor {
+    /// The position among the events.
     #[prost(uint64, tag = "1")]
     pub event: u64,
+    /// The position among the incident updates.
     #[prost(uint64, tag = "2")]
     pub step: u64,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HistoryPart {
-    /// To go on behind this part.
-    #[prost(message, optional, tag = "1")]
-    pub place: ::core::option::Option<HistoryPlace>,
-    /// Not set in the first part, which only says from where on it is.
-    #[prost(message, optional, tag = "2")]
-    pub entry: ::core::option::Option<HistoryEntry>,
+pub struct ListHistoryResponse {
+    #[prost(oneof = "list_history_response::Item", tags = "1, 2")]
+    #[serde(flatten)]
+    pub item: ::core::option::Option<list_history_response::Item>,
 }
+/// Nested message and enum types in `ListHistoryResponse`.
+pub mod list_history_response {
+    #[derive(serde::Serialize, schemars::JsonSchema)]
+    #[serde(rename_all = "snake_case")]
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Item {
+        /// The first message of a stream: the position after which it starts.
+        #[prost(message, tag = "1")]
+        Start(super::HistoryCursor),
+        #[prost(message, tag = "2")]
+        Entry(super::HistoryEntry),
+    }
+}
+/// An event of a node, or an update of an incident.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HistoryEntry {
-    /// When the collector took it.
-    #[prost(int64, tag = "1")]
-    #[serde(rename = "kept", serialize_with = "crate::json::field::unix_ms")]
-    #[schemars(with = "jiff::Timestamp")]
-    pub kept_unix_ms: i64,
-    /// When it happened, on the node's clock; not set if it does not say.
+    /// When it happened, by the node's clock. Not set if the event has no time.
     #[prost(int64, optional, tag = "2")]
     #[serde(rename = "at", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "Option<jiff::Timestamp>")]
     pub at_unix_ms: ::core::option::Option<i64>,
-    /// Empty for an incident.
-    #[prost(string, tag = "3")]
-    pub node: ::prost::alloc::string::String,
-    /// The program of the journal, the family of facts, or `incident`.
+    /// When the collector stored it.
+    #[prost(int64, tag = "1")]
+    #[serde(rename = "stored", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "jiff::Timestamp")]
+    pub stored_unix_ms: i64,
+    /// Not set for an incident update.
+    #[prost(string, optional, tag = "3")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// The program that wrote the journal line, the family of facts that changed, or `incident`.
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
-    /// Finished.
+    /// What happened, for people.
     #[prost(string, tag = "5")]
     pub sentence: ::prost::alloc::string::String,
-    /// The number of the incident, if it is a step of one.
+    /// The number of the incident. Only set for an incident update.
     #[prost(uint64, optional, tag = "6")]
     pub incident: ::core::option::Option<u64>,
-    /// Of a step: of the incident as it is after it.
-    #[prost(enumeration = "Severity", tag = "7")]
+    /// The severity of the incident after the update. Only set for an incident update.
+    #[prost(enumeration = "Severity", optional, tag = "7")]
     #[serde(
         rename = "severity",
         serialize_with = "crate::json::field::word::<crate::v1::Severity, _>"
     )]
-    #[schemars(with = "crate::v1::Severity")]
-    pub severity: i32,
-    /// The event as the agent told it; empty for a step, and for events that are missing.
-    #[prost(string, tag = "8")]
-    pub json: ::prost::alloc::string::String,
+    #[schemars(with = "Option<crate::v1::Severity>")]
+    pub severity: ::core::option::Option<i32>,
+    /// The event as the agent sent it, with the keys of `quorate-agent watch --json`. Not set for incident updates and lost events.
+    #[prost(string, optional, tag = "8")]
+    #[serde(rename = "event", serialize_with = "crate::json::field::embedded")]
+    #[schemars(with = "Option<serde_json::Value>")]
+    pub event_json: ::core::option::Option<::prost::alloc::string::String>,
+    /// The position from which to resume after this entry.
+    #[prost(message, optional, tag = "9")]
+    pub cursor: ::core::option::Option<HistoryCursor>,
 }
-/// Something that fails.
+/// A part of the cluster that fails in a simulation.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Failure {
-    /// The carrier is kept, and nothing passes. Else it is lost.
+    /// Whether the part keeps its carrier and drops all traffic. Otherwise the carrier is lost.
     #[prost(bool, tag = "8")]
     pub is_mute: bool,
-    #[prost(oneof = "failure::Part", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "failure::Part", tags = "1, 2, 3, 4, 5, 6, 7, 9")]
     #[serde(flatten)]
     pub part: ::core::option::Option<failure::Part>,
 }
@@ -4822,99 +4831,189 @@ pub mod failure {
     pub enum Part {
         #[prost(string, tag = "1")]
         Node(::prost::alloc::string::String),
-        /// A port, bond, bridge or VLAN interface: `pve-03/eno1`.
-        #[prost(string, tag = "2")]
-        Interface(::prost::alloc::string::String),
-        /// By name, LLDP chassis or LACP system.
+        #[prost(message, tag = "2")]
+        Interface(super::NodeInterface),
+        /// One switch, by its name, LLDP chassis id or LACP system id.
         #[prost(string, tag = "3")]
         Switch(::prost::alloc::string::String),
-        /// A corosync network: link N of all nodes.
+        /// A corosync network: the link with this number on all nodes.
         #[prost(uint32, tag = "4")]
         Network(u32),
-        /// On every node and in the network.
+        /// A VLAN, on every node and in the network.
         #[prost(uint32, tag = "5")]
         Vlan(u32),
         #[prost(message, tag = "6")]
         Qdevice(super::Absent),
-        /// All switches behind ports of which no switch is known, as if they were one.
+        /// All switches that Quorate cannot identify, at once.
         #[prost(message, tag = "7")]
         UnknownSwitches(super::Absent),
+        /// All switches with this LACP system id, such as both halves of an MLAG pair.
+        #[prost(string, tag = "9")]
+        LacpSystem(::prost::alloc::string::String),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WhatIfRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// All at once. None: the present.
+    /// These all happen at once. Without any, the answer describes the current state.
     #[prost(message, repeated, tag = "2")]
     pub failures: ::prost::alloc::vec::Vec<Failure>,
 }
+/// The outcome of simulated failures.
 #[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WhatIfResponse {
-    /// In one sentence.
+    /// The premise and the consequence in one sentence, for people.
     #[prost(string, tag = "1")]
     pub sentence: ::prost::alloc::string::String,
-    /// As far as it is certain.
-    #[prost(enumeration = "Rank", tag = "2")]
+    /// What fails, for people: `switch sw-a dies`, `nothing fails`.
+    #[prost(string, tag = "2")]
+    pub premise: ::prost::alloc::string::String,
+    /// The outcome as far as it is certain.
+    #[prost(enumeration = "Rank", tag = "3")]
     #[serde(
         rename = "rank",
         serialize_with = "crate::json::field::word::<crate::v1::Rank, _>"
     )]
     #[schemars(with = "crate::v1::Rank")]
     pub rank: i32,
-    /// If all that is unknown turns out badly.
-    #[prost(enumeration = "Rank", tag = "3")]
+    /// The outcome if everything unknown turns out badly.
+    #[prost(enumeration = "Rank", tag = "4")]
     #[serde(
         rename = "worst",
         serialize_with = "crate::json::field::word::<crate::v1::Rank, _>"
     )]
     #[schemars(with = "crate::v1::Rank")]
     pub worst: i32,
-    /// Why, in finished sentences.
-    #[prost(string, repeated, tag = "4")]
-    pub trace: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What is not known and would have to be, each with what to do about it.
-    #[prost(string, repeated, tag = "5")]
-    pub unknown: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// All of it, as the JSON of `quorate what-if --json`.
+    /// The groups of nodes that stay together.
+    #[prost(message, repeated, tag = "5")]
+    pub partitions: ::prost::alloc::vec::Vec<Partition>,
+    /// The nodes that are no longer running.
+    #[prost(string, repeated, tag = "6")]
+    pub down_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "7")]
+    pub link_losses: ::prost::alloc::vec::Vec<LinkLoss>,
+    #[prost(message, repeated, tag = "8")]
+    pub fencing: ::prost::alloc::vec::Vec<Fencing>,
+    /// Not set if no membership changes, or if corosync's timeouts are unknown.
+    #[prost(message, optional, tag = "9")]
+    pub regrouping: ::core::option::Option<Regrouping>,
+    /// The steps that lead to the outcome, one sentence each.
+    #[prost(string, repeated, tag = "10")]
+    pub explanation: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The missing information that makes the outcome uncertain, each with how to provide it.
+    #[prost(string, repeated, tag = "11")]
+    pub unknowns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Nodes that share a membership after the failures.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Partition {
+    #[prost(string, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Includes the votes of the qdevice.
+    #[prost(uint32, tag = "2")]
+    pub votes: u32,
+    #[prost(uint32, tag = "3")]
+    pub expected: u32,
+    #[prost(uint32, tag = "4")]
+    pub needed: u32,
+    /// Not set if it cannot be predicted.
+    #[prost(bool, optional, tag = "5")]
+    pub quorate: ::core::option::Option<bool>,
+    /// For people: `7 of 8 votes, 5 needed`, or why quorum cannot be predicted.
     #[prost(string, tag = "6")]
-    pub json: ::prost::alloc::string::String,
-    /// What fails: `switch sw-a dies`. Empty if nothing does.
-    #[prost(string, tag = "7")]
-    pub premise: ::prost::alloc::string::String,
+    pub reason: ::prost::alloc::string::String,
+}
+/// A corosync link that running nodes lose.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkLoss {
+    #[prost(uint32, tag = "1")]
+    pub link: u32,
+    /// The nodes that lose it for certain.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The nodes that might lose it.
+    #[prost(string, repeated, tag = "3")]
+    pub uncertain_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A node that HA resets, or might reset.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Fencing {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Whether the node's HA watchdog is armed. Not set if that is unknown.
+    #[prost(bool, optional, tag = "2")]
+    pub is_armed: ::core::option::Option<bool>,
+    /// The earliest time of the reset, counted from when corosync reports the loss.
+    #[prost(uint32, tag = "3")]
+    pub after_s: u32,
+    /// Whether the node is certain to reset. Otherwise it might lose quorum, or regrouping might take too long.
+    #[prost(bool, tag = "4")]
+    pub is_certain: bool,
+}
+/// The time that corosync needs to form a new membership after a node crashes.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Regrouping {
+    /// The token and consensus timeouts together. Nobody can write to `/etc/pve` for this long.
+    #[prost(uint64, tag = "1")]
+    pub duration_ms: u64,
+    /// Whether it takes so long that HA might reset nodes although quorum is kept.
+    #[prost(bool, tag = "2")]
+    pub is_dangerous: bool,
+    /// Whether two crashes in a row take longer than the watchdog waits.
+    #[prost(bool, tag = "3")]
+    pub twice_outlasts_watchdog: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListRisksRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// Pairs too: those that are worse than either failure alone.
+    /// Also list pairs of failures that are worse than either failure alone.
     #[prost(bool, tag = "2")]
     pub with_pairs: bool,
 }
+/// The outcomes of all simulated failures.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListRisksResponse {
+    #[prost(message, optional, tag = "1")]
+    pub margin: ::core::option::Option<FailureMargin>,
+    /// The number of simulations, including those that `risks` leaves out.
+    #[prost(uint32, tag = "2")]
+    pub simulated: u32,
     /// The worst first.
-    #[prost(message, repeated, tag = "1")]
+    #[prost(message, repeated, tag = "3")]
     pub risks: ::prost::alloc::vec::Vec<Risk>,
-    /// How many failures cost quorum, in words: `4`, `at most 3 (switches of 6 ports unknown)`.
-    #[prost(string, tag = "2")]
-    pub edge: ::prost::alloc::string::String,
-    /// The fewest; not set: none that can be played.
-    #[prost(uint32, optional, tag = "3")]
-    pub edge_failures: ::core::option::Option<u32>,
-    /// Which.
-    #[prost(string, repeated, tag = "4")]
-    pub edge_parts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(uint32, tag = "5")]
-    pub played: u32,
 }
+/// How many failures at once it takes to lose quorum.
 #[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FailureMargin {
+    /// The smallest number. Not set if no simulated failures cost quorum.
+    #[prost(uint32, optional, tag = "1")]
+    pub failures: ::core::option::Option<u32>,
+    /// Whether the number depends on something unknown, such as the cabling.
+    #[prost(bool, tag = "2")]
+    pub is_uncertain: bool,
+    /// One such set of failures.
+    #[prost(message, repeated, tag = "3")]
+    pub example: ::prost::alloc::vec::Vec<Failure>,
+    /// For people: `4`, `at most 3 (switches of 6 ports unknown)`.
+    #[prost(string, tag = "4")]
+    pub summary: ::prost::alloc::string::String,
+}
+/// The outcome of one failure, or of a pair.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Risk {
-    #[prost(string, repeated, tag = "1")]
-    pub failures: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "1")]
+    pub failures: ::prost::alloc::vec::Vec<Failure>,
+    /// The outcome as far as it is certain.
     #[prost(enumeration = "Rank", tag = "2")]
     #[serde(
         rename = "rank",
@@ -4922,6 +5021,7 @@ pub struct Risk {
     )]
     #[schemars(with = "crate::v1::Rank")]
     pub rank: i32,
+    /// The outcome if everything unknown turns out badly.
     #[prost(enumeration = "Rank", tag = "3")]
     #[serde(
         rename = "worst",
@@ -4929,15 +5029,19 @@ pub struct Risk {
     )]
     #[schemars(with = "crate::v1::Rank")]
     pub worst: i32,
+    /// The failures and their consequence in one sentence, for people.
     #[prost(string, tag = "4")]
     pub sentence: ::prost::alloc::string::String,
+    /// The consequence alone, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
+    #[prost(string, tag = "5")]
+    pub consequence: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetVerdictRequest {
-    /// Id or name of the cluster; may be left out where there is only one.
+    /// The id or name of the cluster. Can be empty if there is only one.
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// As it stands in Verdict.
+    /// The `id` of a verdict.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
 }
@@ -4954,20 +5058,22 @@ pub struct GetVerdictResponse {
 pub struct ListVerdictsRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// At most 1,000; 0 for 20.
+    /// The largest number of verdicts to return, up to 1,000. 0 means 20.
     #[prost(uint32, tag = "2")]
-    pub most: u32,
+    pub limit: u32,
 }
+/// The latest saved verdicts.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListVerdictsResponse {
     /// The newest first.
     #[prost(message, repeated, tag = "1")]
-    pub verdicts: ::prost::alloc::vec::Vec<GivenVerdict>,
+    pub verdicts: ::prost::alloc::vec::Vec<VerdictSummary>,
 }
+/// One saved verdict, without its reasons and data.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GivenVerdict {
+pub struct VerdictSummary {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     #[prost(int64, tag = "2")]
@@ -4975,54 +5081,133 @@ pub struct GivenVerdict {
     #[schemars(with = "jiff::Timestamp")]
     pub at_unix_ms: i64,
     #[prost(string, tag = "3")]
-    pub asker: ::prost::alloc::string::String,
+    pub requested_by: ::prost::alloc::string::String,
+    /// The verdict, for people.
     #[prost(string, tag = "4")]
     pub sentence: ::prost::alloc::string::String,
 }
+/// The state of a node's connection to one peer.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum Way {
-    /// It is not known.
+pub enum LinkState {
+    /// The state is not known.
     #[serde(rename = "unknown")]
     Unspecified = 0,
     #[serde(rename = "connected")]
     Connected = 1,
     #[serde(rename = "disconnected")]
     Disconnected = 2,
-    /// One of the two has no address on this link.
+    /// One of the two nodes has no address on this link.
     #[serde(rename = "not_configured")]
     NotConfigured = 3,
-    /// The same node.
-    #[serde(rename = "self")]
-    Self_ = 4,
+    /// The peer is the node itself.
+    #[serde(rename = "same_node")]
+    SameNode = 4,
 }
-impl Way {
+impl LinkState {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "WAY_UNSPECIFIED",
-            Self::Connected => "WAY_CONNECTED",
-            Self::Disconnected => "WAY_DISCONNECTED",
-            Self::NotConfigured => "WAY_NOT_CONFIGURED",
-            Self::Self_ => "WAY_SELF",
+            Self::Unspecified => "LINK_STATE_UNSPECIFIED",
+            Self::Connected => "LINK_STATE_CONNECTED",
+            Self::Disconnected => "LINK_STATE_DISCONNECTED",
+            Self::NotConfigured => "LINK_STATE_NOT_CONFIGURED",
+            Self::SameNode => "LINK_STATE_SAME_NODE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "WAY_UNSPECIFIED" => Some(Self::Unspecified),
-            "WAY_CONNECTED" => Some(Self::Connected),
-            "WAY_DISCONNECTED" => Some(Self::Disconnected),
-            "WAY_NOT_CONFIGURED" => Some(Self::NotConfigured),
-            "WAY_SELF" => Some(Self::Self_),
+            "LINK_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "LINK_STATE_CONNECTED" => Some(Self::Connected),
+            "LINK_STATE_DISCONNECTED" => Some(Self::Disconnected),
+            "LINK_STATE_NOT_CONFIGURED" => Some(Self::NotConfigured),
+            "LINK_STATE_SAME_NODE" => Some(Self::SameNode),
             _ => None,
         }
     }
 }
+/// The reason for an alert.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AlertKind {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    /// The first alert about the incident.
+    #[serde(rename = "opened")]
+    Opened = 1,
+    /// Its description changed.
+    #[serde(rename = "changed")]
+    Changed = 2,
+    /// It became more severe.
+    #[serde(rename = "worse")]
+    Worse = 3,
+    /// Another incident joined its group.
+    #[serde(rename = "more")]
+    More = 4,
+    /// It was reopened.
+    #[serde(rename = "again")]
+    Again = 5,
+    /// It is still open after a long time.
+    #[serde(rename = "reminder")]
+    Reminder = 6,
+    /// It ended.
+    #[serde(rename = "over")]
+    Over = 7,
+    /// It is now shown under its cause.
+    #[serde(rename = "joined")]
+    Joined = 8,
+    /// It ended. Only sent to services that list open incidents, and notifies nobody.
+    #[serde(rename = "closed")]
+    Closed = 9,
+    /// The weekly summary.
+    #[serde(rename = "weekly")]
+    Weekly = 10,
+}
+impl AlertKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ALERT_KIND_UNSPECIFIED",
+            Self::Opened => "ALERT_KIND_OPENED",
+            Self::Changed => "ALERT_KIND_CHANGED",
+            Self::Worse => "ALERT_KIND_WORSE",
+            Self::More => "ALERT_KIND_MORE",
+            Self::Again => "ALERT_KIND_AGAIN",
+            Self::Reminder => "ALERT_KIND_REMINDER",
+            Self::Over => "ALERT_KIND_OVER",
+            Self::Joined => "ALERT_KIND_JOINED",
+            Self::Closed => "ALERT_KIND_CLOSED",
+            Self::Weekly => "ALERT_KIND_WEEKLY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ALERT_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "ALERT_KIND_OPENED" => Some(Self::Opened),
+            "ALERT_KIND_CHANGED" => Some(Self::Changed),
+            "ALERT_KIND_WORSE" => Some(Self::Worse),
+            "ALERT_KIND_MORE" => Some(Self::More),
+            "ALERT_KIND_AGAIN" => Some(Self::Again),
+            "ALERT_KIND_REMINDER" => Some(Self::Reminder),
+            "ALERT_KIND_OVER" => Some(Self::Over),
+            "ALERT_KIND_JOINED" => Some(Self::Joined),
+            "ALERT_KIND_CLOSED" => Some(Self::Closed),
+            "ALERT_KIND_WEEKLY" => Some(Self::Weekly),
+            _ => None,
+        }
+    }
+}
+/// How serious an incident is.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -5032,7 +5217,7 @@ pub enum Severity {
     /// Worth knowing; nobody is called.
     #[serde(rename = "info")]
     Info = 1,
-    /// Worse than it should be; nothing has stopped.
+    /// Something is degraded, but nothing has stopped.
     #[serde(rename = "warning")]
     Warning = 2,
     /// Guests, quorum or a node are lost, or the next failure loses them.
@@ -5063,69 +5248,75 @@ impl Severity {
         }
     }
 }
+/// The state of the connection to a node's agent.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum Standing {
+pub enum AgentState {
     #[serde(rename = "unknown")]
     Unspecified = 0,
-    /// Its stream is open and speaks.
+    /// The agent is connected and reports.
     #[serde(rename = "connected")]
     Connected = 1,
-    /// It was heard, and is not any more.
+    /// The agent stopped reporting.
     #[serde(rename = "silent")]
     Silent = 2,
-    /// It is enrolled, and was not heard since the collector started.
+    /// The agent is enrolled, but has not reported since the collector started.
     #[serde(rename = "never_heard")]
     NeverHeard = 3,
-    /// Its certificate was revoked.
+    /// The agent's certificate was revoked.
     #[serde(rename = "revoked")]
     Revoked = 4,
 }
-impl Standing {
+impl AgentState {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "STANDING_UNSPECIFIED",
-            Self::Connected => "STANDING_CONNECTED",
-            Self::Silent => "STANDING_SILENT",
-            Self::NeverHeard => "STANDING_NEVER_HEARD",
-            Self::Revoked => "STANDING_REVOKED",
+            Self::Unspecified => "AGENT_STATE_UNSPECIFIED",
+            Self::Connected => "AGENT_STATE_CONNECTED",
+            Self::Silent => "AGENT_STATE_SILENT",
+            Self::NeverHeard => "AGENT_STATE_NEVER_HEARD",
+            Self::Revoked => "AGENT_STATE_REVOKED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "STANDING_UNSPECIFIED" => Some(Self::Unspecified),
-            "STANDING_CONNECTED" => Some(Self::Connected),
-            "STANDING_SILENT" => Some(Self::Silent),
-            "STANDING_NEVER_HEARD" => Some(Self::NeverHeard),
-            "STANDING_REVOKED" => Some(Self::Revoked),
+            "AGENT_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "AGENT_STATE_CONNECTED" => Some(Self::Connected),
+            "AGENT_STATE_SILENT" => Some(Self::Silent),
+            "AGENT_STATE_NEVER_HEARD" => Some(Self::NeverHeard),
+            "AGENT_STATE_REVOKED" => Some(Self::Revoked),
             _ => None,
         }
     }
 }
-/// How bad it is.
+/// How bad an outcome is, from best to worst.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Rank {
     #[serde(rename = "unknown")]
     Unspecified = 0,
+    /// Nothing changes.
     #[serde(rename = "nothing")]
     Nothing = 1,
+    /// Quorum holds, with less redundancy.
     #[serde(rename = "redundancy_lost")]
     RedundancyLost = 2,
-    /// Quorum is kept, and the next vote that goes costs it.
+    /// Quorum holds, with no vote to spare.
     #[serde(rename = "no_margin")]
     NoMargin = 3,
+    /// Some nodes lose quorum.
     #[serde(rename = "quorum_lost_for_some")]
     QuorumLostForSome = 4,
+    /// HA resets nodes.
     #[serde(rename = "fencing")]
     Fencing = 5,
+    /// All nodes lose quorum.
     #[serde(rename = "quorum_lost_everywhere")]
     QuorumLostEverywhere = 6,
 }
@@ -5250,7 +5441,7 @@ pub mod query_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// The clusters of this collector at a glance.
+        /// Returns the current state of the collector's clusters.
         pub async fn get_status(
             &mut self,
             request: impl tonic::IntoRequest<super::GetStatusRequest>,
@@ -5275,7 +5466,7 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "GetStatus"));
             self.inner.unary(req, path, codec).await
         }
-        /// The latest report of one node, each fact with its age.
+        /// Returns the latest facts of one node, each with its age.
         pub async fn get_report(
             &mut self,
             request: impl tonic::IntoRequest<super::GetReportRequest>,
@@ -5300,12 +5491,12 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "GetReport"));
             self.inner.unary(req, path, codec).await
         }
-        /// The events of a cluster in the order in which the collector took them; with `follow`, and those to come.
+        /// Streams the raw events of a cluster in the order in which the collector stored them.
         pub async fn list_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ListEventsRequest>,
         ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::KeptEvent>>,
+            tonic::Response<tonic::codec::Streaming<super::StoredEvent>>,
             tonic::Status,
         > {
             self.inner
@@ -5325,12 +5516,12 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "ListEvents"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// What happened, oldest first: events that agents told and steps of incidents, as lines for a person.
+        /// Streams events and incident updates as readable lines, oldest first.
         pub async fn list_history(
             &mut self,
             request: impl tonic::IntoRequest<super::ListHistoryRequest>,
         ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::HistoryPart>>,
+            tonic::Response<tonic::codec::Streaming<super::ListHistoryResponse>>,
             tonic::Status,
         > {
             self.inner
@@ -5350,7 +5541,7 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "ListHistory"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// What would happen if these things failed now, played on what is known. Nothing is touched.
+        /// Simulates failures on the current state of a cluster.
         pub async fn what_if(
             &mut self,
             request: impl tonic::IntoRequest<super::WhatIfRequest>,
@@ -5369,7 +5560,7 @@ pub mod query_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Query", "WhatIf"));
             self.inner.unary(req, path, codec).await
         }
-        /// Every single failure, the worst first, and how many it takes to cost quorum.
+        /// Simulates every single failure, and finds how many failures it takes to lose quorum.
         pub async fn list_risks(
             &mut self,
             request: impl tonic::IntoRequest<super::ListRisksRequest>,
@@ -5394,7 +5585,7 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "ListRisks"));
             self.inner.unary(req, path, codec).await
         }
-        /// A verdict that was given, with all that it was judged by. Fails with NOT_FOUND if it is not kept, or not any more.
+        /// Returns a saved verdict with the data behind it. Fails with NOT_FOUND if it was not saved or has expired.
         pub async fn get_verdict(
             &mut self,
             request: impl tonic::IntoRequest<super::GetVerdictRequest>,
@@ -5419,7 +5610,7 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "GetVerdict"));
             self.inner.unary(req, path, codec).await
         }
-        /// The verdicts that were given last.
+        /// Lists the latest saved verdicts.
         pub async fn list_verdicts(
             &mut self,
             request: impl tonic::IntoRequest<super::ListVerdictsRequest>,
@@ -5460,7 +5651,7 @@ pub mod query_server {
     /// Generated trait containing gRPC methods that should be implemented for use with QueryServer.
     #[async_trait]
     pub trait Query: std::marker::Send + std::marker::Sync + 'static {
-        /// The clusters of this collector at a glance.
+        /// Returns the current state of the collector's clusters.
         async fn get_status(
             &self,
             request: tonic::Request<super::GetStatusRequest>,
@@ -5468,7 +5659,7 @@ pub mod query_server {
             tonic::Response<super::GetStatusResponse>,
             tonic::Status,
         >;
-        /// The latest report of one node, each fact with its age.
+        /// Returns the latest facts of one node, each with its age.
         async fn get_report(
             &self,
             request: tonic::Request<super::GetReportRequest>,
@@ -5478,22 +5669,22 @@ pub mod query_server {
         >;
         /// Server streaming response type for the ListEvents method.
         type ListEventsStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::KeptEvent, tonic::Status>,
+                Item = std::result::Result<super::StoredEvent, tonic::Status>,
             >
             + std::marker::Send
             + 'static;
-        /// The events of a cluster in the order in which the collector took them; with `follow`, and those to come.
+        /// Streams the raw events of a cluster in the order in which the collector stored them.
         async fn list_events(
             &self,
             request: tonic::Request<super::ListEventsRequest>,
         ) -> std::result::Result<tonic::Response<Self::ListEventsStream>, tonic::Status>;
         /// Server streaming response type for the ListHistory method.
         type ListHistoryStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::HistoryPart, tonic::Status>,
+                Item = std::result::Result<super::ListHistoryResponse, tonic::Status>,
             >
             + std::marker::Send
             + 'static;
-        /// What happened, oldest first: events that agents told and steps of incidents, as lines for a person.
+        /// Streams events and incident updates as readable lines, oldest first.
         async fn list_history(
             &self,
             request: tonic::Request<super::ListHistoryRequest>,
@@ -5501,12 +5692,12 @@ pub mod query_server {
             tonic::Response<Self::ListHistoryStream>,
             tonic::Status,
         >;
-        /// What would happen if these things failed now, played on what is known. Nothing is touched.
+        /// Simulates failures on the current state of a cluster.
         async fn what_if(
             &self,
             request: tonic::Request<super::WhatIfRequest>,
         ) -> std::result::Result<tonic::Response<super::WhatIfResponse>, tonic::Status>;
-        /// Every single failure, the worst first, and how many it takes to cost quorum.
+        /// Simulates every single failure, and finds how many failures it takes to lose quorum.
         async fn list_risks(
             &self,
             request: tonic::Request<super::ListRisksRequest>,
@@ -5514,7 +5705,7 @@ pub mod query_server {
             tonic::Response<super::ListRisksResponse>,
             tonic::Status,
         >;
-        /// A verdict that was given, with all that it was judged by. Fails with NOT_FOUND if it is not kept, or not any more.
+        /// Returns a saved verdict with the data behind it. Fails with NOT_FOUND if it was not saved or has expired.
         async fn get_verdict(
             &self,
             request: tonic::Request<super::GetVerdictRequest>,
@@ -5522,7 +5713,7 @@ pub mod query_server {
             tonic::Response<super::GetVerdictResponse>,
             tonic::Status,
         >;
-        /// The verdicts that were given last.
+        /// Lists the latest saved verdicts.
         async fn list_verdicts(
             &self,
             request: tonic::Request<super::ListVerdictsRequest>,
@@ -5700,7 +5891,7 @@ pub mod query_server {
                         T: Query,
                     > tonic::server::ServerStreamingService<super::ListEventsRequest>
                     for ListEventsSvc<T> {
-                        type Response = super::KeptEvent;
+                        type Response = super::StoredEvent;
                         type ResponseStream = T::ListEventsStream;
                         type Future = BoxFuture<
                             tonic::Response<Self::ResponseStream>,
@@ -5746,7 +5937,7 @@ pub mod query_server {
                         T: Query,
                     > tonic::server::ServerStreamingService<super::ListHistoryRequest>
                     for ListHistorySvc<T> {
-                        type Response = super::HistoryPart;
+                        type Response = super::ListHistoryResponse;
                         type ResponseStream = T::ListHistoryStream;
                         type Future = BoxFuture<
                             tonic::Response<Self::ResponseStream>,

@@ -18,17 +18,10 @@
 //! | `oneof` | only the key of the member that is set, next to the other fields |
 
 pub(crate) mod field;
-mod incidents;
-mod risks;
-mod status;
-
-pub use incidents::{IncidentsJson, incidents};
-pub use risks::{RisksJson, risks};
-pub use status::{StatusJson, status};
 
 use serde::Serialize;
 
-use crate::v1::{Rank, Severity};
+use crate::v1::ErrorResponse;
 
 /// Serializes an answer as one line of JSON, with the newline.
 pub fn to_line(answer: &impl Serialize) -> String {
@@ -37,59 +30,18 @@ pub fn to_line(answer: &impl Serialize) -> String {
     line.unwrap_or_else(|error| format!("{{\"error\": \"{error}\"}}")) + "\n"
 }
 
-/// The JSON object that stands in place of an answer, in every command and in the HTTP API.
-#[derive(Debug, Serialize, schemars::JsonSchema)]
-pub struct ErrorJson {
-    /// What failed and why, in one line.
-    error: String,
-}
-
-/// Serializes an [`ErrorJson`] as one line.
+/// The line that replaces an answer when a request fails.
 pub fn error_line(error: &str) -> String {
-    let error = error.to_owned();
-    to_line(&ErrorJson { error })
+    to_line(&ErrorResponse {
+        error: error.to_owned(),
+    })
 }
 
-/// A severity that this program does not know is no small one.
-pub fn severity(severity: Severity) -> &'static str {
-    match severity {
-        Severity::Unspecified => "unknown",
-        Severity::Info => "info",
-        Severity::Warning => "warning",
-        Severity::Critical => "critical",
-    }
-}
-
-pub fn rank(rank: Rank) -> &'static str {
-    match rank {
-        Rank::Unspecified => "unknown",
-        Rank::Nothing => "nothing",
-        Rank::RedundancyLost => "redundancy lost",
-        Rank::NoMargin => "no margin",
-        Rank::QuorumLostForSome => "quorum lost for some",
-        Rank::Fencing => "fencing",
-        Rank::QuorumLostEverywhere => "quorum lost everywhere",
-    }
-}
-
-/// For people; in JSON it stays what it was.
-pub fn rank_words(of: Rank) -> &'static str {
-    match of {
-        Rank::Unspecified => "unknown",
-        Rank::Nothing => "nothing changes",
-        Rank::RedundancyLost => "quorum holds, less redundancy",
-        Rank::NoMargin => "quorum holds, no vote to spare",
-        Rank::QuorumLostForSome => "some nodes lose quorum",
-        Rank::Fencing => "HA fences nodes",
-        Rank::QuorumLostEverywhere => "all nodes lose quorum",
-    }
-}
-
-/// `quorum holds, no vote to spare; at worst, HA fences nodes`
-pub fn ranks(certain: Rank, worst: Rank) -> String {
-    match certain == worst {
-        true => rank_words(certain).to_owned(),
-        false => format!("{}; at worst, {}", rank_words(certain), rank_words(worst)),
+/// The word for a value of one of the generated enums, such as `critical`.
+pub fn word(value: impl Serialize) -> String {
+    match serde_json::to_value(value) {
+        Ok(serde_json::Value::String(word)) => word,
+        _ => "unknown".to_owned(),
     }
 }
 

@@ -53,7 +53,7 @@ pub(super) async fn run(file: &Path) -> Result<()> {
     let mut query = QueryClient::new(connect(file).await?).max_decoding_message_size(1 << 30);
     let status = query.get_status(v1::GetStatusRequest::default()).await?;
     for cluster in status.into_inner().clusters {
-        let id = cluster.cluster.context("a cluster without a name")?.id;
+        let id = cluster.id;
         for (spool, kept) in of_cluster(&mut query, &id).await? {
             let Kept { first, last, count } = kept;
             print(

@@ -37,15 +37,15 @@ pub(super) async fn run(file: &Path) -> Result<()> {
 
 /// As much of an incident as must stay as it is.
 fn line(incident: &v1::Incident) -> Value {
-    let lines = incident.lines.iter();
+    let lines = incident.history.iter();
     let lines = lines.map(|line| json!([line.at_unix_ms, line.sentence]));
     json!({
         "number": incident.number,
         "rule": incident.rule,
-        "subject": incident.subject,
+        "subject": incident.subject_label(),
         "opened": incident.opened_unix_ms,
         "closed": incident.closed_unix_ms,
-        "returns": incident.returns,
+        "returns": incident.recurrences,
         "lines": lines.collect::<Vec<_>>(),
     })
 }
@@ -61,7 +61,7 @@ pub fn read(text: &str) -> Option<Vec<v1::Incident>> {
 
 fn incident(said: &Value) -> Option<v1::Incident> {
     let lines = said.get("lines")?.as_array()?.iter().map(|line| {
-        Some(v1::IncidentLine {
+        Some(v1::IncidentUpdate {
             at_unix_ms: line.get(0)?.as_i64()?,
             sentence: line.get(1)?.as_str()?.to_owned(),
         })
@@ -69,11 +69,14 @@ fn incident(said: &Value) -> Option<v1::Incident> {
     Some(v1::Incident {
         number: said.get("number")?.as_u64()?,
         rule: said.get("rule")?.as_str()?.to_owned(),
-        subject: said.get("subject")?.as_str()?.to_owned(),
+        subject: Some(v1::Subject {
+            label: said.get("subject")?.as_str()?.to_owned(),
+            kind: None,
+        }),
         opened_unix_ms: said.get("opened")?.as_i64()?,
         closed_unix_ms: said.get("closed")?.as_i64(),
-        returns: u32::try_from(said.get("returns")?.as_u64()?).ok()?,
-        lines: lines.collect::<Option<_>>()?,
+        recurrences: u32::try_from(said.get("returns")?.as_u64()?).ok()?,
+        history: lines.collect::<Option<_>>()?,
         ..v1::Incident::default()
     })
 }
@@ -87,11 +90,14 @@ mod tests {
         let incident = v1::Incident {
             number: 3,
             rule: "bond-degraded".to_owned(),
-            subject: "pve-01/bond0".to_owned(),
+            subject: Some(v1::Subject {
+                label: "pve-01/bond0".to_owned(),
+                kind: None,
+            }),
             opened_unix_ms: 5,
             closed_unix_ms: Some(7),
-            returns: 1,
-            lines: vec![v1::IncidentLine {
+            recurrences: 1,
+            history: vec![v1::IncidentUpdate {
                 at_unix_ms: 5,
                 sentence: "it is wrong".to_owned(),
             }],

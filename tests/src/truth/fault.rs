@@ -68,7 +68,10 @@ impl RackFault {
     pub(crate) fn asked(&self) -> v1::Failure {
         let part = match self {
             Self::Node(node) => Part::Node(node.clone()),
-            Self::Cable(node, link) => Part::Interface(format!("{node}/eth{link}")),
+            Self::Cable(node, link) => Part::Interface(v1::NodeInterface {
+                node: node.clone(),
+                name: format!("eth{link}"),
+            }),
             Self::Switch(switch) | Self::Mute(switch) => Part::Switch(switch_name(*switch)),
         };
         v1::Failure {

@@ -19,16 +19,15 @@ pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgeme
     let mut wrong = Vec::new();
     let mut open = false;
     let mut told = Names::new();
-    let camps = outcome["camps"]
+    let camps = outcome["partitions"]
         .as_array()
-        .context("an outcome has camps")?;
+        .context("an outcome has partitions")?;
     for camp in camps {
         let nodes = names(&camp["nodes"]);
         told.extend(nodes.iter().cloned());
-        let answer = camp["quorate"].as_str().unwrap_or_default();
         let first = nodes.first().context("a camp has nodes")?;
         let is_clear = is_clique(rack, &component(rack, first)?)?;
-        if answer == "unknown" {
+        let Some(answer) = camp["quorate"].as_bool() else {
             open = true;
             if is_clear {
                 wrong.push(format!(
@@ -37,7 +36,7 @@ pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgeme
                 ));
             }
             continue;
-        }
+        };
         for node in &nodes {
             let members = real.members(node);
             // How nodes fall apart that do not all reach each other cannot be told; that all are too few can.
@@ -47,7 +46,7 @@ pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgeme
                 ));
             }
             let is_quorate = real.is_quorate(node);
-            if is_quorate != Some(answer == "yes") {
+            if is_quorate != Some(answer) {
                 wrong.push(format!(
                     "{node} was to be quorate: {answer}; corosync says {is_quorate:?}"
                 ));
@@ -60,7 +59,7 @@ pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgeme
             "the outcome tells of {told:?}, and {running:?} run"
         ));
     }
-    let gone = names(&outcome["gone"]);
+    let gone = names(&outcome["down_nodes"]);
     let stopped: Names = rack
         .nodes()
         .map(str::to_owned)

@@ -90,7 +90,7 @@ impl Stage {
             let Some(node) = status.nodes.iter().find(|node| node.node == *name) else {
                 return Ok(format!("{name} is not known"));
             };
-            let is_heard = node.standing() == v1::Standing::Connected;
+            let is_heard = node.agent_state() == v1::AgentState::Connected;
             if is_heard != self.has_agent(name) {
                 return Ok(format!("that {name} is heard is {is_heard}"));
             }
@@ -180,7 +180,7 @@ impl Stage {
     fn ask(&self, faults: &[RackFault], at_the_terminal: bool) -> Result<Value> {
         let failures = faults.iter().map(RackFault::asked).collect();
         let answer = self.collector.what_if(&self.rack, failures)?;
-        let outcome: Value = serde_json::from_str(&answer.json)?;
+        let outcome: Value = serde_json::to_value(&answer)?;
         if at_the_terminal && RackFault::are_of_one_manner(faults) {
             let mut args = vec!["what-if".to_owned(), "--json".to_owned()];
             args.extend(faults.iter().flat_map(RackFault::arguments));

@@ -52,7 +52,7 @@ impl Stage {
         }
     }
 
-    fn events(&self) -> Vec<v1::KeptEvent> {
+    fn events(&self) -> Vec<v1::StoredEvent> {
         self.collector.events(&self.rack, CLUSTER).unwrap()
     }
 
@@ -76,8 +76,8 @@ impl Stage {
                 .incidents()
                 .into_iter()
                 .filter(|told| told.closed_unix_ms.is_none());
-            let mut told =
-                open.filter(|told| told.rule == "corosync-link-down" && told.subject == PULLED);
+            let mut told = open
+                .filter(|told| told.rule == "corosync-link-down" && told.subject_label() == PULLED);
             Ok(told.next().map(|told| told.number))
         });
         told.unwrap()
@@ -102,7 +102,7 @@ impl Stage {
             let connected = nodes
                 .into_iter()
                 .flatten()
-                .filter(|node| node["standing"] == "connected");
+                .filter(|node| node["agent_state"] == "connected");
             Ok((connected.count() == NODES).then_some(()))
         })
         .unwrap();
@@ -114,7 +114,7 @@ impl Stage {
 }
 
 /// Of each spool every number is there once: as an event, or told as missing. Gives how many are missing.
-fn check_rows(events: &[v1::KeptEvent]) -> u64 {
+fn check_rows(events: &[v1::StoredEvent]) -> u64 {
     let mut next: BTreeMap<(&str, &[u8]), u64> = BTreeMap::new();
     let mut missing = 0;
     for kept in events {
@@ -155,9 +155,7 @@ fn a_collector_that_is_put_back_from_a_backup_goes_on_where_that_was_made_and_te
     assert_eq!(mode & 0o777, 0o600);
     wait_until("the status to know of the backup", TIMEOUT, || {
         let status = stage.collector.status(&stage.rack)?;
-        Ok(status["collector"]["newest_backup"]
-            .is_string()
-            .then_some(()))
+        Ok(status["newest_backup"].is_string().then_some(()))
     })
     .unwrap();
     let again = stage.collector.command(&stage.rack, &["backup", BACKUP]);
@@ -173,7 +171,7 @@ fn a_collector_that_is_put_back_from_a_backup_goes_on_where_that_was_made_and_te
     history.look(&stage.incidents()).unwrap();
     assert_eq!(stage.told(), number, "it has its number still");
     let after = stage.events();
-    let key = |kept: &v1::KeptEvent| (kept.place, kept.node.clone(), kept.event.clone());
+    let key = |kept: &v1::StoredEvent| (kept.position, kept.node.clone(), kept.event.clone());
     let (before, kept): (Vec<_>, Vec<_>) = (
         before.iter().map(key).collect(),
         after.iter().map(key).collect(),

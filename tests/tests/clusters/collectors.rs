@@ -33,7 +33,7 @@ fn cluster(collector: &Collector, rack: &Rack) -> Value {
 fn wait_for_agent(collector: &Collector, rack: &Rack) {
     wait_until("the agent to be connected", TIMEOUT, || {
         let cluster = cluster(collector, rack);
-        let is_heard = cluster["nodes"][0]["standing"] == "connected";
+        let is_heard = cluster["nodes"][0]["agent_state"] == "connected";
         Ok(is_heard.then_some(()))
     })
     .unwrap();

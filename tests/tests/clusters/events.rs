@@ -70,9 +70,9 @@ fn ways(cluster: &Value) -> BTreeMap<String, usize> {
         .into_iter()
         .flatten()
     {
-        let rows = link["ways"].as_array().into_iter().flatten();
-        for way in rows.flat_map(|row| row.as_array().into_iter().flatten()) {
-            if let Some(way) = way.as_str() {
+        let rows = link["rows"].as_array().into_iter().flatten();
+        for way in rows.flat_map(|row| row["states"].as_array().into_iter().flatten()) {
+            if let Some(way) = way.as_str().filter(|way| *way != "same_node") {
                 *ways.entry(way.to_owned()).or_default() += 1;
             }
         }
@@ -176,7 +176,7 @@ fn whoever_follows_gets_every_event_once_while_the_collector_is_killed() {
         assert_eq!(numbers, expected, "each line of {node} once, in order");
     }
     // And the places tell the same: whoever goes on behind one leaves nothing out.
-    let place = |line: &Value, of: &str| line["place"][of].as_u64().unwrap();
+    let place = |line: &Value, of: &str| line["cursor"][of].as_u64().unwrap();
     for pair in followed.lines.windows(2) {
         let steps = place(&pair[1], "step") - place(&pair[0], "step");
         let events = place(&pair[1], "event") - place(&pair[0], "event");
@@ -197,7 +197,7 @@ fn a_cut_link_and_a_lost_node_are_seen_at_a_glance() {
     let healthy = stage.wait_for_status("all ways to be connected", |cluster| {
         ways(cluster) == BTreeMap::from([("connected".to_owned(), all)])
     });
-    assert_eq!(healthy["votes"][0]["may_be_lost"], 1);
+    assert_eq!(healthy["votes"][0]["spare_votes"], 1);
     let node = stage.rack.nodes().last().unwrap().to_owned();
 
     stage.rack.cut_cable(&node, 1).unwrap();
@@ -223,5 +223,5 @@ fn a_cut_link_and_a_lost_node_are_seen_at_a_glance() {
         cluster["votes"][0]["votes"] == 2
             && ways(cluster).get("unknown") == Some(&((NODES - 1) * LINKS))
     });
-    assert_eq!(lost["votes"][0]["may_be_lost"], 0);
+    assert_eq!(lost["votes"][0]["spare_votes"], 0);
 }

@@ -31,7 +31,7 @@ fn doubts(stage: &Stage, node: &str) -> Vec<String> {
     // That eight votes can part in two halves is only worth knowing, and stands.
     let incidents = cluster.incidents.iter();
     let incidents = incidents.filter(|it| it.severity() != v1::Severity::Info);
-    doubts.extend(incidents.map(|it| format!("{} {}", it.rule, it.subject)));
+    doubts.extend(incidents.map(|it| format!("{} {}", it.rule, it.subject_label())));
     doubts
 }
 

@@ -45,14 +45,14 @@ fn line(incident: &v1::Incident) -> String {
         None => "ROOT".to_owned(),
         Some(cause) => format!("under {cause}"),
     };
-    let lines = incident.lines.iter();
+    let lines = incident.history.iter();
     let times = lines.map(|line| format!("{} {}", line.at_unix_ms, line.sentence));
     format!(
         "{} {place} {state}, found now: {}: {} {}: {}",
         incident.number,
         incident.is_found,
         incident.rule,
-        incident.subject,
+        incident.subject_label(),
         times.collect::<Vec<_>>().join("; ")
     )
 }
@@ -66,7 +66,7 @@ fn lines(stage: &Stage) -> Vec<String> {
 #[track_caller]
 fn expect_one_cause(stage: &Stage, rule: &str, subject: &str) -> v1::Incident {
     let is_it = |incident: &v1::Incident| {
-        incident.rule == rule && incident.subject == subject && incident.cause.is_none()
+        incident.rule == rule && incident.subject_label() == subject && incident.cause.is_none()
     };
     let told = wait_until("the failure to be told of", TIMEOUT, || {
         Ok(incidents(stage).iter().any(is_it).then_some(()))
@@ -126,7 +126,7 @@ fn half_of_eight_behind_each_of_two_switches_is_one_incident_of_the_switch_that_
     expect_one_cause(&stage, "switch-down", "switch sw-1");
     let quorum = incidents(&stage)
         .into_iter()
-        .filter(|it| it.rule == "corosync-quorum-lost" && it.subject == "the cluster");
+        .filter(|it| it.rule == "corosync-quorum-lost" && it.subject_label() == "the cluster");
     assert_eq!(quorum.count(), 1);
 }
 

@@ -36,7 +36,7 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     stage.rack.stop_node("pve-03").unwrap();
     let open = incident(&stage, |one| one["severity"] != "info");
     assert_eq!(
-        (&open["acknowledged"], &open["silenced"]),
+        (&open["acknowledgement"], &open["silence"]),
         (&Value::Null, &Value::Null)
     );
     let number = open["number"].to_string();
@@ -53,8 +53,8 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     stage.collector.kill().unwrap();
     stage.collector.run(&stage.rack).unwrap();
     let said = incident(&stage, |one| one["number"] == open["number"]);
-    assert_eq!(said["acknowledged"]["reason"], "on it", "{said:#}");
-    assert_eq!(said["silenced"]["id"], 1, "{said:#}");
+    assert_eq!(said["acknowledgement"]["reason"], "on it", "{said:#}");
+    assert_eq!(said["silence"]["id"], 1, "{said:#}");
     let shown = ask(&stage, &["status"]);
     let shown = text(&shown)
         .split_whitespace()
@@ -73,6 +73,6 @@ fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
     assert_eq!(list["silences"][0]["is_active"], false, "{list:#}");
     assert_eq!(list["acknowledgements"][0]["reason"], "on it", "{list:#}");
     incident(&stage, |one| {
-        one["number"] == open["number"] && one["silenced"].is_null()
+        one["number"] == open["number"] && one["silence"].is_null()
     });
 }

@@ -1,12 +1,10 @@
-//! One event as a line for a person, or for a program.
+//! One event as a line for a person.
 
 use std::fmt::Write as _;
 
 use anstyle::Style;
 use proto::v1;
-use serde::Serialize;
 
-use crate::answer::to_line;
 use crate::command::severity;
 use crate::terminal::{self, PLAIN};
 
@@ -22,17 +20,14 @@ const LATE_MS: i64 = 300_000;
 const NO_NODE: &str = "-";
 
 pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
-    let at = entry.at_unix_ms.unwrap_or(entry.kept_unix_ms);
-    let node = match entry.node.as_str() {
-        "" => NO_NODE.to_owned(),
-        node => terminal::foreign(node),
-    };
+    let at = entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
+    let node = terminal::foreign(entry.node.as_deref().unwrap_or(NO_NODE));
     let mut line = format!(
         "{node:NODE_WIDTH$}  {:SOURCE_WIDTH$}  {}",
         terminal::foreign(&entry.source),
         terminal::foreign(&entry.sentence)
     );
-    let late_ms = entry.kept_unix_ms.saturating_sub(at);
+    let late_ms = entry.stored_unix_ms.saturating_sub(at);
     if late_ms > LATE_MS {
         let late = terminal::age(late_ms.unsigned_abs());
         let _ = write!(line, " (arrived {late} later)");
@@ -46,59 +41,22 @@ pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
     terminal::wrap(&line, INDENT, width)
 }
 
-#[derive(Serialize)]
-struct EventJson<'a> {
-    at: Option<jiff::Timestamp>,
-    kept: Option<jiff::Timestamp>,
-    node: Option<&'a str>,
-    source: &'a str,
-    sentence: &'a str,
-    incident: Option<u64>,
-    severity: Option<&'static str>,
-    /// As the agent told it; its keys are those of `quorate-agent watch --json` and of the journal's events.
-    event: Option<serde_json::Value>,
-    place: EventPlaceJson,
-}
-
-#[derive(Serialize)]
-struct EventPlaceJson {
-    event: u64,
-    step: u64,
-}
-
-pub(super) fn json(place: v1::HistoryPlace, entry: &v1::HistoryEntry) -> String {
-    let time = |unix_ms| jiff::Timestamp::from_millisecond(unix_ms).ok();
-    to_line(&EventJson {
-        at: entry.at_unix_ms.and_then(time),
-        kept: time(entry.kept_unix_ms),
-        node: Some(entry.node.as_str()).filter(|node| !node.is_empty()),
-        source: &entry.source,
-        sentence: &entry.sentence,
-        incident: entry.incident,
-        severity: entry.incident.map(|_| severity::word(entry.severity())),
-        event: serde_json::from_str(&entry.json).ok(),
-        place: EventPlaceJson {
-            event: place.event,
-            step: place.step,
-        },
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn entry() -> v1::HistoryEntry {
         v1::HistoryEntry {
-            kept_unix_ms: 1_000,
+            stored_unix_ms: 1_000,
             at_unix_ms: Some(500),
-            node: "pve-03".to_owned(),
+            node: Some("pve-03".to_owned()),
             source: "kernel".to_owned(),
             sentence: "bond0: (slave eno1): link status definitely down, disabling slave"
                 .to_owned(),
             incident: None,
-            severity: v1::Severity::Unspecified.into(),
-            json: r#"{"message":"x"}"#.to_owned(),
+            severity: None,
+            event_json: Some(r#"{"message":"x"}"#.to_owned()),
+            cursor: Some(v1::HistoryCursor { event: 4, step: 2 }),
         }
     }
 
@@ -116,7 +74,7 @@ mod tests {
             "  pve-03    kernel     bond0: (slave eno1): link status definitely down, disabling slave\n",
         );
         let step = v1::HistoryEntry {
-            node: String::new(),
+            node: None,
             source: "incident".to_owned(),
             sentence: "#7 is over".to_owned(),
             incident: Some(7),
@@ -128,7 +86,7 @@ mod tests {
     #[test]
     fn what_came_late_and_a_strangers_words_are_told_as_that() {
         let mut late = entry();
-        late.kept_unix_ms = 720_500;
+        late.stored_unix_ms = 720_500;
         late.sentence = "x\x1b[2J".to_owned();
         check(
             &late,
@@ -149,12 +107,11 @@ mod tests {
 
     #[test]
     fn the_json_has_null_for_what_is_not_there() {
-        let place = v1::HistoryPlace { event: 4, step: 2 };
         assert_eq!(
-            json(place, &entry()),
-            "{\"at\":\"1970-01-01T00:00:00.5Z\",\"kept\":\"1970-01-01T00:00:01Z\",\"node\":\"pve-03\",\
+            proto::json::to_line(&entry()),
+            "{\"at\":\"1970-01-01T00:00:00.5Z\",\"stored\":\"1970-01-01T00:00:01Z\",\"node\":\"pve-03\",\
              \"source\":\"kernel\",\"sentence\":\"bond0: (slave eno1): link status definitely down, disabling slave\",\
-             \"incident\":null,\"severity\":null,\"event\":{\"message\":\"x\"},\"place\":{\"event\":4,\"step\":2}}\n"
+             \"incident\":null,\"severity\":null,\"event\":{\"message\":\"x\"},\"cursor\":{\"event\":4,\"step\":2}}\n"
         );
     }
 }

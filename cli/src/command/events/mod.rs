@@ -130,9 +130,9 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     let mut written = Ok(());
     let mut distinct = DistinctLines::default();
     let mut reader = |told: HistoryUpdate<'_>| {
-        if let HistoryUpdate::Entry { place, entry } = &told {
+        if let HistoryUpdate::Entry(entry) = &told {
             if args.json {
-                written = terminal::print(&line::json(*place, entry));
+                written = terminal::print(&answer::to_line(entry));
             } else if args.follow {
                 written = terminal::print(&line::plain(entry, width));
             } else {
@@ -180,7 +180,7 @@ impl DistinctLines {
             Some(_) => self.count.to_string(),
             None => without_long_numbers(&entry.sentence),
         };
-        let key = (entry.node.clone(), entry.source.clone(), words);
+        let key = (entry.node().to_owned(), entry.source.clone(), words);
         let times = self.lines.get(&key).map_or(0, |before| before.times) + 1;
         let repeated = RepeatedLine {
             place: self.count,
@@ -227,7 +227,7 @@ mod tests {
         let mut distinct = DistinctLines::default();
         let mut say = |sentence: String, incident| {
             distinct.add(&v1::HistoryEntry {
-                node: "pve-01".to_owned(),
+                node: Some("pve-01".to_owned()),
                 source: "pmxcfs".to_owned(),
                 sentence,
                 incident,

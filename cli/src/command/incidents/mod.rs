@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use proto::{json, v1};
 
-use crate::client::{Client, ClientArgs, ClientError, StatusAnswer};
+use crate::client::{Client, ClientArgs, ClientError};
 use crate::{answer, terminal};
 
 /// Show what is wrong, each cause once, and what to do
@@ -69,23 +69,23 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 fn ask(args: &Args) -> Result<String, IncidentsError> {
     let cluster = args.cluster.as_deref().filter(|name| !name.is_empty());
     let with_closed = args.all || args.number.is_some();
-    let answered = Client::new(&args.whom)?.status(cluster, with_closed)?;
+    let answered = Client::new(&args.whom)?.complete_status(cluster, with_closed)?;
     let width = terminal::width();
     match args.number {
         Some(number) => one(answered, number, args.json, width),
-        None if args.json => Ok(json::incidents(&answered.status)),
+        None if args.json => Ok(json::to_line(&answered)),
         None => Ok(table::of_incidents(&answered, args.all, width)),
     }
 }
 
 /// In several clusters, each that has one of this number is shown.
 fn one(
-    mut answered: StatusAnswer,
+    mut answered: v1::GetStatusResponse,
     number: u64,
     is_json: bool,
     width: Option<usize>,
 ) -> Result<String, IncidentsError> {
-    let clusters = &mut answered.status.clusters;
+    let clusters = &mut answered.clusters;
     let is_it = |one: &v1::Incident| one.number == number;
     if !clusters
         .iter()
@@ -102,7 +102,7 @@ fn one(
             let is_part = |one: &v1::Incident| is_it(one) || one.cause == Some(number);
             cluster.incidents.retain(is_part);
         }
-        return Ok(json::incidents(&answered.status));
+        return Ok(json::to_line(&answered));
     }
     let mut texts = Vec::new();
     for cluster in clusters.iter() {

@@ -7,15 +7,18 @@ use facts::identity::short_name;
 use facts::name_list::group_by_words;
 use proto::v1;
 
-use crate::client::StatusAnswer;
 use crate::command::severity;
 use crate::terminal::{self, DOUBTFUL, GOOD, HEAD, PLAIN};
 
 const INDENT: usize = 6;
 
-pub(super) fn of_incidents(answered: &StatusAnswer, all: bool, width: Option<usize>) -> String {
+pub(super) fn of_incidents(
+    answered: &v1::GetStatusResponse,
+    all: bool,
+    width: Option<usize>,
+) -> String {
     let mut text = String::new();
-    for (number, cluster) in answered.status.clusters.iter().enumerate() {
+    for (number, cluster) in answered.clusters.iter().enumerate() {
         if number > 0 {
             text.push('\n');
         }
@@ -28,7 +31,7 @@ pub(super) fn of_incidents(answered: &StatusAnswer, all: bool, width: Option<usi
 }
 
 fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text: &mut String) {
-    let name = status.cluster.as_ref().map_or("", |cluster| &cluster.name);
+    let name = status.name.as_str();
     let roots = open(status).filter(|one| one.cause.is_none()).count();
     let count = match roots {
         0 => "no open incident".to_owned(),
@@ -124,7 +127,7 @@ pub(super) fn of_one(
         width,
         &mut text,
     );
-    let history = one.lines.iter();
+    let history = one.history.iter();
     let history = history.map(|line| {
         format!(
             "{}  {}",
@@ -152,7 +155,7 @@ fn section(
 }
 
 fn waiting(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
-    if status.incident_steps_waiting > 0 {
+    if status.unsaved_incident_updates > 0 {
         let line = "  newer changes are not shown: the collector has not saved them yet";
         text.push_str(&styled(&terminal::wrap(line, 4, width), DOUBTFUL));
     }
@@ -191,7 +194,7 @@ fn style(one: &v1::Incident) -> Style {
 
 /// `pve-01..03: eth1: no carrier (2 s ago)`, with the age of the oldest reading.
 fn evidence(one: &v1::Incident) -> impl Iterator<Item = String> {
-    let groups = group_by_words(&one.evidence, |seen| (&seen.node, &seen.words));
+    let groups = group_by_words(&one.evidence, |seen| (&seen.node, &seen.text));
     groups.into_iter().map(|seen| {
         let oldest_ms = seen
             .lines
@@ -211,7 +214,7 @@ fn since(one: &v1::Incident) -> String {
         None => format!("since {opened}"),
         Some(closed) => format!("over: from {opened} until {}", terminal::moment(closed)),
     };
-    match one.returns {
+    match one.recurrences {
         0 => {}
         1 => line.push_str(", came back once"),
         many => {

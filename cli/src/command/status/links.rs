@@ -2,71 +2,44 @@
 
 use anstyle::Style;
 use facts::name_list::listed;
-use proto::v1::{LinkMatrix, LinkWays, Way};
+use proto::link_matrix::LinkMark;
+use proto::v1::{LinkMatrix, LinkRows};
 
 use super::grid::{Cell, GridColumn};
 use crate::terminal::{self, BAD, DOUBTFUL, PLAIN};
 
-/// Longer ends of names do not stand above a column of one letter; nodes are counted then.
-const MAX_LABEL: usize = 3;
 /// More broken pairs of nodes on one link are summed up.
 const MAX_PAIRS: usize = 3;
 
-/// One letter: what the row's node says of the column's, held against what that says of it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum LinkMark {
-    Connected,
-    Disconnected,
-    OnlyThere,
-    OnlyBack,
-    Unknown,
-    NotConfigured,
-    Same,
+fn letter(mark: LinkMark) -> &'static str {
+    match mark {
+        LinkMark::Connected => "+",
+        LinkMark::Disconnected => "-",
+        LinkMark::OnlyReceives => "<",
+        LinkMark::OnlySends => ">",
+        LinkMark::Unknown => "?",
+        LinkMark::NotConfigured => " ",
+        LinkMark::SameNode => ".",
+    }
 }
 
-impl LinkMark {
-    fn new(there: Way, back: Way) -> Self {
-        match (there, back) {
-            (Way::Self_, _) => Self::Same,
-            (Way::NotConfigured, _) => Self::NotConfigured,
-            (Way::Connected, Way::Disconnected) => Self::OnlyThere,
-            (Way::Disconnected, Way::Connected) => Self::OnlyBack,
-            (Way::Connected, _) => Self::Connected,
-            (Way::Disconnected, _) => Self::Disconnected,
-            (Way::Unspecified, _) => Self::Unknown,
-        }
+fn style(mark: LinkMark) -> Style {
+    match mark {
+        LinkMark::Connected | LinkMark::NotConfigured | LinkMark::SameNode => PLAIN,
+        LinkMark::Disconnected | LinkMark::OnlyReceives | LinkMark::OnlySends => BAD,
+        LinkMark::Unknown => DOUBTFUL,
     }
+}
 
-    fn letter(self) -> &'static str {
-        match self {
-            Self::Connected => "+",
-            Self::Disconnected => "-",
-            Self::OnlyThere => "<",
-            Self::OnlyBack => ">",
-            Self::Unknown => "?",
-            Self::NotConfigured => " ",
-            Self::Same => ".",
-        }
-    }
-
-    fn style(self) -> Style {
-        match self {
-            Self::Connected | Self::NotConfigured | Self::Same => PLAIN,
-            Self::Disconnected | Self::OnlyThere | Self::OnlyBack => BAD,
-            Self::Unknown => DOUBTFUL,
-        }
-    }
-
-    fn legend(self) -> &'static str {
-        match self {
-            Self::Connected => "+ connected",
-            Self::Disconnected => "- not connected",
-            Self::OnlyThere => "< only receives",
-            Self::OnlyBack => "> only sends",
-            Self::Unknown => "? unknown",
-            Self::NotConfigured => "blank: no such link",
-            Self::Same => ". itself",
-        }
+fn legend(mark: LinkMark) -> &'static str {
+    match mark {
+        LinkMark::Connected => "+ connected",
+        LinkMark::Disconnected => "- not connected",
+        LinkMark::OnlyReceives => "< only receives",
+        LinkMark::OnlySends => "> only sends",
+        LinkMark::Unknown => "? unknown",
+        LinkMark::NotConfigured => "blank: no such link",
+        LinkMark::SameNode => ". itself",
     }
 }
 
@@ -87,7 +60,7 @@ impl<'a> MatrixView<'a> {
     pub(super) fn new(matrix: &'a LinkMatrix) -> Self {
         Self {
             matrix,
-            labels: Labels::new(&matrix.nodes),
+            labels: Labels::new(matrix),
         }
     }
 
@@ -121,10 +94,10 @@ impl<'a> MatrixView<'a> {
             return Vec::new();
         }
         let gap = if is_wide { " " } else { "" };
-        let column = |ways: &LinkWays| GridColumn {
-            head: self.head(ways.link, gap),
+        let column = |rows: &LinkRows| GridColumn {
+            head: self.head(rows.link, gap),
             cells: (0..self.matrix.nodes.len())
-                .map(|row| self.cell(ways, row, gap))
+                .map(|row| self.cell(rows, row, gap))
                 .collect(),
         };
         self.matrix.links.iter().map(column).collect()
@@ -145,36 +118,36 @@ impl<'a> MatrixView<'a> {
             return Vec::new();
         }
         let mut marks: Vec<LinkMark> = Vec::new();
-        for ways in &self.matrix.links {
+        for rows in &self.matrix.links {
             for from in 0..count {
-                marks.extend((0..count).map(|to| self.mark(ways, from, to)));
+                marks.extend((0..count).map(|to| rows.mark(from, to)));
             }
         }
         marks.sort_unstable();
         marks.dedup();
-        marks.into_iter().map(LinkMark::legend).collect()
+        marks.into_iter().map(legend).collect()
     }
 
     /// The state of each link, in sentences.
     pub(super) fn summary(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for ways in &self.matrix.links {
-            let mut states = self.faults_of(ways);
+        for rows in &self.matrix.links {
+            let mut states = self.faults_of(rows);
             if states.is_empty() {
-                states.push(self.state_without_fault(ways).to_owned());
+                states.push(self.state_without_fault(rows).to_owned());
             }
             lines.extend(
                 states
                     .iter()
-                    .map(|state| format!("corosync link {}: {state}", ways.link)),
+                    .map(|state| format!("corosync link {}: {state}", rows.link)),
             );
         }
         lines
     }
 
-    fn state_without_fault(&self, ways: &LinkWays) -> &'static str {
+    fn state_without_fault(&self, rows: &LinkRows) -> &'static str {
         let nodes = || 0..self.matrix.nodes.len();
-        let has = |mark| nodes().any(|from| nodes().any(|to| self.mark(ways, from, to) == mark));
+        let has = |mark| nodes().any(|from| nodes().any(|to| rows.mark(from, to) == mark));
         match (has(LinkMark::Connected), has(LinkMark::Unknown)) {
             (true, false) => "OK",
             (true, true) => "partly unknown",
@@ -182,16 +155,16 @@ impl<'a> MatrixView<'a> {
         }
     }
 
-    fn faults_of(&self, ways: &LinkWays) -> Vec<String> {
+    fn faults_of(&self, rows: &LinkRows) -> Vec<String> {
         let nodes = &self.matrix.nodes;
         let mut faults = Vec::new();
         for (from, one) in nodes.iter().enumerate() {
             for (to, other) in nodes.iter().enumerate().skip(from + 1) {
-                let fault = match (self.mark(ways, from, to), self.mark(ways, to, from)) {
-                    (LinkMark::OnlyBack, _) => {
+                let fault = match (rows.mark(from, to), rows.mark(to, from)) {
+                    (LinkMark::OnlySends, _) => {
                         format!("one-way, {one} receives nothing from {other}")
                     }
-                    (LinkMark::OnlyThere, _) => {
+                    (LinkMark::OnlyReceives, _) => {
                         format!("one-way, {other} receives nothing from {one}")
                     }
                     (LinkMark::Disconnected, _) | (_, LinkMark::Disconnected) => {
@@ -224,32 +197,32 @@ impl<'a> MatrixView<'a> {
     /// Each row in words, for a terminal that is too narrow for the matrix.
     pub(super) fn in_words(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for ways in &self.matrix.links {
+        for rows in &self.matrix.links {
             for from in 0..self.matrix.nodes.len() {
-                lines.push(self.row_in_words(ways, from));
+                lines.push(self.row_in_words(rows, from));
             }
         }
         lines
     }
 
-    fn row_in_words(&self, ways: &LinkWays, from: usize) -> String {
+    fn row_in_words(&self, rows: &LinkRows, from: usize) -> String {
         let count = self.matrix.nodes.len();
         let of = |wanted: LinkMark| -> Vec<&str> {
-            let to = (0..count).filter(|to| self.mark(ways, from, *to) == wanted);
+            let to = (0..count).filter(|to| rows.mark(from, *to) == wanted);
             let names = to.filter_map(|to| self.matrix.nodes.get(to));
             names.map(String::as_str).collect()
         };
-        let (both, there) = (of(LinkMark::Connected), of(LinkMark::OnlyThere));
+        let (both, there) = (of(LinkMark::Connected), of(LinkMark::OnlyReceives));
         let mut line = format!(
             "  link {}: {} hears {} of {} nodes",
-            ways.link,
+            rows.link,
             self.matrix.nodes.get(from).map_or("", String::as_str),
             both.len() + there.len(),
             count - 1 - of(LinkMark::NotConfigured).len(),
         );
         for (words, nodes) in [
             ("not connected to", of(LinkMark::Disconnected)),
-            ("one-way, does not hear", of(LinkMark::OnlyBack)),
+            ("one-way, does not hear", of(LinkMark::OnlySends)),
             ("one-way, is not heard by", there),
             ("unknown", of(LinkMark::Unknown)),
         ] {
@@ -276,46 +249,25 @@ impl<'a> MatrixView<'a> {
         head
     }
 
-    fn cell(&self, ways: &LinkWays, row: usize, gap: &str) -> Cell {
+    fn cell(&self, rows: &LinkRows, row: usize, gap: &str) -> Cell {
         let mut cell = Cell::default();
         for to in 0..self.matrix.nodes.len() {
             if to > 0 {
                 cell.push(gap, PLAIN);
             }
-            let mark = self.mark(ways, row, to);
-            cell.push(mark.letter(), mark.style());
+            let mark = rows.mark(row, to);
+            cell.push(letter(mark), style(mark));
         }
         cell
-    }
-
-    fn mark(&self, ways: &LinkWays, from: usize, to: usize) -> LinkMark {
-        let count = self.matrix.nodes.len();
-        let way = |from: usize, to: usize| {
-            let way = ways.ways.get(from * count + to).copied();
-            // Also a word of a newer collector.
-            way.and_then(|way| Way::try_from(way).ok())
-                .unwrap_or_default()
-        };
-        LinkMark::new(way(from, to), way(to, from))
     }
 }
 
 impl Labels {
-    fn new(nodes: &[String]) -> Self {
-        let first = nodes.first().map_or("", String::as_str);
-        let alike = |name: &String| {
-            let pairs = first.bytes().zip(name.bytes());
-            pairs.take_while(|(one, other)| one == other).count()
-        };
-        let common = nodes.iter().map(alike).min().unwrap_or_default();
-        let ends: Vec<String> = nodes
-            .iter()
-            .map(|name| name.get(common..).unwrap_or_default().to_owned())
-            .collect();
-        let is_label = |end: &String| (1..=MAX_LABEL).contains(&end.len()) && end.is_ascii();
-        if nodes.len() > 1 && ends.iter().all(is_label) {
+    fn new(matrix: &LinkMatrix) -> Self {
+        let nodes = &matrix.nodes;
+        if let Some(ends) = matrix.column_labels().filter(|_| nodes.len() > 1) {
             return Self {
-                ends,
+                ends: ends.into_iter().map(str::to_owned).collect(),
                 are_numbers: false,
             };
         }

@@ -26,7 +26,7 @@ const NO_TERMINAL: usize = 80;
 #[command(after_help = "\
 Examples:
   quorate status
-  quorate status --cluster pve --json | jq '.clusters[0].votes[0].may_be_lost'
+  quorate status --cluster pve --json | jq '.clusters[0].votes[0].spare_votes'
   watch -n 5 quorate status
 
 Exit codes:
@@ -51,11 +51,9 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn ask(args: &Args) -> Result<String, ClientError> {
     let cluster = args.cluster.as_deref().filter(|name| !name.is_empty());
-    let answered = Client::new(&args.whom)?.glance(cluster)?;
+    let answered = Client::new(&args.whom)?.status(cluster, false)?;
     Ok(if args.json {
-        json::status(&answered.address, &answered.status, |status| {
-            receivers::told(&answered, status)
-        })
+        json::to_line(&answered)
     } else {
         table::of_status(&answered, terminal::width().unwrap_or(NO_TERMINAL))
     })

@@ -150,7 +150,7 @@ fn remarkable(rows: &[NodeRow<'_>], width: usize) -> String {
 /// Nothing has to be said of it.
 fn is_well(row: &NodeRow<'_>) -> bool {
     row.node.is_some_and(|node| {
-        node.standing() == v1::Standing::Connected
+        node.agent_state() == v1::AgentState::Connected
             && node.quorate.filter(|_| is_fresh(node)) == Some(true)
             && node.bonds.as_ref().is_some_and(are_whole)
             && !node.skew_ms.is_some_and(is_off)
@@ -164,9 +164,9 @@ fn facts(row: &NodeRow<'_>) -> Vec<String> {
         return vec![NO_AGENT.to_owned()];
     };
     let mut facts = Vec::new();
-    match node.standing() {
-        v1::Standing::Connected => {}
-        v1::Standing::NeverHeard => facts.push("never reported".to_owned()),
+    match node.agent_state() {
+        v1::AgentState::Connected => {}
+        v1::AgentState::NeverHeard => facts.push("never reported".to_owned()),
         _ => facts.push(heard(node).0),
     }
     match node.quorate.filter(|_| is_fresh(node)) {
@@ -176,7 +176,7 @@ fn facts(row: &NodeRow<'_>) -> Vec<String> {
     }
     match &node.bonds {
         Some(known) if are_whole(known) => {}
-        Some(known) if known.unknown.is_empty() => facts.push(bonds(node).0),
+        Some(known) if known.unknown_reason.is_none() => facts.push(bonds(node).0),
         _ => facts.push(format!("bonds {}", bonds(node).0)),
     }
     if node.skew_ms.is_some_and(is_off) {
@@ -218,14 +218,17 @@ fn columns(rows: &[NodeRow<'_>]) -> Vec<GridColumn> {
     if any(has_dropped) {
         columns.push(column("DROPPED", dropped));
     }
-    let versions = || rows.iter().filter_map(|row| Some(&row.node?.agent_version));
-    let first = versions().find(|version| !version.is_empty());
-    if versions().any(|version| !version.is_empty() && Some(version) != first) {
+    let versions = || {
+        rows.iter()
+            .filter_map(|row| row.node?.agent_version.as_ref())
+    };
+    let first = versions().next();
+    if versions().any(|version| Some(version) != first) {
         columns.push(column("AGENT", agent));
     }
     // A silent node alone is no reason for this column: its row says that it is silent.
     if any(|node| {
-        node.standing() != v1::Standing::Silent && !node.bonds.as_ref().is_some_and(has_none)
+        node.agent_state() != v1::AgentState::Silent && !node.bonds.as_ref().is_some_and(has_none)
     }) {
         columns.push(column("BONDS", bonds));
     }
@@ -233,11 +236,11 @@ fn columns(rows: &[NodeRow<'_>]) -> Vec<GridColumn> {
 }
 
 fn has_none(bonds: &v1::BondsStatus) -> bool {
-    bonds.unknown.is_empty() && bonds.bonds.is_empty()
+    bonds.unknown_reason.is_none() && bonds.bonds.is_empty()
 }
 
 fn is_fresh(node: &v1::NodeStatus) -> bool {
-    node.standing() == v1::Standing::Connected
+    node.agent_state() == v1::AgentState::Connected
         && node.corosync_age_ms.is_some_and(|age| age <= FRESH_MS)
 }
 
@@ -246,16 +249,16 @@ fn unknown() -> Said {
 }
 
 fn heard(node: &v1::NodeStatus) -> Said {
-    let ago = node.heard_ago_ms.map(terminal::age);
-    match (node.standing(), ago) {
-        (v1::Standing::Connected, Some(ago)) => (format!("{ago} ago"), PLAIN),
-        (v1::Standing::Connected, None) => ("just now".to_owned(), PLAIN),
-        (v1::Standing::Silent, Some(ago)) => (format!("silent for {ago}"), BAD),
-        (v1::Standing::Silent, None) => ("silent".to_owned(), BAD),
-        (v1::Standing::NeverHeard, _) => ("never".to_owned(), DOUBTFUL),
-        (v1::Standing::Revoked, _) => ("revoked".to_owned(), DOUBTFUL),
+    let ago = node.last_seen_ago_ms.map(terminal::age);
+    match (node.agent_state(), ago) {
+        (v1::AgentState::Connected, Some(ago)) => (format!("{ago} ago"), PLAIN),
+        (v1::AgentState::Connected, None) => ("just now".to_owned(), PLAIN),
+        (v1::AgentState::Silent, Some(ago)) => (format!("silent for {ago}"), BAD),
+        (v1::AgentState::Silent, None) => ("silent".to_owned(), BAD),
+        (v1::AgentState::NeverHeard, _) => ("never".to_owned(), DOUBTFUL),
+        (v1::AgentState::Revoked, _) => ("revoked".to_owned(), DOUBTFUL),
         // Also a word of a newer collector.
-        (v1::Standing::Unspecified, _) => unknown(),
+        (v1::AgentState::Unspecified, _) => unknown(),
     }
 }
 
@@ -268,9 +271,9 @@ fn quorate(node: &v1::NodeStatus) -> Said {
 }
 
 fn agent(node: &v1::NodeStatus) -> Said {
-    match node.agent_version.as_str() {
-        "" => unknown(),
-        version => (terminal::foreign(version), PLAIN),
+    match &node.agent_version {
+        None => unknown(),
+        Some(version) => (terminal::foreign(version), PLAIN),
     }
 }
 
@@ -278,9 +281,9 @@ fn bonds(node: &v1::NodeStatus) -> Said {
     let Some(bonds) = &node.bonds else {
         return unknown();
     };
-    if !bonds.unknown.is_empty() {
+    if let Some(reason) = &bonds.unknown_reason {
         return (
-            format!("{UNKNOWN}: {}", terminal::foreign(&bonds.unknown)),
+            format!("{UNKNOWN}: {}", terminal::foreign(reason)),
             DOUBTFUL,
         );
     }
@@ -297,8 +300,8 @@ fn bonds(node: &v1::NodeStatus) -> Said {
 }
 
 fn are_whole(bonds: &v1::BondsStatus) -> bool {
-    let is_whole = |bond: &v1::BondStatus| bond.ports_up == bond.ports && bond.wrong.is_empty();
-    bonds.unknown.is_empty() && bonds.bonds.iter().all(is_whole)
+    let is_whole = |bond: &v1::BondStatus| bond.ports_up == bond.ports && bond.problems.is_empty();
+    bonds.unknown_reason.is_none() && bonds.bonds.iter().all(is_whole)
 }
 
 fn is_off(skew_ms: i64) -> bool {

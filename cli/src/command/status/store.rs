@@ -6,7 +6,7 @@ use crate::terminal;
 
 pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
     let mut lines = Vec::new();
-    for cluster in &store.elsewhere {
+    for cluster in &store.remote_clusters {
         lines.push(format!(
             "! no member answers for the cluster {}",
             cluster.name
@@ -17,7 +17,7 @@ pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
         (true, 1) => format!("{} (1 cluster)", member.name),
         (true, many) => format!("{} ({many} clusters)", member.name),
     };
-    if let Some(why) = &store.trouble {
+    if let Some(why) = &store.error {
         lines.push(format!(
             "! PostgreSQL does not answer, so every verdict is UNKNOWN: {why}"
         ));
@@ -26,9 +26,9 @@ pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
             "members: {}",
             Vec::from_iter(store.members.iter().map(member)).join(", ")
         ));
-        lines.push(match store.synchronous_standbys.as_str() {
-            "" => "! PostgreSQL waits for no standby: a failover can lose a maintenance. Set synchronous_standby_names".to_owned(),
-            standbys => format!("store: PostgreSQL answers, and waits for {standbys}"),
+        lines.push(match store.synchronous_standbys.as_deref() {
+            None => "! PostgreSQL waits for no standby: a failover can lose a maintenance. Set synchronous_standby_names".to_owned(),
+            Some(standbys) => format!("store: PostgreSQL answers, and waits for {standbys}"),
         });
     }
     lines

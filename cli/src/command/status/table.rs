@@ -12,7 +12,6 @@ use proto::v1;
 use super::grid::INDENT;
 use super::nodes::of_nodes;
 use super::receivers;
-use crate::client::{ReceiverStates, StatusAnswer};
 use crate::command::severity;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 
@@ -22,17 +21,17 @@ const ID_CHARS: usize = 8;
 const MAX_UNCONFIRMED: usize = 3;
 const SHA256: &str = "sha256-";
 
-pub(super) fn of_status(answered: &StatusAnswer, width: usize) -> String {
+pub(super) fn of_status(answered: &v1::GetStatusResponse, width: usize) -> String {
     let mut text = String::new();
-    let clusters = &answered.status.clusters;
-    let store = answered.status.store.as_ref();
+    let clusters = &answered.clusters;
+    let store = answered.store.as_ref();
     let of_store = store
         .map(|store| super::store::lines(store, width))
         .unwrap_or_default();
-    if clusters.is_empty() && store.is_none_or(|store| store.elsewhere.is_empty()) {
+    if clusters.is_empty() && store.is_none_or(|store| store.remote_clusters.is_empty()) {
         let line = format!(
             "no cluster has joined the collector at {}; `quorate-collector token create` there shows how",
-            answered.address
+            answered.address()
         );
         return terminal::wrap(&line, INDENT, Some(width)) + &of_store;
     }
@@ -40,17 +39,16 @@ pub(super) fn of_status(answered: &StatusAnswer, width: usize) -> String {
         if number > 0 {
             text.push('\n');
         }
-        let receivers = receivers::receivers_of(answered, cluster);
         votes(
             cluster,
             &title(cluster, clusters.len() > 1),
             width,
             &mut text,
         );
-        of_cluster(cluster, receivers, width, &mut text);
+        of_cluster(cluster, width, &mut text);
     }
     text.push_str(&of_store);
-    if let Some(at) = answered.status.newest_backup_unix_s {
+    if let Some(at) = answered.newest_backup_unix_s {
         let age_s = Timestamp::now().as_second().saturating_sub(at);
         let age = terminal::age(
             u64::try_from(age_s)
@@ -62,12 +60,7 @@ pub(super) fn of_status(answered: &StatusAnswer, width: usize) -> String {
     text
 }
 
-fn of_cluster(
-    status: &v1::ClusterStatus,
-    receivers: Option<&ReceiverStates>,
-    width: usize,
-    text: &mut String,
-) {
+fn of_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     if !status.is_authority {
         let line = "  this collector gives no verdicts while another one also claims the cluster";
         text.push_str(&terminal::wrap(line, INDENT * 2, Some(width)));
@@ -77,7 +70,7 @@ fn of_cluster(
         let line = format!("  ! {}", terminal::foreign(finding));
         push(text, &line, INDENT * 2, width, DOUBTFUL);
     }
-    for line in receivers::failing(receivers, Timestamp::now()) {
+    for line in receivers::failing(&status.receivers, Timestamp::now()) {
         push(text, &format!("  ! {line}"), INDENT * 2, width, DOUBTFUL);
     }
     text.push('\n');
@@ -86,10 +79,10 @@ fn of_cluster(
 
 /// What each partition says; the first stands beside the cluster's name.
 fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut String) {
-    let count = |word: &v1::VotesWord| terminal::foreign(&format!("quorum {}", word.sentence));
-    let source = |word: &v1::VotesWord| terminal::foreign(&format!("({})", word.whose));
-    let line = |word: &v1::VotesWord| format!("{} {}", count(word), source(word));
-    let style = |word: &v1::VotesWord| match word.quorate {
+    let count = |word: &v1::PartitionVotes| terminal::foreign(&format!("quorum {}", word.sentence));
+    let source = |word: &v1::PartitionVotes| terminal::foreign(&format!("({})", word.reported_by));
+    let line = |word: &v1::PartitionVotes| format!("{} {}", count(word), source(word));
+    let style = |word: &v1::PartitionVotes| match word.quorate {
         true => GOOD,
         false => BAD,
     };
@@ -151,7 +144,7 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         line.push_str("; details: `quorate incidents`");
     }
     text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
-    if status.incident_steps_waiting > 0 {
+    if status.unsaved_incident_updates > 0 {
         let line = "  ! newer changes are not shown: the collector has not saved them yet";
         push(text, line, INDENT * 2, width, DOUBTFUL);
     }
@@ -201,8 +194,8 @@ fn incident(one: &v1::Incident, width: usize, text: &mut String) {
         severity::style(one.severity()),
     );
     let (label, sentence, style) = match (one.is_found, one.is_recovering()) {
-        (true, _) => (word.to_owned(), one.text().attributed(), style),
-        (false, true) => ("recovering".to_owned(), one.recovery.clone(), PLAIN),
+        (true, _) => (word, one.text().attributed(), style),
+        (false, true) => ("recovering".to_owned(), one.recovery().to_owned(), PLAIN),
         (false, false) => (
             format!("{word}, last known state"),
             one.text().attributed(),
@@ -239,12 +232,9 @@ fn push(text: &mut String, line: &str, indent: usize, width: usize, style: Style
 
 /// `pve`, or `pve (0b9d3a52)` among several: many clusters have the same name.
 fn title(status: &v1::ClusterStatus, is_one_of_several: bool) -> String {
-    let Some(cluster) = &status.cluster else {
-        return "unknown cluster".to_owned();
-    };
-    let id = cluster.id.strip_prefix(SHA256).unwrap_or(&cluster.id);
+    let id = status.id.strip_prefix(SHA256).unwrap_or(&status.id);
     let id: String = terminal::foreign(id).chars().take(ID_CHARS).collect();
-    match cluster.name.as_str() {
+    match status.name.as_str() {
         "" => format!("cluster without a name ({id})"),
         name if is_one_of_several => format!("{} ({id})", terminal::foreign(name)),
         name => terminal::foreign(name),

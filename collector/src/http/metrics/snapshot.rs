@@ -8,7 +8,7 @@ use crate::access::refusal::RefusalReason;
 use crate::keeper::Now;
 use crate::keeper::rule_engine::votes_of;
 use crate::keeper::view::ClusterView;
-use crate::services::alerts::ReceiverHealth;
+use crate::services::receivers::ReceiverHealth;
 
 pub(super) struct MetricsSnapshot {
     pub(super) version: &'static str,

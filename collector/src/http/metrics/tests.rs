@@ -17,7 +17,7 @@ use crate::authority::Claim;
 use crate::keeper::view::{ClusterView, NodeView};
 use crate::keeper::{CollectorRole, Now};
 use crate::ledger::decision::Revision;
-use crate::services::alerts::ReceiverHealth;
+use crate::services::receivers::ReceiverHealth;
 use table::ALL;
 
 const NOW: Now = Now {

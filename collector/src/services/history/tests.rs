@@ -95,7 +95,7 @@ impl World {
     }
 
     /// What a reader is sent, and where he stands then.
-    async fn read(&self, wanted: HistoryRequest) -> (Vec<String>, v1::HistoryPlace) {
+    async fn read(&self, wanted: HistoryRequest) -> (Vec<String>, v1::HistoryCursor) {
         let (parts, mut answered) = mpsc::channel(10_000);
         let reading = HistoryReader {
             ledger: Arc::clone(&self.ledger) as Arc<dyn Ledger>,
@@ -113,8 +113,8 @@ impl World {
         let (mut lines, mut stands) = (Vec::new(), place);
         while let Some(part) = answered.recv().await {
             let part = part.unwrap();
-            stands = part.place.unwrap();
-            lines.push(part.entry.unwrap().sentence);
+            stands = part.cursor().unwrap();
+            lines.push(part.into_entry().unwrap().sentence);
         }
         (lines, stands)
     }
@@ -206,7 +206,7 @@ async fn whoever_goes_on_behind_any_part_gets_the_rest_once() {
     assert_eq!(lines[700], "#1 opened, warning: about pve-01");
     for stop in [0, 499, 500, 700, 701, 1_200] {
         let wanted = HistoryRequest {
-            after: Some(v1::HistoryPlace {
+            after: Some(v1::HistoryCursor {
                 event: stop,
                 step: u64::from(stop > 700),
             }),
@@ -226,7 +226,7 @@ async fn a_place_that_the_ledger_does_not_reach_is_refused() {
         ledger: Arc::clone(&world.ledger) as Arc<dyn Ledger>,
         cluster: cluster(),
         wanted: HistoryRequest {
-            after: Some(v1::HistoryPlace { event: 9, step: 0 }),
+            after: Some(v1::HistoryCursor { event: 9, step: 0 }),
             ..all()
         },
         parts,

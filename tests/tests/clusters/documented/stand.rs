@@ -398,11 +398,11 @@ impl Stand {
             let nodes = status
                 .pointer("/clusters/0/nodes")
                 .and_then(Value::as_array);
-            let standings = nodes
+            let states = nodes
                 .into_iter()
                 .flatten()
-                .filter_map(|node| node.get("standing"));
-            Ok((standings.filter(|it| *it == "connected").count() == NODES).then_some(()))
+                .filter_map(|node| node.get("agent_state"));
+            Ok((states.filter(|it| *it == "connected").count() == NODES).then_some(()))
         });
         all.with_context(|| last)
     }

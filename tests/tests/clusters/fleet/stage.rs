@@ -142,7 +142,7 @@ impl Stage {
         let status = self.collector.status(&self.rack).unwrap();
         let clusters = status["clusters"].as_array().unwrap().iter();
         let nodes = clusters.flat_map(|cluster| cluster["nodes"].as_array().unwrap());
-        let connected = nodes.filter(|node| node["standing"] == "connected");
+        let connected = nodes.filter(|node| node["agent_state"] == "connected");
         connected.count() == agents
     }
 }

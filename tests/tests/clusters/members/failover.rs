@@ -145,8 +145,8 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
                 .asked(&site.stage.rack, &["status", "--json"])
                 .unwrap(),
         );
-        let store = &status["collector"]["store"];
-        store["trouble"].is_null()
+        let store = &status["store"];
+        store["error"].is_null()
             && status["clusters"]
                 .as_array()
                 .is_some_and(|clusters| clusters.len() == 9)

@@ -29,7 +29,7 @@ fn without_the_database_alerts_go_out_and_nothing_is_promised() {
             .any(|one| one.body["incident"]["rule"] == "switch-down")
     });
     wait("status to say it", || {
-        site.status()["collector"]["store"]["trouble"].is_string()
+        site.status()["store"]["error"].is_string()
     });
     site.stage.rack.revive_switch(1).unwrap();
     let acknowledged = site::next_state(&fleet)["events_kept"].clone();
@@ -46,7 +46,7 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
     let (rack, first, second) = (&site.stage.rack, site.member(0), site.member(1));
     eprintln!("{}", text(&second.asked(rack, &["status"]).unwrap()));
     assert_eq!(
-        site.status()["collector"]["store"]["synchronous_standbys"],
+        site.status()["store"]["synchronous_standbys"],
         "ANY 1 (pg1, pg2, pg3)"
     );
     assert!(
@@ -79,7 +79,7 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
         "LOCK identity_change; INSERT INTO identity_change SELECT number + 1, '{undo}', mac FROM identity_change ORDER BY number DESC LIMIT 1"
     ));
     wait("status to say it", || {
-        site.status()["collector"]["store"]["trouble"]
+        site.status()["store"]["error"]
             .to_string()
             .contains("identity_change")
     });

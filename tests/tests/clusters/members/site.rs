@@ -163,8 +163,7 @@ impl MemberSite {
     pub(super) fn deciding(&self) -> usize {
         let found = wait_until("a member to answer", TIMEOUT, || {
             let status = json(&self.ask(0, &["status", "--json"]));
-            Ok((0..=self.others.len())
-                .find(|member| status["collector"]["address"] == self.address(*member)))
+            Ok((0..=self.others.len()).find(|member| status["address"] == self.address(*member)))
         });
         found.unwrap()
     }
@@ -176,7 +175,10 @@ impl MemberSite {
                 .as_array()
                 .into_iter()
                 .flatten();
-            nodes.filter(|node| node["standing"] == "connected").count() == 3
+            nodes
+                .filter(|node| node["agent_state"] == "connected")
+                .count()
+                == 3
         });
     }
 

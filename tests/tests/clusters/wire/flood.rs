@@ -74,7 +74,7 @@ fn a_dying_switch_is_one_incident_its_whole_history_is_kept_and_memory_is_bounde
         let is_one = roots.len() == 1
             && roots
                 .iter()
-                .all(|root| (root.rule.as_str(), root.subject.as_str()) == ROOT);
+                .all(|root| (root.rule.as_str(), root.subject_label()) == ROOT);
         Ok(is_one.then_some(()))
     });
     assert!(one.is_ok(), "{one:?}: {last:#?}");

@@ -87,7 +87,7 @@ impl Stage {
             last = self.collector.status(&self.rack)?;
             let nodes = last["clusters"][0]["nodes"].as_array();
             let connected = nodes.into_iter().flatten();
-            let connected = connected.filter(|node| node["standing"] == "connected");
+            let connected = connected.filter(|node| node["agent_state"] == "connected");
             Ok((connected.count() == NODES).then_some(()))
         });
         assert!(all.is_ok(), "{all:?}: {last:#}");
@@ -146,7 +146,8 @@ impl Stage {
             let mut open = last
                 .iter()
                 .filter(|incident| incident.closed_unix_ms.is_none());
-            let told = open.find(|incident| incident.rule == PULLED && incident.subject == node);
+            let told =
+                open.find(|incident| incident.rule == PULLED && incident.subject_label() == node);
             Ok(told.map(|incident| incident.number))
         });
         let told = told.unwrap_or_else(|error| panic!("{node} link {link}: {error}: {last:#?}"));
@@ -249,11 +250,11 @@ impl Stage {
         let mut keys = BTreeMap::new();
         let mut place = 0;
         for kept in self.collector.events(&self.rack, CLUSTER).unwrap() {
-            assert!(kept.place > place, "places go up");
-            place = kept.place;
+            assert!(kept.position > place, "places go up");
+            place = kept.position;
             let event = kept.event.unwrap();
             let key = (kept.node.clone(), kept.spool_id, event.number);
-            let before = keys.insert(key.clone(), kept.place);
+            let before = keys.insert(key.clone(), kept.position);
             assert_eq!(before, None, "{key:?} is there twice");
             let Some(Kind::JournalJson(json)) = event.event else {
                 let is_lost = matches!(event.event, Some(Kind::Missing(_)));

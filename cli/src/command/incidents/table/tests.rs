@@ -19,17 +19,17 @@ fn incident(number: u64, cause: Option<u64>, sentence: &str) -> v1::Incident {
 fn cluster() -> v1::ClusterStatus {
     let seen = |node: &str, age_ms| v1::Evidence {
         node: node.to_owned(),
-        words: "eno2: MII status down".to_owned(),
+        text: "eno2: MII status down".to_owned(),
         age_ms,
         ..v1::Evidence::default()
     };
     let cause = v1::Incident {
         severity: v1::Severity::Critical.into(),
-        returns: 2,
+        recurrences: 2,
         remedy: vec!["Look at the switch: its power, its management page.".to_owned()],
         undo: "Put the old cable back.".to_owned(),
         evidence: vec![seen("pve-01", Some(3_000)), seen("pve-02", None)],
-        lines: vec![v1::IncidentLine {
+        history: vec![v1::IncidentUpdate {
             at_unix_ms: 0,
             sentence: "switch sw-a is gone".to_owned(),
         }],
@@ -131,7 +131,7 @@ fn what_people_said_of_it_stands_with_it() {
         ..v1::Silence::default()
     });
     cause.evidence.clear();
-    cause.lines.clear();
+    cause.history.clear();
     status.incidents.truncate(1);
     check(
         &of_one(&status, &status.incidents[0], Some(60)),
@@ -157,13 +157,10 @@ fn what_people_said_of_it_stands_with_it() {
 
 #[test]
 fn the_list_has_each_cause_once() {
-    let answered = StatusAnswer {
-        address: String::new(),
-        status: v1::GetStatusResponse {
-            clusters: vec![cluster()],
-            ..v1::GetStatusResponse::default()
-        },
-        receivers: std::collections::BTreeMap::new(),
+    let answered = v1::GetStatusResponse {
+        address: Some(String::new()),
+        clusters: vec![cluster()],
+        ..v1::GetStatusResponse::default()
     };
     check(
         &of_incidents(&answered, false, Some(60)),

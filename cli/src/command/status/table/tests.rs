@@ -10,15 +10,15 @@ const ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 fn node(name: &str) -> v1::NodeStatus {
     v1::NodeStatus {
         node: name.to_owned(),
-        standing: v1::Standing::Connected.into(),
-        heard_ago_ms: Some(1_200),
-        agent_version: "0.1.0".to_owned(),
+        agent_state: v1::AgentState::Connected.into(),
+        last_seen_ago_ms: Some(1_200),
+        agent_version: Some("0.1.0".to_owned()),
         skew_ms: Some(-3),
         corosync_age_ms: Some(900),
         quorate: Some(true),
         dropped: Some(v1::Dropped::default()),
         bonds: Some(v1::BondsStatus {
-            unknown: String::new(),
+            unknown_reason: None,
             bonds: vec![bond(&[])],
         }),
         ..v1::NodeStatus::default()
@@ -31,11 +31,11 @@ fn bond(wrong: &[&str]) -> v1::BondStatus {
     let colon = if wrong.is_empty() { "" } else { ": " };
     v1::BondStatus {
         name: "bond0".to_owned(),
-        mode: "802.3ad".to_owned(),
+        mode: Some("802.3ad".to_owned()),
         ports: 2,
         ports_up: up,
         ports_unknown: 0,
-        wrong: wrong.iter().map(|what| (*what).to_owned()).collect(),
+        problems: wrong.iter().map(|what| (*what).to_owned()).collect(),
         sentence: format!("bond0 {up}/2 802.3ad{colon}{}", wrong.join(", ")),
     }
 }
@@ -49,28 +49,29 @@ fn names(count: usize) -> Vec<String> {
 /// All well, with two links.
 fn cluster(names: &[String]) -> v1::ClusterStatus {
     let count = names.len();
-    let way = |at: usize| match at / count == at % count {
-        true => i32::from(v1::Way::Self_),
-        false => i32::from(v1::Way::Connected),
+    let way = |is_same: bool| match is_same {
+        true => i32::from(v1::LinkState::SameNode),
+        false => i32::from(v1::LinkState::Connected),
     };
-    let link = |link| v1::LinkWays {
+    let row = |from| v1::LinkRow {
+        states: (0..count).map(|to| way(from == to)).collect(),
+    };
+    let link = |link| v1::LinkRows {
         link,
-        ways: (0..count * count).map(way).collect(),
+        rows: (0..count).map(row).collect(),
     };
-    let votes = v1::VotesWord {
+    let votes = v1::PartitionVotes {
         sentence: format!("OK, {count} of {count} votes, {} needed", count / 2 + 1),
         quorate: true,
-        whose: match count {
+        reported_by: match count {
             1 => "pve-01 says so".to_owned(),
             _ => format!("all {count} nodes agree"),
         },
-        ..v1::VotesWord::default()
+        ..v1::PartitionVotes::default()
     };
     v1::ClusterStatus {
-        cluster: Some(v1::Cluster {
-            id: ID.to_owned(),
-            name: "pve".to_owned(),
-        }),
+        id: ID.to_owned(),
+        name: "pve".to_owned(),
         is_authority: true,
         votes: vec![votes],
         link_matrix: Some(v1::LinkMatrix {
@@ -86,10 +87,9 @@ fn cluster(names: &[String]) -> v1::ClusterStatus {
     }
 }
 
-fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::Way) {
+fn set(status: &mut v1::ClusterStatus, link: usize, from: usize, to: usize, way: v1::LinkState) {
     let matrix = status.link_matrix.as_mut().unwrap();
-    let count = matrix.nodes.len();
-    matrix.links[link].ways[from * count + to] = way.into();
+    matrix.links[link].rows[from].states[to] = way.into();
 }
 
 fn incident(
@@ -117,13 +117,10 @@ fn check(clusters: Vec<v1::ClusterStatus>, width: usize, expected: Expect) {
 
 #[track_caller]
 fn plain(clusters: Vec<v1::ClusterStatus>, width: usize) -> String {
-    let answered = StatusAnswer {
-        address: "192.0.2.10:7460".to_owned(),
-        status: v1::GetStatusResponse {
-            clusters,
-            ..v1::GetStatusResponse::default()
-        },
-        receivers: std::collections::BTreeMap::new(),
+    let answered = v1::GetStatusResponse {
+        address: Some("192.0.2.10:7460".to_owned()),
+        clusters,
+        ..v1::GetStatusResponse::default()
     };
     let text = of_status(&answered, width);
     let text = anstream::adapter::strip_str(&text).to_string();
@@ -141,10 +138,11 @@ fn an_incident_has_its_remedy_until_it_recovers() {
     };
     let recovering = v1::Incident {
         is_found: false,
-        recovery: "switch sw-b is back".to_owned(),
+        recovery: Some("switch sw-b is back".to_owned()),
         ..incident(5, v1::Severity::Critical, None, "switch sw-b is down")
     };
     let cluster = v1::ClusterStatus {
+        name: "pve".to_owned(),
         is_authority: true,
         incidents: vec![recovering, found],
         ..v1::ClusterStatus::default()
@@ -153,7 +151,7 @@ fn an_incident_has_its_remedy_until_it_recovers() {
         vec![cluster],
         80,
         expect![[r#"
-            unknown cluster: votes unknown
+            pve: votes unknown
               2 open incidents; details: `quorate incidents`
               #4 critical: switch sw-a is down
                 What to do:
@@ -252,21 +250,21 @@ fn troubled() -> v1::ClusterStatus {
     let names = names(8);
     let mut status = cluster(&names);
     status.is_authority = false;
-    status.votes.push(v1::VotesWord {
+    status.votes.push(v1::PartitionVotes {
         sentence: "lost, 1 of 8 votes, 5 needed, 4 too few".to_owned(),
-        whose: "pve-08 says so".to_owned(),
-        ..v1::VotesWord::default()
+        reported_by: "pve-08 says so".to_owned(),
+        ..v1::PartitionVotes::default()
     });
-    set(&mut status, 1, 1, 3, v1::Way::Disconnected);
+    set(&mut status, 1, 1, 3, v1::LinkState::Disconnected);
     for other in 0..7 {
         for link in 0..2 {
-            set(&mut status, link, other, 7, v1::Way::Disconnected);
-            set(&mut status, link, 7, other, v1::Way::Disconnected);
+            set(&mut status, link, other, 7, v1::LinkState::Disconnected);
+            set(&mut status, link, 7, other, v1::LinkState::Disconnected);
         }
     }
     for to in (0..8).filter(|to| *to != 4) {
         for link in 0..2 {
-            set(&mut status, link, 4, to, v1::Way::Unspecified);
+            set(&mut status, link, 4, to, v1::LinkState::Unspecified);
         }
     }
     let [one, _, three, four, silent, _, _, alone] = status.nodes.as_mut_slice() else {
@@ -279,13 +277,13 @@ fn troubled() -> v1::ClusterStatus {
     });
     three.bonds.as_mut().unwrap().bonds = vec![bond(&["eno2 down"])];
     four.bonds = Some(v1::BondsStatus {
-        unknown: "permission denied".to_owned(),
+        unknown_reason: Some("permission denied".to_owned()),
         bonds: vec![],
     });
-    silent.standing = v1::Standing::Silent.into();
-    silent.heard_ago_ms = Some(190_000);
+    silent.agent_state = v1::AgentState::Silent.into();
+    silent.last_seen_ago_ms = Some(190_000);
     silent.bonds = Some(v1::BondsStatus {
-        unknown: "the node does not report".to_owned(),
+        unknown_reason: Some("the node does not report".to_owned()),
         bonds: vec![],
     });
     alone.quorate = Some(false);
@@ -395,8 +393,8 @@ fn on_eighty_columns_the_same_is_set_apart() {
 #[test]
 fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told() {
     let mut status = cluster(&names(32));
-    set(&mut status, 1, 30, 2, v1::Way::Disconnected);
-    set(&mut status, 0, 0, 31, v1::Way::Unspecified);
+    set(&mut status, 1, 30, 2, v1::LinkState::Disconnected);
+    set(&mut status, 0, 0, 31, v1::LinkState::Unspecified);
     status.nodes[6].bonds.as_mut().unwrap().bonds = vec![bond(&["eno2 down"])];
     check(
         vec![status],
@@ -462,8 +460,8 @@ fn no_line_is_wider_than_the_terminal_however_narrow_it_is() {
 #[test]
 fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
     let mut status = cluster(&names(3));
-    set(&mut status, 1, 0, 1, v1::Way::Disconnected);
-    set(&mut status, 0, 2, 1, v1::Way::Unspecified);
+    set(&mut status, 1, 0, 1, v1::LinkState::Disconnected);
+    set(&mut status, 0, 2, 1, v1::LinkState::Unspecified);
     check(
         vec![status],
         16,
@@ -518,8 +516,8 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
 fn names_that_do_not_end_alike_are_numbered() {
     let names = ["alpha", "beta", "gamma"].map(str::to_owned);
     let mut status = cluster(&names);
-    set(&mut status, 0, 0, 2, v1::Way::NotConfigured);
-    set(&mut status, 0, 2, 0, v1::Way::NotConfigured);
+    set(&mut status, 0, 0, 2, v1::LinkState::NotConfigured);
+    set(&mut status, 0, 2, 0, v1::LinkState::NotConfigured);
     check(
         vec![status],
         80,
@@ -545,7 +543,7 @@ fn a_node_without_an_agent_has_a_row_all_the_same() {
     status.nodes.remove(1);
     for to in [0, 2] {
         for link in 0..2 {
-            set(&mut status, link, 1, to, v1::Way::Unspecified);
+            set(&mut status, link, 1, to, v1::LinkState::Unspecified);
         }
     }
     check(
@@ -574,8 +572,8 @@ fn a_reading_that_is_too_old_is_unknown() {
     status.nodes[0].corosync_age_ms = Some(FRESH_MS + 1);
     status.nodes[1].corosync_age_ms = None;
     for link in 0..2 {
-        set(&mut status, link, 0, 1, v1::Way::Unspecified);
-        set(&mut status, link, 1, 0, v1::Way::Unspecified);
+        set(&mut status, link, 0, 1, v1::LinkState::Unspecified);
+        set(&mut status, link, 1, 0, v1::LinkState::Unspecified);
     }
     check(
         vec![status],
@@ -599,7 +597,7 @@ fn a_reading_that_is_too_old_is_unknown() {
 fn a_collector_that_is_not_sure_to_decide_says_so() {
     let mut status = cluster(&names(1));
     status.is_authority = false;
-    status.incident_steps_waiting = 2;
+    status.unsaved_incident_updates = 2;
     check(
         vec![status],
         100,
@@ -619,10 +617,7 @@ fn a_collector_that_is_not_sure_to_decide_says_so() {
 fn several_clusters_of_one_name_are_told_apart_and_none_is_said() {
     let mut digest = cluster(&[]);
     digest.votes.clear();
-    digest.cluster = Some(v1::Cluster {
-        id: format!("sha256-{}", "0f".repeat(32)),
-        name: "pve".to_owned(),
-    });
+    digest.id = format!("sha256-{}", "0f".repeat(32));
     check(
         vec![cluster(&names(2)), digest],
         100,
@@ -657,14 +652,11 @@ fn several_clusters_of_one_name_are_told_apart_and_none_is_said() {
 #[test]
 fn the_newest_backup_is_one_line_at_the_end() {
     let three_days_ago = Timestamp::now().as_second() - 3 * 86_400;
-    let answered = StatusAnswer {
-        address: String::new(),
-        status: v1::GetStatusResponse {
-            clusters: vec![cluster(&names(1))],
-            newest_backup_unix_s: Some(three_days_ago),
-            ..v1::GetStatusResponse::default()
-        },
-        receivers: std::collections::BTreeMap::new(),
+    let answered = v1::GetStatusResponse {
+        address: Some(String::new()),
+        clusters: vec![cluster(&names(1))],
+        newest_backup_unix_s: Some(three_days_ago),
+        ..v1::GetStatusResponse::default()
     };
     let text = of_status(&answered, 80);
     expect!["newest backup of the collector: 3 d ago"].assert_eq(text.lines().last().unwrap());

@@ -1,0 +1,46 @@
+//! The receivers of alerts, and whether alerts reach them.
+
+use std::sync::Arc;
+
+use model::alert::Alerts;
+use proto::v1;
+
+use crate::keeper::view::ClusterView;
+
+/// The health of one receiver.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReceiverHealth {
+    /// As the configuration has it.
+    pub name: String,
+    /// `slack`, as in `[[receiver.slack]]`.
+    pub kind: String,
+    /// Since when nothing arrives though it should; 0: all is well.
+    pub failing_since_unix_ms: i64,
+    /// Why the last attempt failed; empty: it did not.
+    pub why: String,
+}
+
+/// All receivers of the collector, in the order of its configuration, as they are when it is called.
+pub type Receivers = Arc<dyn Fn() -> Vec<ReceiverHealth> + Send + Sync>;
+
+/// The receivers, each with the number of this cluster's alerts that wait for it.
+pub(crate) fn messages(receivers: &[ReceiverHealth], view: &ClusterView) -> Vec<v1::Receiver> {
+    let message = |health: &ReceiverHealth| v1::Receiver {
+        name: health.name.clone(),
+        kind: health.kind.clone(),
+        pending: alerts(view).map(|alerts| alerts.owed_to(&health.name).count() as u64),
+        failing_since_unix_ms: Some(health.failing_since_unix_ms).filter(|since| *since != 0),
+        error: Some(health.why.clone()).filter(|why| !why.is_empty()),
+    };
+    receivers.iter().map(message).collect()
+}
+
+/// The number of this cluster's alerts that were given up.
+pub(crate) fn undelivered(view: &ClusterView) -> Option<u64> {
+    alerts(view).map(|alerts| alerts.given_up)
+}
+
+/// Leases and alerts are read from the ledger together, so they are unknown together.
+fn alerts(view: &ClusterView) -> Option<&Alerts> {
+    view.leases.as_ref().map(|_| &*view.alerts)
+}

@@ -1,0 +1,144 @@
+//! Simulated failures, converted between the model and the wire.
+
+use std::fmt;
+
+use facts::name::{BadName, IfaceName, NodeName, VlanId};
+use model::whatif::{Failure, FailureMode, Part};
+
+use crate::v1::{self, Absent, NodeInterface, failure};
+
+/// A failure message that names no valid part.
+#[derive(Debug, thiserror::Error)]
+pub enum BadFailure {
+    #[error("a failure names no part")]
+    NoPart,
+    #[error(transparent)]
+    Name(#[from] BadName),
+    #[error("corosync has no network {0}")]
+    Network(u32),
+}
+
+impl From<&Failure> for v1::Failure {
+    fn from(failure: &Failure) -> Self {
+        Self {
+            part: Some((&failure.part).into()),
+            is_mute: failure.mode == FailureMode::Mute,
+        }
+    }
+}
+
+impl From<&Part> for failure::Part {
+    fn from(part: &Part) -> Self {
+        match part {
+            Part::Node(node) => Self::Node(node.to_string()),
+            Part::Iface(node, name) => Self::Interface(NodeInterface {
+                node: node.to_string(),
+                name: name.to_string(),
+            }),
+            Part::Switch(id) => Self::Switch(id.clone()),
+            Part::System(id) => Self::LacpSystem(id.clone()),
+            Part::UnknownSwitches => Self::UnknownSwitches(Absent {}),
+            Part::Vlan(id) => Self::Vlan(id.get().into()),
+            Part::Network(link) => Self::Network((*link).into()),
+            Part::Qdevice => Self::Qdevice(Absent {}),
+        }
+    }
+}
+
+/// The part fails and loses its carrier.
+impl From<failure::Part> for v1::Failure {
+    fn from(part: failure::Part) -> Self {
+        Self {
+            part: Some(part),
+            is_mute: false,
+        }
+    }
+}
+
+impl TryFrom<&v1::Failure> for Failure {
+    type Error = BadFailure;
+
+    fn try_from(failure: &v1::Failure) -> Result<Self, BadFailure> {
+        let part = failure.part.as_ref().ok_or(BadFailure::NoPart)?;
+        let part = Part::try_from(part)?;
+        Ok(match failure.is_mute {
+            true => Self::mute(part),
+            false => Self::dark(part),
+        })
+    }
+}
+
+impl TryFrom<&failure::Part> for Part {
+    type Error = BadFailure;
+
+    fn try_from(part: &failure::Part) -> Result<Self, BadFailure> {
+        Ok(match part {
+            failure::Part::Node(node) => Self::Node(NodeName::new(node)?),
+            failure::Part::Interface(NodeInterface { node, name }) => {
+                Self::Iface(NodeName::new(node)?, IfaceName::new(name)?)
+            }
+            failure::Part::Switch(id) => Self::Switch(id.clone()),
+            failure::Part::LacpSystem(id) => Self::System(id.clone()),
+            failure::Part::UnknownSwitches(Absent {}) => Self::UnknownSwitches,
+            failure::Part::Vlan(id) => Self::Vlan(VlanId::new((*id).into())?),
+            failure::Part::Network(link) => {
+                Self::Network(u8::try_from(*link).map_err(|_| BadFailure::Network(*link))?)
+            }
+            failure::Part::Qdevice(Absent {}) => Self::Qdevice,
+        })
+    }
+}
+
+/// `node pve-01`, `switch sw-a, mute`
+impl fmt::Display for v1::Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match Failure::try_from(self) {
+            Ok(failure) => failure.fmt(f),
+            // A newer collector can name a kind of part that this version does not know.
+            Err(_) => f.write_str("an unknown part"),
+        }
+    }
+}
+
+impl NodeInterface {
+    /// Reads `NODE/INTERFACE`, as it is written in options and URLs.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (node, name) = text.split_once('/')?;
+        Some(Self {
+            node: node.to_owned(),
+            name: name.to_owned(),
+        })
+    }
+}
+
+/// `pve-03/eno1`
+impl fmt::Display for NodeInterface {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.node, self.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_part_round_trips() {
+        let node = NodeName::new("pve-01").unwrap();
+        for part in [
+            Part::Node(node.clone()),
+            Part::Iface(node, IfaceName::new("eno1").unwrap()),
+            Part::Switch("sw-a".to_owned()),
+            Part::System("02:00:00:00:00:01".to_owned()),
+            Part::UnknownSwitches,
+            Part::Vlan(VlanId::new(20).unwrap()),
+            Part::Network(1),
+            Part::Qdevice,
+        ] {
+            for failure in [Failure::dark(part.clone()), Failure::mute(part)] {
+                let message = v1::Failure::from(&failure);
+                assert_eq!(Failure::try_from(&message).unwrap(), failure);
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The outcomes of simulated failures as messages.
+
+use facts::ha::Armed;
+use facts::name::NodeName;
+use model::risks::FailureMargin;
+use model::whatif::{Certainty, Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming, Risk};
+
+use crate::v1;
+
+impl From<Outcome> for v1::WhatIfResponse {
+    fn from(outcome: Outcome) -> Self {
+        Self {
+            sentence: outcome.sentence,
+            premise: outcome.premise,
+            rank: v1::Rank::from(outcome.rank).into(),
+            worst: v1::Rank::from(outcome.worst).into(),
+            partitions: outcome.camps.into_iter().map(partition).collect(),
+            down_nodes: names(&outcome.gone),
+            link_losses: outcome.networks.iter().map(link_loss).collect(),
+            fencing: outcome.fencing.iter().map(fencing).collect(),
+            regrouping: outcome.reforming.map(regrouping),
+            explanation: outcome.trace,
+            unknowns: outcome.unknown,
+        }
+    }
+}
+
+impl From<Risk> for v1::Risk {
+    fn from(risk: Risk) -> Self {
+        Self {
+            failures: risk.failures.iter().map(v1::Failure::from).collect(),
+            rank: v1::Rank::from(risk.rank).into(),
+            worst: v1::Rank::from(risk.worst).into(),
+            sentence: risk.sentence,
+            consequence: risk.consequence,
+        }
+    }
+}
+
+impl From<&FailureMargin> for v1::FailureMargin {
+    fn from(margin: &FailureMargin) -> Self {
+        let parts = margin.parts.iter().map(v1::failure::Part::from);
+        Self {
+            failures: margin.failures.and_then(|count| u32::try_from(count).ok()),
+            is_uncertain: margin.at_most,
+            example: parts.map(v1::Failure::from).collect(),
+            summary: margin.to_string(),
+        }
+    }
+}
+
+impl From<Rank> for v1::Rank {
+    fn from(rank: Rank) -> Self {
+        match rank {
+            Rank::Nothing => Self::Nothing,
+            Rank::RedundancyLost => Self::RedundancyLost,
+            Rank::NoMargin => Self::NoMargin,
+            Rank::QuorumLostForSome => Self::QuorumLostForSome,
+            Rank::Fencing => Self::Fencing,
+            Rank::QuorumLostEverywhere => Self::QuorumLostEverywhere,
+        }
+    }
+}
+
+impl v1::Rank {
+    /// The rank in words for people.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Unspecified => "unknown",
+            Self::Nothing => "nothing changes",
+            Self::RedundancyLost => "quorum holds, less redundancy",
+            Self::NoMargin => "quorum holds, no vote to spare",
+            Self::QuorumLostForSome => "some nodes lose quorum",
+            Self::Fencing => "HA fences nodes",
+            Self::QuorumLostEverywhere => "all nodes lose quorum",
+        }
+    }
+
+    /// `quorum holds, no vote to spare; at worst, HA fences nodes`
+    pub fn label_with_worst(self, worst: Self) -> String {
+        match self == worst {
+            true => self.label().to_owned(),
+            false => format!("{}; at worst, {}", self.label(), worst.label()),
+        }
+    }
+}
+
+fn partition(partition: Partition) -> v1::Partition {
+    v1::Partition {
+        nodes: names(&partition.nodes),
+        votes: partition.votes,
+        expected: partition.expected,
+        needed: partition.needed,
+        quorate: match partition.quorate {
+            Certainty::Yes => Some(true),
+            Certainty::No => Some(false),
+            Certainty::Unknown => None,
+        },
+        reason: partition.reason,
+    }
+}
+
+fn link_loss(loss: &NetworkLoss) -> v1::LinkLoss {
+    v1::LinkLoss {
+        link: loss.link.into(),
+        nodes: names(&loss.nodes),
+        uncertain_nodes: names(&loss.perhaps),
+    }
+}
+
+fn fencing(fencing: &Fencing) -> v1::Fencing {
+    v1::Fencing {
+        node: fencing.node.to_string(),
+        is_armed: match fencing.armed {
+            Armed::Yes => Some(true),
+            Armed::No => Some(false),
+            Armed::Unknown => None,
+        },
+        after_s: fencing.after_s,
+        is_certain: fencing.is_certain,
+    }
+}
+
+fn regrouping(reforming: Reforming) -> v1::Regrouping {
+    v1::Regrouping {
+        duration_ms: reforming.ms,
+        is_dangerous: reforming.is_dangerous,
+        twice_outlasts_watchdog: reforming.twice_outlasts_the_watchdog,
+    }
+}
+
+fn names(nodes: &[NodeName]) -> Vec<String> {
+    nodes.iter().map(NodeName::to_string).collect()
+}
