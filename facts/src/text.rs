@@ -4,6 +4,8 @@
 //! its number and text, and the value that stood there stays unknown; everything else in the text is kept. So one
 //! bad line never loses the rest, and never passes for a good value.
 
+use std::fmt::Display;
+
 use serde::{Deserialize, Serialize};
 
 /// How many bad lines of one text are kept; the rest are only counted, so that garbage cannot grow a report.
@@ -15,6 +17,12 @@ const MAX_WHY_CHARS: usize = 400;
 
 /// Stands in a fact where a text holds a secret: a report travels, and a key must not.
 pub const SECRET: &str = "(secret)";
+
+/// A number with a noun whose plural ends in s: `1 port`, `2 ports`.
+pub fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+    let s = if count == N::from(1) { "" } else { "s" };
+    format!("{count} {noun}{s}")
+}
 
 /// An error with its causes in one line, each said once.
 pub fn error_chain(error: &dyn std::error::Error) -> String {

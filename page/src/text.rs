@@ -3,6 +3,7 @@
 use std::fmt::{self, Write};
 
 use askama::filters::Escaper;
+pub(crate) use facts::text::counted as count;
 use facts::text::is_unprintable;
 
 /// The escaper of every template (askama.toml): no value is markup, and what cannot be seen is written out.
@@ -65,14 +66,6 @@ pub(crate) fn cut(name: &str, most: usize) -> String {
     let first = name.chars().take(most.saturating_sub(last + 1));
     let last = name.chars().skip(count - last);
     first.chain(['…']).chain(last).collect()
-}
-
-/// `1 node`, `8 nodes`
-pub(crate) fn count(number: usize, one: &str) -> String {
-    match number {
-        1 => format!("1 {one}"),
-        _ => format!("{number} {one}s"),
-    }
 }
 
 /// As a shell takes it.

@@ -2,10 +2,11 @@
 
 use crate::bond::{Bond, BondPort, MiiStatus};
 use crate::change::pair::{ItemChange, pairs};
-use crate::change::sentence::{became, counted, sentence};
+use crate::change::sentence::{became, sentence};
 use crate::change::{Change, differences};
 use crate::hardware_address::HardwareAddress;
 use crate::report::Family;
+use crate::text::counted;
 
 pub(super) fn changes(before: &[Bond], after: &[Bond]) -> Vec<Change> {
     let mut changes = Vec::new();

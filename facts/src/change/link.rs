@@ -1,10 +1,11 @@
 //! Network interfaces. What the bonding driver says of itself is told by the family of the bonds.
 
 use crate::change::pair::{ItemChange, pairs};
-use crate::change::sentence::{became, counted, sentence};
+use crate::change::sentence::{became, sentence};
 use crate::change::{Change, differences};
 use crate::link::{Address, Link, Statistics};
 use crate::report::Family;
+use crate::text::counted;
 
 /// Told elsewhere.
 const LEFT_OUT: &[&str] = &["bond", "bond_port"];

@@ -19,15 +19,6 @@ pub(super) fn became<T: PartialEq + Display>(
     Some(format!("{what} is {}, was {}", said(after), said(before)))
 }
 
-/// `1 port`, `2 ports`
-pub(super) fn counted(count: usize, thing: &str) -> String {
-    if count == 1 {
-        format!("{count} {thing}")
-    } else {
-        format!("{count} {thing}s")
-    }
-}
-
 /// The clauses of one subject as one sentence; `None` where nothing changed that a person would ask for.
 pub(super) fn sentence(subject: &str, clauses: &[String]) -> Option<String> {
     (!clauses.is_empty()).then(|| format!("{subject}: {}", clauses.join("; ")))

@@ -2,9 +2,9 @@
 
 use crate::change::Change;
 use crate::change::pair::{ItemChange, pairs};
-use crate::change::sentence::counted;
 use crate::report::Family;
 use crate::tasks::{Task, TaskOutcome, Tasks};
+use crate::text::counted;
 
 pub(super) fn changes(before: &Tasks, after: &Tasks) -> Vec<Change> {
     let key = |running: &crate::tasks::RunningTask| (running.task.pid, running.task.pid_start);

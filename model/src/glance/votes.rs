@@ -90,8 +90,7 @@ impl fmt::Display for PartitionVotes {
                 let is_one_each =
                     u32::try_from(self.members.len()) == Ok(votes) && !self.has_heavy_member;
                 let unit = if is_one_each { "node" } else { "vote" };
-                let plural = if left == 1 { "" } else { "s" };
-                write!(f, ", can lose {left} {unit}{plural}")
+                write!(f, ", can lose {}", facts::text::counted(left, unit))
             }
             (false, None) => write!(f, ", {} too few", needed - votes),
             // Either it waits for all nodes to come, or its numbers are older than its word.

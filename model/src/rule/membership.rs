@@ -8,6 +8,7 @@ use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 pub(crate) use facts::name_list::listed;
 use facts::report::Facts as _;
+pub(super) use facts::text::counted;
 
 /// The nodelist that corosync reads on a node that is heard: the newest version of it.
 pub(crate) fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a CorosyncConf)> {
@@ -55,14 +56,6 @@ pub(crate) fn all_have(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
 
 pub(crate) fn is_quorate(node: &FreshNode<'_>) -> bool {
     node.corosync().and_then(|corosync| corosync.quorate) == Some(true)
-}
-
-/// `1 vote`, `2 votes`
-pub(super) fn counted(count: impl Into<u64>, what: &str) -> String {
-    match count.into() {
-        1 => format!("1 {what}"),
-        count => format!("{count} {what}s"),
-    }
 }
 
 /// One link of corosync between two nodes, whoever of them speaks of it.
