@@ -90,7 +90,7 @@ impl ThingPage<'_> {
         }
     }
 
-    /// Causes that are about it or rest on what it says.
+    /// The causes that are about it or affect it, and its own effects.
     fn incidents(&self) -> Vec<&Incident> {
         let name = self.name();
         let is_own = |subject: &Subject| match &self.take_down.target {
@@ -101,7 +101,7 @@ impl ThingPage<'_> {
         };
         let is_about = |one: &&Incident| {
             let involves_node = one.subject.iter().any(|it| it.involves_node(name))
-                || one.evidence.iter().any(|seen| seen.node == name);
+                || one.nodes.iter().any(|node| node == name);
             one.subject.iter().any(is_own) || (involves_node && !self.is_switch())
         };
         let causes = CauseList::of(self.status);

@@ -277,6 +277,30 @@ fn the_first_page_of_32_nodes_is_small() {
     assert!(size < 60_000, "{size}");
 }
 
+#[test]
+fn node_page_lists_incidents_that_affect_the_node() {
+    let headline = "Fault without a node name";
+    let mut sample = sample::healthy("affected", &["pve-01".to_owned(), "pve-02".to_owned()]);
+    sample.status.incidents.push(proto::v1::Incident {
+        number: 77,
+        headline: headline.to_owned(),
+        nodes: vec!["pve-02".to_owned()],
+        is_found: true,
+        ..proto::v1::Incident::default()
+    });
+    let links = Links {
+        base: String::new(),
+        cluster: String::new(),
+    };
+    let pages = pages(&sample, &links);
+    let shows_it = |address: &str| {
+        let (_, html) = pages.iter().find(|(at, _)| at == address).unwrap();
+        html.contains(headline)
+    };
+    assert!(shows_it("/node/pve-02"));
+    assert!(!shows_it("/node/pve-01"));
+}
+
 /// What a person reads, with every sentence where it stands.
 #[test]
 fn a_dead_switch_is_one_cause_and_no_node_is_a_go() {
