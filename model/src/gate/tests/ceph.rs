@@ -141,7 +141,7 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
     expect(&verdict, Answer::Go, ReasonKind::CephOk);
     expect![[r#"
         Ceph keeps its own quorum without monitor pve-03
-        Ceph I/O goes on without OSDs 4 and 5 on pve-03, but with less redundancy"#]]
+        Ceph I/O goes on without OSDs 4 and 5 on pve-03: redundancy is lower meanwhile"#]]
     .assert_eq(&sentences(&verdict, ReasonKind::CephOk).join("\n"));
     // Each for itself is not both together.
     yes(&mut world, CephDaemons::Osd, &["6", "7"]);
@@ -346,7 +346,7 @@ fn more_osds_than_can_be_asked_about_at_once_are_unknown() {
         ceph.osdmap.as_mut().unwrap().num_osds = Some(80);
     });
     let told = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
-    expect!["Ceph has not confirmed that OSDs 8, 9, 10, 11, 12, 13, 14, 15 and 64 more on pve-05 can stop: 72 daemons are too many for one check; the limit is 64"].assert_eq(&told[0]);
+    expect!["Ceph was not asked about the daemons on pve-05: 72 daemons are too many for one check; the limit is 64"].assert_eq(&told[0]);
 }
 
 fn complains(world: &mut World, name: &str, severity: &HealthStatus, summary: &str) {
