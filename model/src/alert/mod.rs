@@ -10,6 +10,7 @@ mod deliveries;
 mod due;
 mod lead;
 mod message;
+mod planner;
 mod policy;
 mod silence;
 #[cfg(test)]
@@ -26,11 +27,12 @@ use crate::incident::{Number, RETURN_MS};
 use deliveries::Deliveries;
 use weekly::Week;
 
-pub use decide::{AlertInput, decide};
+pub use decide::decide;
 pub use deliveries::AlertDelivery;
 pub use message::{
     MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, lasting, moment,
 };
+pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
 pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};
 

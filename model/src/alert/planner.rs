@@ -1,0 +1,467 @@
+//! Plans the messages of one receiver, by comparing what it should know with its threads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::lead::{Lead, LeadSelector};
+use super::message::{
+    MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, lasting, one_line, printable,
+    quorum_line,
+};
+use super::policy::Route;
+use super::{Alerts, MAX_OWED, Owed, Thread};
+use crate::finding::{Finding, Thing};
+use crate::glance::PartitionVotes;
+use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
+use crate::rule::RuleInput;
+use crate::text::Text;
+
+/// An incident that has come back before is over for a chat only when it has stayed away for so long: a fault that comes and
+/// goes every few minutes is one message, not many.
+const HELD_BACK_MS: i64 = 300_000;
+/// A message is edited at most this often.
+const CHANGES_EVERY_MS: i64 = 30_000;
+
+/// The state of a cluster that alerts are decided on.
+#[derive(Debug, Clone, Copy)]
+pub struct AlertInput<'a> {
+    pub incidents: &'a Incidents,
+    /// What the rules find now: evidence and remedies are theirs.
+    pub findings: &'a [Finding],
+    pub cluster_name: &'a str,
+    pub cluster_id: &'a str,
+    /// The votes of each partition, the quorate one first. Empty if no node reports them.
+    pub votes: &'a [PartitionVotes],
+    /// What ends soon and does not renew itself, as sentences.
+    pub endings: &'a [String],
+    pub unix_ms: i64,
+}
+
+/// One more message of a thread.
+pub(super) struct Update {
+    pub(super) head: Number,
+    pub(super) members: BTreeSet<Number>,
+    pub(super) group: String,
+    pub(super) ends_quietly: bool,
+    pub(super) message: Message,
+}
+
+/// The next messages for one receiver, at most one for each thread.
+pub(super) fn updates(
+    alerts: &Alerts,
+    receiver: &str,
+    routes: &[&Route],
+    input: &AlertInput<'_>,
+    page: &str,
+    groups: &[IncidentGroup<'_>],
+) -> Vec<Update> {
+    let is_owed = |owed: &&Arc<Owed>| owed.to.contains(receiver);
+    if alerts.owed().filter(is_owed).count() >= MAX_OWED {
+        return Vec::new();
+    }
+    let threads: BTreeMap<Number, &Thread> = alerts.threads_of(receiver).collect();
+    let told = threads.iter().flat_map(|(head, thread)| {
+        let members = thread.members.iter();
+        members.map(|member| (*member, *head))
+    });
+    let is_open = |thread: &&&Thread| !thread.is_over;
+    let open_threads = threads.values().filter(is_open);
+    let selector = LeadSelector {
+        routes,
+        silences: alerts
+            .silences()
+            .filter(|silence| silence.holds_at(input.unix_ms))
+            .collect(),
+        in_threads: open_threads
+            .flat_map(|thread| &thread.members)
+            .copied()
+            .collect(),
+        findings: input.findings,
+        cluster: [input.cluster_name, input.cluster_id],
+        unix_ms: input.unix_ms,
+    };
+    let leads = selector.select(groups);
+    let planner = ReceiverPlanner {
+        alerts,
+        told_in: told.collect(),
+        threads: &threads,
+        wanted: &leads.by_number,
+        represented_by: &leads.represented_by,
+        input,
+        page,
+    };
+    let mut words = Vec::new();
+    // Of one thread one word at a time; the next look has the others.
+    let mut spoken: BTreeSet<Number> = BTreeSet::new();
+    for one in leads.by_number.values() {
+        if let Some(word) = planner.of_wanted(one, &spoken) {
+            spoken.insert(word.head);
+            words.push(word);
+        }
+    }
+    for (head, thread) in &threads {
+        if !spoken.contains(head)
+            && let Some(word) = planner.of_ended(*head, thread)
+        {
+            words.push(word);
+        }
+    }
+    words
+}
+
+/// Decides the messages of one receiver.
+struct ReceiverPlanner<'a> {
+    alerts: &'a Alerts,
+    threads: &'a BTreeMap<Number, &'a Thread>,
+    /// The last thread that tells of each incident.
+    told_in: BTreeMap<Number, Number>,
+    represented_by: &'a BTreeMap<Number, Number>,
+    wanted: &'a BTreeMap<Number, Lead<'a>>,
+    input: &'a AlertInput<'a>,
+    page: &'a str,
+}
+
+impl ReceiverPlanner<'_> {
+    fn of_wanted(&self, one: &Lead<'_>, spoken: &BTreeSet<Number>) -> Option<Update> {
+        let number = one.incident.number;
+        if let Some(head) = self.told_in.get(&number)
+            && let Some(thread) = self.threads.get(head)
+        {
+            return (!spoken.contains(head)).then(|| self.goes_on(one, *head, thread))?;
+        }
+        let group = one.route.group_of(one.incident);
+        let is_effect = |member: &Number| self.represented_by.get(member) == Some(&number);
+        let has_effect = |thread: &Thread| thread.members.iter().any(is_effect);
+        let is_of_group = |thread: &Thread| !group.is_empty() && thread.group == group;
+        let joined = self
+            .threads
+            .iter()
+            .find(|(_, thread)| !thread.is_over && (has_effect(thread) || is_of_group(thread)));
+        let Some((head, thread)) = joined else {
+            return self.opens(one, group, spoken);
+        };
+        if spoken.contains(head) {
+            return None;
+        }
+        let mut members = thread.members.clone();
+        members.insert(number);
+        let is_worse = one.incident.said.severity > thread.last.severity
+            || self.has_new_alarm(one, *head, thread);
+        let kind = if is_worse {
+            MessageKind::Worse
+        } else if has_effect(thread) {
+            MessageKind::Changed
+        } else {
+            MessageKind::More
+        };
+        let lead = self.lead(&members).unwrap_or(one);
+        Some(self.update(kind, *head, members, thread, lead))
+    }
+
+    /// The first word of it, and of all others of its group that nobody told of yet.
+    fn opens(&self, one: &Lead<'_>, group: String, spoken: &BTreeSet<Number>) -> Option<Update> {
+        let number = one.incident.number;
+        let is_told = |number: &Number| self.told_in.contains_key(number);
+        let is_with =
+            |other: &Lead<'_>| !group.is_empty() && other.route.group_of(other.incident) == group;
+        let untold = self.wanted.iter().filter(|(number, _)| !is_told(number));
+        let with = untold.filter(|(_, other)| is_with(other));
+        let mut members: BTreeSet<Number> = with.map(|(number, _)| *number).collect();
+        if members.iter().any(|member| spoken.contains(member)) {
+            return None;
+        }
+        members.insert(number);
+        let lead = self.lead(&members).unwrap_or(one);
+        let ends_quietly = !one.route.tells_end || one.incident.rule.input == RuleInput::LateEvents;
+        let message = self.message(MessageKind::Opened, &members, lead);
+        Some(Update {
+            head: number,
+            members,
+            group,
+            ends_quietly,
+            message,
+        })
+    }
+
+    /// It was told of; is there more to say?
+    fn goes_on(&self, one: &Lead<'_>, head: Number, thread: &Thread) -> Option<Update> {
+        let now = self.input.unix_ms;
+        let lead = self.lead(&thread.members).unwrap_or(one);
+        let severity = lead.incident.said.severity;
+        let known = self.alerts.acknowledged(lead.incident.number);
+        let is_known = known.is_some_and(|known| severity <= known.severity);
+        let is_due = |repeat: i64| now >= thread.called_unix_ms.saturating_add(repeat);
+        let word = |kind| self.update(kind, head, thread.members.clone(), thread, lead);
+        if thread.is_over {
+            return (!is_known).then(|| word(MessageKind::Again));
+        }
+        if self.has_new_alarm(lead, head, thread) {
+            return Some(word(MessageKind::Worse));
+        }
+        if severity > thread.severity {
+            return (!is_known).then(|| word(MessageKind::Worse));
+        }
+        let last = &thread.last;
+        if self.has_worst_effect_ended(thread, lead) {
+            return (!self.is_held_back(thread)).then(|| self.over(head, thread));
+        }
+        // Without building a message: this is looked at again and again.
+        let is_other = last.severity != severity
+            || last.incident != lead.incident.number
+            || last.cause != lead.cause.map(|cause| cause.number)
+            || last.text != printable(&self.text(lead))
+            || last.explains < lead.effects
+            || last.alarms != self.alarms(&thread.members, lead)
+            || (thread.members.len() > 1 || !lead.alarms.is_empty())
+                && last.others != self.others(&thread.members, lead);
+        if is_other && now >= last.at_unix_ms.saturating_add(CHANGES_EVERY_MS) {
+            return Some(word(MessageKind::Changed));
+        }
+        let is_repeated = one.route.repeat_ms.is_some_and(is_due) && !is_known;
+        is_repeated.then(|| word(MessageKind::Reminder))
+    }
+
+    /// A thread of which nothing is wanted any more: it is over, or another one's effect.
+    fn of_ended(&self, head: Number, thread: &Thread) -> Option<Update> {
+        if thread.is_over {
+            return None;
+        }
+        let incidents = self.input.incidents;
+        let open: Vec<&Incident> = thread
+            .members
+            .iter()
+            .filter_map(|number| incidents.get(*number))
+            .filter(|incident| incident.is_open())
+            .collect();
+        if open.is_empty() {
+            return (!self.is_held_back(thread)).then(|| self.over(head, thread));
+        }
+        let end = |kind, text| self.end(kind, text, head, thread);
+        let mut represented = open
+            .iter()
+            .map(|open| self.represented_by.get(&open.number));
+        let cause = *represented.clone().flatten().next()?;
+        let is_told_there = self.threads.iter().any(|(other, thread)| {
+            *other != head && !thread.is_over && thread.members.contains(&cause)
+        });
+        let is_effect =
+            represented.all(|by| by.is_some()) && open.iter().all(|open| open.under.is_some());
+        // One that is wanted takes this thread over.
+        if !is_effect || (self.wanted.contains_key(&cause) && !is_told_there) {
+            return None;
+        }
+        let cause = incidents.get(cause)?;
+        let sentence = printable(&cause.said.text).under(format!("part of #{}", cause.number));
+        Some(end(MessageKind::Joined, sentence))
+    }
+
+    /// Whether the group has an urgent incident that the receiver has not heard of.
+    fn has_new_alarm(&self, lead: &Lead<'_>, head: Number, thread: &Thread) -> bool {
+        let sent = &thread.last.alarms;
+        let is_in_other_thread = |number: &Number| {
+            let mut others = self.threads.iter().filter(|(other, _)| **other != head);
+            others.any(|(_, other)| !other.is_over && other.members.contains(number))
+        };
+        // One event reaches several nodes within seconds. The first one calls, and an edit lists the rest.
+        let is_same_event = |alarm: &Incident| {
+            let mut sent = sent
+                .iter()
+                .filter_map(|number| self.input.incidents.get(*number));
+            matches!(alarm.subject, Thing::Node(_))
+                && sent.any(|sent| {
+                    sent.rule == alarm.rule
+                        && (alarm.since_unix_ms() - sent.since_unix_ms()).abs() < CHANGES_EVERY_MS
+                })
+        };
+        lead.alarms.iter().any(|alarm| {
+            // Finding the cause of an alarm is not worse news.
+            let explains_sent = alarm.under.is_none() && !sent.is_empty();
+            let acknowledged = self.alerts.acknowledged(alarm.number);
+            !sent.contains(&alarm.number)
+                && !explains_sent
+                && !is_same_event(alarm)
+                && !is_in_other_thread(&alarm.number)
+                && acknowledged.is_none_or(|known| alarm.said.severity > known.severity)
+        })
+    }
+
+    /// Whether the last message led with an effect that is over, and only something milder remains.
+    fn has_worst_effect_ended(&self, thread: &Thread, lead: &Lead<'_>) -> bool {
+        let last = self.input.incidents.get(thread.last.incident);
+        thread.group.is_empty()
+            && thread.last.cause.is_some()
+            && last.is_some_and(|last| !last.is_open() && lead.incident.rank() < last.rank())
+    }
+
+    fn over(&self, head: Number, thread: &Thread) -> Update {
+        let kind = if thread.ends_quietly {
+            MessageKind::Closed
+        } else {
+            MessageKind::Over
+        };
+        self.end(kind, self.resolved(&thread.last), head, thread)
+    }
+
+    fn end(&self, kind: MessageKind, text: Text, head: Number, thread: &Thread) -> Update {
+        let message = Message {
+            kind,
+            text,
+            at_unix_ms: self.input.unix_ms,
+            quorum: quorum_line(self.input.votes),
+            ..Message::clone(&thread.last)
+        };
+        Update {
+            head,
+            members: thread.members.clone(),
+            group: thread.group.clone(),
+            ends_quietly: thread.ends_quietly,
+            message,
+        }
+    }
+
+    /// `switch sw-b is back after 5 min`
+    fn resolved(&self, last: &Message) -> Text {
+        let lasted = lasting(self.input.unix_ms.saturating_sub(last.began_unix_ms));
+        let incident = self.input.incidents.get(last.incident);
+        match incident.map(|incident| incident.said.recovery.as_str()) {
+            Some(recovery) if !recovery.is_empty() => format!("{recovery} after {lasted}").into(),
+            // Late history is in the past tense already.
+            _ if incident.is_some_and(|it| it.rule.input == RuleInput::LateEvents) => {
+                last.text.clone()
+            }
+            // The incident is forgotten, or an older version wrote it without these words.
+            _ => last.text.under(format!("ended after {lasted}")),
+        }
+    }
+
+    /// What has come back before is not over at once.
+    fn is_held_back(&self, thread: &Thread) -> bool {
+        let now = self.input.unix_ms;
+        let known = thread
+            .members
+            .iter()
+            .filter_map(|number| self.input.incidents.get(*number));
+        known
+            .filter(|over| over.returns_within(RETURN_MS, now) > 0)
+            .filter_map(|over| over.closed_unix_ms)
+            .any(|closed| now < closed.saturating_add(HELD_BACK_MS))
+    }
+
+    /// Of the incidents that a thread tells of and that stand by themselves, the worst.
+    fn lead(&self, members: &BTreeSet<Number>) -> Option<&Lead<'_>> {
+        let stand = members.iter().filter_map(|number| self.wanted.get(number));
+        stand.max_by_key(|one| {
+            (
+                one.incident.said.severity,
+                std::cmp::Reverse(one.incident.number),
+            )
+        })
+    }
+
+    /// One more word of a thread. What is over for so long that it does not come back is left out.
+    fn update(
+        &self,
+        kind: MessageKind,
+        head: Number,
+        mut members: BTreeSet<Number>,
+        thread: &Thread,
+        lead: &Lead<'_>,
+    ) -> Update {
+        let stays = |number: &Number| {
+            let known = self.input.incidents.get(*number);
+            known.is_some_and(|known| {
+                let closed = known.closed_unix_ms.unwrap_or(self.input.unix_ms);
+                self.input.unix_ms < closed.saturating_add(RETURN_MS)
+            })
+        };
+        members.retain(|number| *number == head || stays(number));
+        let message = self.message(kind, &members, lead);
+        Update {
+            head,
+            members,
+            group: thread.group.clone(),
+            ends_quietly: thread.ends_quietly,
+            message,
+        }
+    }
+
+    fn message(&self, kind: MessageKind, members: &BTreeSet<Number>, lead: &Lead<'_>) -> Message {
+        let mut message = Message {
+            kind,
+            others: self.others(members, lead),
+            explains: lead.effects,
+            alarms: self.alarms(members, lead),
+            cause: lead.cause.map(|cause| cause.number),
+            ..about(lead.incident, self.input, self.page)
+        };
+        if let Some(cause) = lead.cause {
+            let (text, remedy) = lead.incident.described_with(cause, self.input.findings);
+            (message.text, message.remedy) = (printable(&text), remedy);
+        }
+        message
+    }
+
+    /// The text that a changed message would have. It follows the stored incidents, which change less often than findings.
+    fn text(&self, lead: &Lead<'_>) -> Text {
+        match lead.cause {
+            Some(cause) => lead.incident.described_with(cause, &[]).0,
+            None => lead.incident.said.text.clone(),
+        }
+    }
+
+    /// The urgent incidents of all groups in a thread.
+    fn alarms(&self, members: &BTreeSet<Number>, lead: &Lead<'_>) -> BTreeSet<Number> {
+        let leads = members.iter().filter_map(|number| self.wanted.get(number));
+        let alarms = leads.chain([lead]).flat_map(|lead| &lead.alarms);
+        alarms.map(|alarm| alarm.number).collect()
+    }
+
+    /// The other leads of a thread, and the urgent effects in the group of its lead.
+    fn others(&self, members: &BTreeSet<Number>, lead: &Lead<'_>) -> Vec<String> {
+        let others = members.iter().filter_map(|number| self.wanted.get(number));
+        let alarms = lead
+            .alarms
+            .iter()
+            .copied()
+            .filter(|alarm| alarm.under.is_some());
+        let sentences = others
+            .map(|other| other.incident)
+            .chain(alarms)
+            .filter(|other| other.number != lead.incident.number)
+            .map(|other| one_line(&other.said.text.attributed()));
+        first_of(sentences.collect(), MAX_OTHERS)
+    }
+}
+
+/// An incident as a message.
+fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
+    let found = incident.finding(input.findings);
+    let text = incident.text(input.findings);
+    let evidence = found.map(evidence_lines).unwrap_or_default();
+    // Each cluster counts its own.
+    let (number, cluster) = (incident.number, input.cluster_id);
+    let link = match page {
+        "" => String::new(),
+        page => format!("{page}/incidents/{number}?cluster={cluster}"),
+    };
+    Message {
+        kind: MessageKind::Opened,
+        cluster: input.cluster_name.to_owned(),
+        cluster_id: input.cluster_id.to_owned(),
+        incident: incident.number,
+        severity: incident.said.severity,
+        rule: incident.rule.name.to_owned(),
+        subject: one_line(&incident.subject.to_string()),
+        text: printable(text),
+        began_unix_ms: incident.opened_unix_ms,
+        at_unix_ms: input.unix_ms,
+        quorum: quorum_line(input.votes),
+        evidence,
+        explains: 0,
+        alarms: BTreeSet::new(),
+        cause: None,
+        others: Vec::new(),
+        remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
+        link,
+    }
+}
