@@ -301,6 +301,9 @@ async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
 async fn status_lists_receivers_with_pending_alerts() {
     let house = House::whole().await;
     let agent = house.agent("pve-01").await;
+    let _open = Line::open(&house, &agent, hello("pve-01", VERSION))
+        .await
+        .unwrap();
     let mut root = QueryClient::new(house.connect(&agent).await);
     let status = root
         .get_status(as_root(v1::GetStatusRequest::default()))

@@ -113,7 +113,7 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
     };
     let missing = |kind, why: String| {
         let sentence = Text::new(
-            format!("Ceph has not confirmed that {daemons} can stop"),
+            format!("Ceph has not confirmed that {question} can stop"),
             why,
         );
         Reason::missing(kind, subject(case), sentence).remedy(by_hand(question))

@@ -215,11 +215,15 @@ fn a_guest_that_needs_no_backup_is_left_out_of_those_that_have_none() {
         of.map(|reason| reason.text.attributed())
             .collect::<Vec<_>>()
     };
-    expect!["no recent backup of guests on pve-02: no vzdump of 104, 105 was seen in the last 8 days"]
-        .assert_eq(&warned(&world).join("\n"));
+    expect![
+        "no recent backup of guests on pve-02: no vzdump of 104, 105 was seen in the last 8 days"
+    ]
+    .assert_eq(&warned(&world).join("\n"));
     accepted(&mut world, "no-backup-seen", "104");
-    expect!["no recent backup of one guest on pve-02: no vzdump of 105 was seen in the last 8 days"]
-        .assert_eq(&warned(&world).join("\n"));
+    expect![
+        "no recent backup of one guest on pve-02: no vzdump of 105 was seen in the last 8 days"
+    ]
+    .assert_eq(&warned(&world).join("\n"));
     accepted(&mut world, "no-backup-seen", "guest 105");
     assert_eq!(warned(&world), [""; 0]);
     let leases = world.leases.as_ref().unwrap();

@@ -200,14 +200,14 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(yes()),
         OLDEST_ANSWER_MS + 1,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 is older than 20 s
+            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 is older than 20 s
         "#]],
     );
     check_no_answer(
         Err("pve-01 did not answer within 4 s".to_owned()),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: pve-01 did not answer within 4 s
+            Ceph has not confirmed that OSDs 8 and 9 can stop: pve-01 did not answer within 4 s
         "#]],
     );
     let mut of_others = yes();
@@ -216,7 +216,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(of_others),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 is about other daemons
+            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 is about other daemons
         "#]],
     );
     let mut of_others = yes();
@@ -225,7 +225,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(of_others),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 is about other daemons
+            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 is about other daemons
         "#]],
     );
     let mut of_nobody = yes();
@@ -234,7 +234,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(of_nobody),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: the answer from pve-05 names no daemon
+            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 names no daemon
         "#]],
     );
     let text = "Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions";
@@ -243,7 +243,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
         Ok(unclear),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: asked on pve-05, Ceph cannot say: Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions
+            Ceph has not confirmed that OSDs 8 and 9 can stop: asked on pve-05, Ceph cannot say: Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions
         "#]],
     );
 }
@@ -328,7 +328,9 @@ fn where_nobody_who_stays_has_ceph_nobody_can_ask() {
     }
     assert_eq!(asked(&world, &["pve-05"], Action::Reboot), None);
     let told = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
-    expect!["Ceph has not confirmed that OSDs 8 and 9 on pve-05 can stop: no other node with Ceph can ask it"]
+    expect![
+        "Ceph has not confirmed that OSDs 8 and 9 can stop: no other node with Ceph can ask it"
+    ]
     .assert_eq(&told[0]);
 }
 
