@@ -115,7 +115,7 @@ impl Query for Collector {
             rank: worst.into(),
             worst: worst.into(),
             sentence: sentence.to_owned(),
-            consequence: String::new(),
+            ..v1::Risk::default()
         };
         Ok(Response::new(v1::ListRisksResponse {
             risks: vec![

@@ -20,7 +20,7 @@ pub mod text;
 pub mod tls;
 pub mod token;
 mod verdict;
-mod what_if;
+pub mod what_if;
 mod words;
 
 /// The messages and services, as generated.

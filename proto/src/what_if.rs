@@ -25,16 +25,35 @@ impl From<Outcome> for v1::WhatIfResponse {
     }
 }
 
-impl From<Risk> for v1::Risk {
-    fn from(risk: Risk) -> Self {
-        Self {
-            failures: risk.failures.iter().map(v1::Failure::from).collect(),
-            rank: v1::Rank::from(risk.rank).into(),
-            worst: v1::Rank::from(risk.worst).into(),
-            sentence: risk.sentence,
-            consequence: risk.consequence,
+/// Converts the risks of one answer, and numbers their effects.
+pub fn risks(risks: &[Risk]) -> Vec<v1::Risk> {
+    let mut effects = Vec::new();
+    let message = |risk| {
+        let Risk {
+            failures,
+            rank,
+            worst,
+            sentence,
+            consequence,
+            effect,
+        }: &Risk = risk;
+        let group = effects
+            .iter()
+            .position(|known| *known == effect)
+            .unwrap_or_else(|| {
+                effects.push(effect);
+                effects.len() - 1
+            });
+        v1::Risk {
+            failures: failures.iter().map(v1::Failure::from).collect(),
+            rank: v1::Rank::from(*rank).into(),
+            worst: v1::Rank::from(*worst).into(),
+            sentence: sentence.clone(),
+            consequence: consequence.clone(),
+            effect_group: u32::try_from(group).unwrap_or(u32::MAX),
         }
-    }
+    };
+    risks.iter().map(message).collect()
 }
 
 impl From<&FailureMargin> for v1::FailureMargin {

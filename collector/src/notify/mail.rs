@@ -11,6 +11,8 @@ use lettre::message::{Mailbox, Message as Letter, MultiPart, SinglePart};
 use settings::value::{refused, text, texts};
 use settings::{KeyConflict, Taken, Value};
 
+use model::alert::MessageLine;
+
 use super::parts::{
     HTML_BYTES, PLAIN_BYTES, Tone, fitted, fitted_lines, is_news, lines, link, plain_lines,
 };
@@ -278,7 +280,9 @@ fn html(sending: &OutgoingMessage<'_>) -> String {
     let link = link(message).map(|link| fitted(link, usize::MAX, HTML_BYTES));
     for (label, words) in fitted_lines(&lines(sending), LINES_BYTES, 0, HTML_BYTES) {
         let words = match &link {
-            Some(link) if label == "page" => format!("<a href=\"{link}\">{link}</a>"),
+            Some(link) if label == MessageLine::LINK_LABEL => {
+                format!("<a href=\"{link}\">{link}</a>")
+            }
             _ => words.replace('\n', "<br>"),
         };
         html.push_str(&format!(

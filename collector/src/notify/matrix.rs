@@ -6,6 +6,8 @@
 
 use serde_json::{Value as Json, json};
 
+use model::alert::MessageLine;
+
 use super::parts::{
     HTML_BYTES, PLAIN_BYTES, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines,
     http, lines, link, path_segment, plain_lines, set, way,
@@ -137,7 +139,7 @@ fn content(sending: &OutgoingMessage<'_>) -> Json {
     let link = link(message).filter(|link| link.len() <= LINES_BYTES / 4);
     for (label, words) in fitted_lines(&lines, LINES_BYTES, "<br><i>:</i> ".len(), HTML_BYTES) {
         let words = match link {
-            Some(link) if label == "page" => {
+            Some(link) if label == MessageLine::LINK_LABEL => {
                 let link = fitted(link, usize::MAX, HTML_BYTES);
                 format!("<a href=\"{link}\">open the incident</a>")
             }

@@ -8,6 +8,8 @@
 use serde_json::{Value as Json, json};
 use settings::KeyConflict;
 
+use model::alert::MessageLine;
+
 use super::parts::{
     Format, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, is_news, lines, link,
     set, title, utf16, way,
@@ -196,7 +198,7 @@ fn marked(sending: &OutgoingMessage<'_>) -> String {
     let said = fitted_lines(&lines(sending), LINES_CHARS, "**: \n".len(), MARKED);
     let said = said.into_iter().map(|(label, words)| match link {
         // It finds the address by itself, if nothing is escaped in it.
-        Some(link) if label == "page" => format!("*page*: {link}"),
+        Some(link) if label == MessageLine::LINK_LABEL => format!("*page*: {link}"),
         _ => format!("*{label}*: {words}"),
     });
     said.collect::<Vec<_>>().join("\n")

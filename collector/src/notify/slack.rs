@@ -210,7 +210,7 @@ fn marked(lines: &[MessageLine], link: Option<&str>) -> String {
     let said = fitted_lines(lines, room, "*:* \n".len(), MRKDWN);
     let said = said.into_iter().map(|(label, words)| match link {
         // The words of a link are one of Slack's own marks: they are not escaped as words are.
-        Some(link) if label == "page" => {
+        Some(link) if label == MessageLine::LINK_LABEL => {
             format!("*page:* <{}|open>", link.replace('&', "&amp;"))
         }
         _ => format!("*{label}:* {words}"),

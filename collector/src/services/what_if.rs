@@ -78,7 +78,7 @@ pub(crate) fn risks(
     Ok(v1::ListRisksResponse {
         margin: Some((&risks::edge(&mut present)).into()),
         simulated: u32::try_from(found.singles_played + found.pairs_played).unwrap_or(u32::MAX),
-        risks: found.risks.into_iter().map(v1::Risk::from).collect(),
+        risks: proto::what_if::risks(&found.risks),
     })
 }
 

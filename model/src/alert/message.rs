@@ -109,6 +109,11 @@ pub struct MessageLine {
     pub is_link: bool,
 }
 
+impl MessageLine {
+    /// The label of the line that links to the page.
+    pub const LINK_LABEL: &str = "page";
+}
+
 impl Message {
     /// What it is, before everything else: `CRITICAL`, `RESOLVED`.
     pub fn word(&self) -> &'static str {
@@ -185,7 +190,7 @@ impl Message {
         }
         if !self.link.is_empty() {
             lines.push(MessageLine {
-                label: "page",
+                label: MessageLine::LINK_LABEL,
                 words: self.link.clone(),
                 is_link: true,
             });

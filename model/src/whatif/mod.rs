@@ -30,7 +30,7 @@ pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
 pub use part::{Failure, FailureMode, Hypothesis, Part};
 pub use present::NotKnown;
 
-pub use rank::Risk;
+pub use rank::{Risk, RiskEffect};
 
 use graph::{EndpointKind, Graph, ItemId};
 use present::Present;

@@ -163,7 +163,7 @@ impl WhatIf {
         NodeMask::from_places(nodes.minus(&played.removed).iter().filter(had))
     }
 
-    fn fencing(&self, played: &PlayResult) -> Vec<Fencing> {
+    pub(super) fn fencing(&self, played: &PlayResult) -> Vec<Fencing> {
         let slow = self.reforming(played).is_some_and(|it| it.is_dangerous);
         let mut fencing = Vec::new();
         for camp in &played.camps {

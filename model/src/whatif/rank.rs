@@ -1,6 +1,10 @@
 //! What the ranking of risks asks for: ranks without words.
 
+use facts::name::NodeName;
+
 use super::part::{FailureMode, Part};
+use super::play::{PlayResult, RawPartition, UnknownReason};
+use super::{Certainty, Fencing, NetworkLoss};
 use super::{Rank, WhatIf};
 use crate::topology::SwitchOf;
 use crate::whatif::Failure;
@@ -20,6 +24,25 @@ pub struct Risk {
     pub sentence: String,
     /// The consequence alone.
     pub consequence: String,
+    pub effect: RiskEffect,
+}
+
+/// The facts behind a consequence. Risks with equal effects can share a row.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RiskEffect {
+    networks: Vec<NetworkLoss>,
+    partitions: Vec<PartitionEffect>,
+    fencing: Vec<Fencing>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct PartitionEffect {
+    quorate: Certainty,
+    votes: u32,
+    needed: u32,
+    doubt: Option<UnknownReason>,
+    /// Empty if it keeps quorum: the survivors differ for each node that fails, but the effect is the same.
+    nodes: Vec<NodeName>,
 }
 
 impl WhatIf {
@@ -45,6 +68,25 @@ impl WhatIf {
             worst: played.worst,
             sentence: self.sentence(&played),
             consequence: self.consequence(&played),
+            effect: self.effect(&played),
+        }
+    }
+
+    fn effect(&self, played: &PlayResult) -> RiskEffect {
+        let partition = |raw: &RawPartition| PartitionEffect {
+            quorate: raw.vote.quorate,
+            votes: raw.vote.votes,
+            needed: raw.vote.needed,
+            doubt: raw.doubt,
+            nodes: match raw.vote.quorate {
+                Certainty::Yes => Vec::new(),
+                Certainty::No | Certainty::Unknown => self.names(&raw.nodes),
+            },
+        };
+        RiskEffect {
+            networks: self.networks(played),
+            partitions: played.camps.iter().map(partition).collect(),
+            fencing: self.fencing(played),
         }
     }
 

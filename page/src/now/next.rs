@@ -46,7 +46,7 @@ impl NowPage<'_> {
             }
             let same = |group: &&mut Alike<'_>| {
                 let ranks = (group.risk.rank, group.risk.worst);
-                ranks == (risk.rank, risk.worst) && group.risk.consequence == risk.consequence
+                ranks == (risk.rank, risk.worst) && group.risk.effect_group == risk.effect_group
             };
             match groups.iter_mut().find(same) {
                 Some(group) => group.failures.push(failure.clone()),

@@ -50,7 +50,7 @@ fn captured(state: &'static str) -> Sample {
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;
-    sample.risks.risks = risks.into_iter().map(v1::Risk::from).collect();
+    sample.risks.risks = proto::what_if::risks(&risks);
     let first = cluster.nodes.keys().next().unwrap().clone();
     let outcome = what_if.play(&Hypothesis::dark([Part::Node(first)]));
     sample.played = outcome.unwrap().into();

@@ -318,9 +318,13 @@ fn first_screen_shows_the_risk_of_an_lacp_system() {
         worst: Rank::QuorumLostEverywhere,
         sentence: String::new(),
         consequence: consequence.to_owned(),
+        effect: model::whatif::RiskEffect::default(),
     };
     let mut sample = sample::all().remove(0);
-    sample.risks.risks.insert(0, risk.into());
+    sample
+        .risks
+        .risks
+        .splice(0..0, proto::what_if::risks(&[risk]));
     let (_, html) = pages(&sample, &Links::default()).remove(0);
     let link = r#"href="/what-if?down=lacp:02:00:00:00:00:01">LACP system 02:00:00:00:00:01<"#;
     assert!(html.contains(link), "{html}");

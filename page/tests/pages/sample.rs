@@ -166,6 +166,7 @@ fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
         rank: rank.into(),
         worst: rank.into(),
         consequence: consequence.to_owned(),
+        effect_group: consequence.bytes().map(u32::from).sum(),
     }
 }
 

@@ -5035,6 +5035,9 @@ pub struct Risk {
     /// The consequence alone, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
     #[prost(string, tag = "5")]
     pub consequence: ::prost::alloc::string::String,
+    /// Risks of one answer with the same number have the same effect on links, quorum and fencing.
+    #[prost(uint32, tag = "6")]
+    pub effect_group: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetVerdictRequest {
