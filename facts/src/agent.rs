@@ -1,4 +1,4 @@
-//! The agent itself: what it cannot see, what it costs, which of its limits it ran into.
+//! The agent's own state: its blind spots, its resource usage and the limits it has hit.
 
 use std::collections::BTreeMap;
 
@@ -6,24 +6,24 @@ use crate::spool::SpoolState;
 
 use serde::{Deserialize, Serialize};
 
-/// The agent of one node, as it knows itself.
+/// The state that an agent reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Agent {
     pub version: String,
-    /// Finished sentences: what it cannot see as it was started, and why.
+    /// Complete sentences on what the agent cannot see because of how it was started, and why.
     pub blind_spots: Vec<String>,
-    /// Named limits that were hit since it started, and how often.
+    /// How often each named limit was hit since the agent started.
     pub limits_hit: BTreeMap<String, u64>,
     pub cost: AgentCost,
-    /// `None`: nothing is kept on disk, as in `watch` and `snapshot`.
+    /// `None` if nothing is stored on disk, as in `watch` and `snapshot`.
     pub spool: Option<SpoolState>,
 }
 
-/// What the agent and the tools that it ran cost so far. `None` is not readable.
+/// The resource usage of the agent and its tools so far. `None` means unreadable.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AgentCost {
-    /// Of the agent alone; tools live for milliseconds.
+    /// Covers only the agent, because tools run for just milliseconds.
     pub proportional_memory_kib: Option<u64>,
-    /// With the tools that have ended.
+    /// Includes the tools that have exited.
     pub cpu_ms: Option<u64>,
 }

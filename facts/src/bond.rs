@@ -12,21 +12,22 @@ use crate::word::words;
 pub struct Bond {
     pub name: IfaceName,
     pub mode: Option<BondMode>,
-    /// The port that carries traffic, in modes that have one; `None` also where the kernel says "None".
+    /// The port that carries traffic, in modes that have one. Also `None` if the kernel prints
+    /// "None".
     pub active_slave: Option<IfaceName>,
     pub mii_status: Option<MiiStatus>,
-    /// Zero means that the carrier is not watched (ARP monitoring, or none at all).
+    /// Zero means that the carrier is not monitored (ARP monitoring, or none at all).
     pub mii_polling_ms: Option<u32>,
     pub arp_polling_ms: Option<u32>,
     /// Only in mode 802.3ad.
     pub lacp: Option<Lacp>,
-    /// The system on the other side of the active aggregator; all zero when nobody answers LACP.
-    /// `None` without LACP, without an active aggregator, or for a reader without CAP_NET_ADMIN.
+    /// The LACP partner of the active aggregator; all zero if no partner answers. `None` without
+    /// LACP, without an active aggregator, or if read without CAP_NET_ADMIN.
     pub partner_mac: Option<HardwareAddress>,
     pub slaves: Vec<BondPort>,
 }
 
-/// LACP as the whole bond sees it.
+/// The LACP state of the whole bond.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lacp {
     pub rate: Option<LacpRate>,
@@ -40,34 +41,35 @@ pub struct Lacp {
 pub struct BondPort {
     pub name: IfaceName,
     pub mii_status: Option<MiiStatus>,
-    /// A port that is down can go on showing its last speed: judge it by `mii_status` first.
+    /// A port that is down can still show its last speed, so check `mii_status` first.
     pub speed_mbps: Option<u32>,
     /// The kernel printed `Speed: Unknown`, which is not the same as printing nothing.
     pub speed_unknown: bool,
     pub duplex: Option<Duplex>,
     /// How often the link was lost since the port joined the bond.
     pub failures: Option<u64>,
-    /// `None` where the kernel prints `N/A` too.
+    /// Also `None` if the kernel prints `N/A`.
     pub aggregator_id: Option<u32>,
-    /// The system this port hears LACP from; all zero when it hears nothing.
+    /// This port's LACP partner; all zero if the port receives no LACP.
     pub partner_mac: Option<HardwareAddress>,
     pub actor_churn: Option<Churn>,
     pub partner_churn: Option<Churn>,
-    /// What this side says of itself in LACP; see [`is_passing`].
+    /// The local LACP port state; see [`is_passing`].
     pub actor_port_state: Option<u32>,
-    /// The same of the other side.
+    /// The partner's LACP port state.
     pub partner_port_state: Option<u32>,
 }
 
 impl BondPort {
-    /// Is its link up? What is not known is not up.
+    /// Whether the link is up. An unknown state counts as not up.
     pub fn is_up(&self) -> bool {
         self.mii_status == Some(MiiStatus::Up)
     }
 }
 
-/// Whether a side takes part in the group and passes frames: 63, or 61 with the long timeout. It is a bit field: 1 active, 2 short
-/// timeout, 4 aggregation, 8 in sync, 16 collecting, 32 distributing, 64 defaulted, 128 expired.
+/// Whether an LACP port state means aggregated and passing frames, typically 63, or 61 with the
+/// long timeout. The bits are: 1 active, 2 short timeout, 4 aggregation, 8 in sync, 16 collecting,
+/// 32 distributing, 64 defaulted, 128 expired.
 pub fn is_passing(port_state: u32) -> bool {
     const GROUPED: u32 = 4 | 8 | 16 | 32;
     const UNANSWERED: u32 = 64 | 128;
@@ -75,7 +77,7 @@ pub fn is_passing(port_state: u32) -> bool {
 }
 
 words! {
-    /// How a bond spreads traffic, in the words of iproute2 and `/etc/network/interfaces`.
+    /// The bonding mode, named as in iproute2 and `/etc/network/interfaces`.
     pub enum BondMode {
         BalanceRr = "balance-rr" | "load balancing (round-robin)",
         ActiveBackup = "active-backup" | "fault-tolerance (active-backup)",

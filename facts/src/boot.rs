@@ -1,24 +1,24 @@
-//! What a node needs to come back from its next boot: the network that waits for it, and file systems with room left.
+//! State that affects a node's next boot: pending network changes and free disk space.
 
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
-    /// `/etc/network/interfaces.new` is there: Proxmox VE puts it in force at the next boot.
-    /// `None` where that could not be seen.
+    /// Whether `/etc/network/interfaces.new` exists. Proxmox VE applies it at the next boot. `None`
+    /// if that could not be checked.
     pub network_pending: Option<bool>,
-    /// `None`: not to be seen in a captured tree without `/proc/mounts`.
+    /// `None` in a captured tree without `/proc/mounts`.
     pub file_systems: Option<Vec<FileSystem>>,
 }
 
-/// A file system that the node cannot boot, or log, without.
+/// A file system that the node needs to boot or to log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSystem {
     pub mount_point: String,
     pub device: String,
     /// `ext4`, `zfs`, `vfat`.
     pub kind: String,
-    /// Mounted so on purpose, or made so by the kernel after an error.
+    /// Mounted read-only on purpose, or remounted by the kernel after an error.
     pub read_only: bool,
     /// As `df` counts it, rounded up. `None` in a captured tree.
     pub used_percent: Option<u8>,

@@ -1,4 +1,5 @@
-//! A bridge and the VLANs of its ports: `bridge vlan show`, joined with what the links say of masters and settings.
+//! A bridge and the VLANs of its ports: `bridge vlan show`, joined with the links' masters and
+//! settings.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,25 +9,25 @@ use crate::name::{IfaceName, VlanId};
 /// One bridge. `bridge vlan show` does not say which bridge a port belongs to; only the links do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bridge {
-    /// `None`: these ports have VLANs, but nothing says what bridge they are in (or that one is a bridge itself).
-    /// At most one such entry, the last.
+    /// `None` for the entry that collects ports with VLANs but no known bridge (such a port may
+    /// itself be a bridge). There is at most one such entry, and it comes last.
     pub name: Option<IfaceName>,
     pub operstate: Option<OperState>,
-    /// Off: VLAN tags are ignored, and the VLANs below are without effect.
+    /// If false, VLAN tags are ignored and the VLANs below have no effect.
     pub vlan_filtering: Option<bool>,
-    /// The VLANs in which the host itself takes part (`bridge vlan add … self`). `None`: nothing was said of them.
+    /// The VLANs that the host itself is in (`bridge vlan add … self`). `None` if not reported.
     pub vlans: Option<Vec<VlanRange>>,
     pub ports: Vec<BridgePort>,
-    /// How many hardware addresses the bridge has learnt from frames, by port and VLAN: what is really on the wire.
-    /// A port or VLAN from which nothing came has no row. `None`: it was not asked, or could not be read.
+    /// The number of learnt hardware addresses per port and VLAN, which shows the actual traffic. A
+    /// port or VLAN without traffic has no row. `None` if not queried or unreadable.
     pub seen: Option<Vec<LearntAddresses>>,
 }
 
-/// Hardware addresses that a bridge learnt on one port in one VLAN, and has not forgotten yet.
+/// The hardware addresses that a bridge currently knows on one port in one VLAN.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LearntAddresses {
     pub port: IfaceName,
-    /// `None`: the bridge does not tell VLANs apart.
+    /// `None` if the bridge is not VLAN-aware.
     pub vlan: Option<VlanId>,
     pub addresses: u32,
 }
@@ -36,12 +37,12 @@ pub struct LearntAddresses {
 pub struct BridgePort {
     pub name: IfaceName,
     pub state: Option<BridgePortState>,
-    /// In order and without overlap. `None`: the VLAN table was not read, or does not list this port. (iproute2
-    /// leaves out a port without any VLAN.)
+    /// Sorted and disjoint. `None` if the VLAN table was not read or does not list this port.
+    /// iproute2 omits ports without any VLAN.
     pub vlans: Option<Vec<VlanRange>>,
 }
 
-/// VLANs of a port that follow each other and are treated alike: `1 <= first <= last <= 4094`.
+/// Consecutive VLANs of a port with the same flags: `1 <= first <= last <= 4094`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VlanRange {
     pub first: VlanId,
@@ -53,7 +54,8 @@ pub struct VlanRange {
 }
 
 impl VlanRange {
-    /// Puts it behind the others of its port. If it follows the last one and is treated alike, they are one.
+    /// Appends this range, or merges it into the last one if they are adjacent and have the same
+    /// flags.
     pub fn join(self, ranges: &mut Vec<Self>) {
         match ranges.last_mut() {
             Some(last)
@@ -71,6 +73,6 @@ impl VlanRange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortVlans {
     pub name: IfaceName,
-    /// In order and without overlap.
+    /// Sorted and disjoint.
     pub vlans: Vec<VlanRange>,
 }

@@ -1,7 +1,7 @@
-//! What ceph says of itself: health, monitors, OSDs, placement groups, and whether daemons may be stopped.
+//! Ceph's status: health, monitors, OSDs, placement groups, and whether daemons are safe to stop.
 //!
-//! These are facts of the ceph cluster, not of one node; the node is only the one that asked. A part is `None` where no
-//! answer speaks of it.
+//! These facts describe the Ceph cluster, not the node that queried it. A part is `None` if no
+//! response contains it.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::word::words;
 
-/// What `ceph` answers on one node, under the names that it uses itself; what nothing reads is left out.
+/// The output of `ceph` on one node, with Ceph's own field names. Unused fields are omitted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ceph {
     /// The monitors in the quorum.
     pub quorum_names: Option<Vec<String>>,
-    /// All monitors that there should be.
+    /// All configured monitors.
     pub monmap: Option<MonMap>,
     pub health: Option<CephHealth>,
     pub osdmap: Option<OsdMap>,
@@ -57,12 +57,12 @@ pub struct Mon {
     pub name: String,
 }
 
-/// `ceph health detail`: one word, and what it stands on.
+/// `ceph health detail`: the overall status and the checks behind it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CephHealth {
-    /// `None` is never to be taken for `HEALTH_OK`.
+    /// `None` must never be treated as `HEALTH_OK`.
     pub status: Option<HealthStatus>,
-    /// What Ceph complains of: `MON_DOWN`, `OSD_NEARFULL`.
+    /// The failing checks, such as `MON_DOWN` or `OSD_NEARFULL`.
     #[serde(default)]
     pub checks: BTreeMap<String, HealthCheck>,
 }
@@ -71,7 +71,7 @@ pub struct CephHealth {
 pub struct HealthCheck {
     pub severity: HealthStatus,
     pub summary: HealthSummary,
-    /// Somebody does not want to hear of it.
+    /// Whether an operator muted the check.
     #[serde(default)]
     pub muted: bool,
 }
@@ -105,7 +105,7 @@ pub struct PgState {
 /// The metadata servers (MDS) of all CephFS file systems.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FsMap {
-    /// Those that serve a file system, or follow one that does. Empty without CephFS.
+    /// The MDS that serve a file system, or follow one that does. Empty without CephFS.
     pub by_rank: Option<Vec<RankedMds>>,
     /// Old releases omit it when it is zero.
     #[serde(default, rename = "up:standby")]
@@ -137,30 +137,32 @@ pub struct Daemon {
     pub kind: DaemonKind,
     /// `3` of osd.3, `pve-01` of mon.pve-01.
     pub id: String,
-    /// The name of the host's kernel, where it ran last: on Proxmox VE that of the node.
+    /// The kernel host name where the daemon last ran. On Proxmox VE this is the node name.
     pub host: String,
 }
 
-/// Over which networks the daemons speak, as ceph.conf names them.
+/// The networks that the daemons use, from ceph.conf.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CephNetworks {
-    /// `public_network`: monitors, and everybody who reads and writes data.
+    /// `public_network`: used by monitors and clients.
     pub public: Vec<IpNet>,
-    /// `cluster_network`: OSDs among each other. Empty: the public one, or one that only the monitors know of.
+    /// `cluster_network`: used between OSDs. If empty, they use the public network or one that only
+    /// the monitors know.
     pub cluster: Vec<IpNet>,
 }
 
-/// Ceph's answer to "may these daemons be stopped?", as of the moment it was asked.
+/// Ceph's answer to `ok-to-stop`, valid at the time of the query.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OkToStop {
     pub what: DaemonKind,
     /// The daemons that the answer names.
     pub ids: Vec<String>,
-    /// `None`: ceph could not say, or contradicts itself. It says yes even for monitors that it does not know.
+    /// `None` if Ceph could not decide or contradicted itself. Ceph says yes even for unknown
+    /// monitors.
     pub ok: Option<bool>,
-    /// Ceph's own words.
+    /// Ceph's message.
     pub text: String,
-    /// Placement groups that would become inactive, or are: by id.
+    /// The ids of the placement groups that are or would become inactive.
     pub inactive_pgs: Vec<String>,
 }
 

@@ -1,21 +1,21 @@
-//! Tells a connection that broke from what somebody said: tonic makes a status of both, and words the first one in terms
-//! of HTTP/2, which help nobody who looks after a network.
+//! Distinguishes a broken connection from an error sent by the peer. Tonic returns a `Status` for
+//! both, and describes the former in HTTP/2 terms that do not help a network administrator.
 
 use std::error::Error;
 use std::io;
 
 use tonic::Status;
 
-/// The connection is gone. Nobody has refused anything.
+/// The connection was lost. The peer did not reject anything.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the connection was lost{}{}", if why.is_some() { ": " } else { "" }, why.as_deref().unwrap_or_default())]
 pub struct BrokenOff {
-    /// What the machine says of it: `Connection reset by peer (os error 104)`.
+    /// The operating system's error: `Connection reset by peer (os error 104)`.
     why: Option<String>,
 }
 
 impl BrokenOff {
-    /// `None` for a status that the other end has sent: only one that was made of a failed connection has a source.
+    /// Returns `None` for a status sent by the peer. Only a transport failure has a `source`.
     pub fn from_status(status: &Status) -> Option<Self> {
         let first = status.source()?;
         let mut why = None;
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_broke_is_said_without_a_word_of_http() {
+    fn lost_connection_hides_http_details() {
         let reset = io::Error::from_raw_os_error(104);
         let broken = |cause| said(&Status::from_error(Box::new(Http(cause)))).unwrap();
         expect!["the connection was lost: Connection reset by peer (os error 104)"]
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_other_end_said_is_no_broken_connection() {
+    fn peer_status_is_not_a_lost_connection() {
         assert_eq!(
             said(&Status::unavailable("the collector is stopping")),
             None

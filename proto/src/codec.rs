@@ -1,7 +1,7 @@
-//! prost's codec, which unpacks an agent's message, and does not read one of too many fields.
+//! A wrapper around prost's codec that decompresses agent messages and limits their field count.
 //!
-//! An empty fact takes two bytes on the wire and many times as much in memory: within the limit of a message's size, one agent could
-//! fill that of the collector.
+//! An empty fact takes two bytes on the wire but far more in memory. With only a size limit, one
+//! agent could exhaust the collector's memory.
 
 use std::any::{Any, TypeId};
 use std::io::Read as _;
@@ -19,20 +19,20 @@ use tonic_prost::{ProstDecoder, ProstEncoder};
 use crate::v1::AgentMessage;
 use crate::v1::agent_message::Message::Packed;
 
-/// Of an agent's message, also when it is unpacked.
+/// The size limit of an agent's message, both before and after decompression.
 pub const MAX_MESSAGE_BYTES: usize = 5 << 20;
-/// Shorter messages hardly get smaller.
+/// Shorter messages are not worth compressing.
 const PACK_FROM_BYTES: usize = 200;
-/// Each stream keeps two buffers, which grow when they must.
+/// The initial size of a stream's two buffers. They grow as needed.
 const BUFFER_BYTES: usize = 256;
 const YIELD_BYTES: usize = 32 << 10;
 
-/// Those of all messages inside are counted, too. 4,096 events have 20,000.
+/// The field limit of a message, including nested messages. 4,096 events have 20,000 fields.
 pub const MAX_FIELDS: usize = 100_000;
-/// Messages inside messages; there are fewer.
+/// The nesting depth up to which fields are counted. Real messages are shallower.
 const MAX_DEPTH: u32 = 8;
 
-/// What the generated code encodes and decodes with.
+/// The codec that the generated code uses.
 #[derive(Debug, Clone)]
 pub struct BoundedCodec<T, U>(PhantomData<(T, U)>);
 
@@ -69,7 +69,7 @@ impl<U: Message + Default + 'static> Decoder for BoundedDecoder<U> {
     type Error = Status;
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // Other requests are short, and the answers of a collector are believed.
+        // Other requests are short, and a collector's responses are trusted.
         if TypeId::of::<U>() == TypeId::of::<AgentMessage>() {
             check_fields(buffer.chunk())?;
         }
@@ -119,7 +119,7 @@ fn unpack(packed: &[u8]) -> Result<AgentMessage, Status> {
     AgentMessage::decode(plain.as_slice()).map_err(|error| broken(error.to_string()))
 }
 
-/// Refuses an encoded message with more than [`MAX_FIELDS`].
+/// Rejects an encoded message with more than [`MAX_FIELDS`] fields.
 pub fn check_fields(message: &[u8]) -> Result<(), Status> {
     let count = count_fields(message, MAX_DEPTH);
     if count > MAX_FIELDS {
@@ -129,7 +129,8 @@ pub fn check_fields(message: &[u8]) -> Result<(), Status> {
     Ok(())
 }
 
-/// Up to where it can be read. A text is taken for a message, which it is not for long.
+/// Counts fields up to the first decoding error. Strings are treated as nested messages, which soon
+/// fail to decode.
 fn count_fields(mut message: &[u8], depth: u32) -> usize {
     let mut count = 0;
     while let Ok((tag, wire_type)) = decode_key(&mut message) {
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_many_empty_parts_is_not_read() {
+    fn rejects_message_with_many_empty_parts() {
         let facts = vec![v1::Fact::default(); 200_000];
         let report = v1::Report { revision: 1, facts };
         check(Said::Report(report), false);
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_long_texts_is_read() {
+    fn accepts_message_with_long_texts() {
         let event = |number| v1::Event {
             number,
             event: Some(v1::event::Event::JournalJson("{\"a\":[1,2]}".repeat(100))),
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packed_message_has_the_limits_of_a_plain_one() {
+    fn limits_apply_to_packed_messages() {
         use crate::v1::{Fact, Report, agent_message};
         let through = |inner| {
             let message = AgentMessage {

@@ -1,5 +1,5 @@
-//! Opens a connection to a collector. A host of several addresses, of IPv6 and IPv4, is reached by whichever answers first;
-//! a path that has died is noticed by the kernel, too (tcp(7)).
+//! Opens a connection to a collector. If the host has several IPv4 or IPv6 addresses, the first to
+//! answer wins. Socket options let the kernel detect a dead path too (tcp(7)).
 
 use std::error::Error;
 use std::io;
@@ -20,17 +20,18 @@ use tower::service_fn;
 
 use crate::tls::SERVER_NAME;
 
-/// From the first packet to the end of the TLS handshake.
+/// The timeout from the first packet to the end of the TLS handshake.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// What was sent and is not acknowledged for so long ends the connection: TCP alone would try for a quarter of an hour.
-/// With a heartbeat every 2 s, an agent is on another way before it is told of as silent.
+/// The connection is closed if sent data stays unacknowledged this long. By default, TCP retries
+/// for 15 minutes. With a heartbeat every 2 s, an agent switches paths before it is reported as
+/// silent.
 const UNACKNOWLEDGED: Duration = Duration::from_secs(8);
-/// A connection on which nothing is said is asked after; heartbeats come more often, so it costs nothing.
+/// The idle time before TCP keepalive probes. Heartbeats are more frequent, so this costs nothing.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(10);
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(5);
-/// Each address of a host has so much of a start before the next one (RFC 8305).
+/// The delay between connection attempts to a host's addresses (RFC 8305).
 const HEAD_START: Duration = Duration::from_millis(250);
-/// More addresses of one host are not tried.
+/// The maximum number of addresses to try per host.
 const MAX_ADDRESSES: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +47,8 @@ pub enum DialError {
     },
 }
 
-/// Connects to `HOST:PORT`. When the connection breaks, drop the channel: when to try again is for its user to decide.
+/// Connects to `HOST:PORT`. Drop the channel when the connection breaks: the caller decides when to
+/// retry.
 pub async fn dial(address: &str, tls: Arc<ClientConfig>) -> Result<Channel, DialError> {
     let bad = || DialError::Address {
         address: address.to_owned(),
@@ -90,7 +92,8 @@ fn is_about_certificate(why: AlertDescription) -> bool {
     )
 }
 
-/// What TLS says of a connection that did not come about. An `io::Error` hides what it was made of from `source`.
+/// Finds the TLS error behind a failed connection. `io::Error` does not return its inner error from
+/// `source`, so it is unwrapped explicitly.
 pub fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     let mut cause = Some(error);
     while let Some(error) = cause {
@@ -109,13 +112,13 @@ pub fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Err
     None
 }
 
-/// The same over a stream that leads to a collector already; `address` is what it is called in errors.
+/// Creates a channel over an existing stream to a collector. `address` is used only in errors.
 pub async fn over<S>(address: &str, stream: S) -> Result<Channel, DialError>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let mut stream = Some(TokioIo::new(stream));
-    // It is asked for once; a connection that broke is not made anew.
+    // The stream is handed out once, so a broken connection is not reopened.
     let connector = service_fn(move |_: Uri| {
         let stream = stream.take().ok_or(io::ErrorKind::NotConnected);
         async { stream.map_err(io::Error::from) }
@@ -129,7 +132,7 @@ where
         })
 }
 
-/// Connects to `HOST:PORT`, and no more: for who passes on what another one says.
+/// Opens a plain TLS stream to `HOST:PORT`, for callers that relay another client's traffic.
 pub async fn connect(
     address: &str,
     tls: Arc<ClientConfig>,
@@ -140,7 +143,8 @@ pub async fn connect(
         watched(&tcp)?;
         let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
         let mut stream = TlsConnector::from(tls).connect(name, tcp).await?;
-        // In TLS 1.3 the collector looks at the certificate afterwards. It speaks first, or says why not.
+        // In TLS 1.3 the collector checks the client certificate after the client's handshake ends.
+        // It then sends either its first bytes or an alert.
         match stream.fill_buf().await? {
             [] => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
             _ => Ok(stream),
@@ -162,7 +166,7 @@ fn watched(tcp: &TcpStream) -> io::Result<()> {
     socket.set_tcp_keepalive(&keepalive.with_interval(KEEPALIVE_EVERY))
 }
 
-/// The first connection that comes about, over any of the addresses that the name stands for.
+/// Races connections to the addresses of the host and returns the first that succeeds.
 async fn first(address: &str) -> io::Result<TcpStream> {
     let mut attempts = JoinSet::new();
     for (to, number) in lookup_host(address).await?.take(MAX_ADDRESSES).zip(0..) {

@@ -1,4 +1,5 @@
-//! Facts on the wire: a family, how it stands, and its value as the JSON of `quorate-agent snapshot --json`.
+//! Facts on the wire: a family, its state, and its value in the JSON format of
+//! `quorate-agent snapshot --json`.
 
 use std::sync::Arc;
 
@@ -10,10 +11,10 @@ use jiff::Timestamp;
 use crate::v1;
 use crate::v1::read_error::Kind;
 
-/// A fact that makes no sense.
+/// A fact that cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum BadFact {
-    /// From a newer agent: to be ignored, not refused.
+    /// Sent by a newer agent. Ignore the fact instead of rejecting the message.
     #[error("the family {number} of facts is not known here")]
     UnknownFamily { number: i32 },
     #[error("{}: neither known nor failed nor absent", family.key())]
@@ -27,7 +28,7 @@ pub enum BadFact {
 /// A fact, and when it was read on its node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReadFact {
-    /// Shared with all who look at it: a report can hold megabytes.
+    /// Shared because a report can hold megabytes.
     pub fact: Arc<Fact>,
     /// CLOCK_BOOTTIME of the node.
     pub read_at_boottime_ms: u64,
@@ -57,7 +58,7 @@ impl TryFrom<v1::Fact> for ReadFact {
 }
 
 impl ReadFact {
-    /// As it is sent; nothing for a family that was never read.
+    /// Converts the fact to a message. Returns `None` for a family that was never read.
     pub fn to_wire(&self) -> Option<v1::Fact> {
         let state = match self.fact.to_json() {
             Reading::Known {
@@ -134,7 +135,7 @@ pub fn problem_to_wire(problem: Problem) -> v1::Problem {
     }
 }
 
-/// On the wire a family has the name of its key.
+/// A family's name on the wire is this prefix plus its key in upper case.
 const PREFIX: &str = "FAMILY_";
 
 pub fn family(number: i32) -> Result<Family, BadFact> {
@@ -147,7 +148,7 @@ pub fn family(number: i32) -> Result<Family, BadFact> {
 
 pub fn family_to_wire(family: Family) -> v1::Family {
     let name = format!("{PREFIX}{}", family.key().to_uppercase());
-    // A test holds that each has one.
+    // A test checks that every family has a wire name.
     v1::Family::from_str_name(&name).unwrap_or_default()
 }
 
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn every_family_and_every_standing_comes_back() {
+    fn every_family_and_state_round_trips() {
         for family in Family::ALL.iter().copied() {
             for fact in [family.absent(), family.failed(ReadError::other("gone"))] {
                 let read = ReadFact {
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_by_name() {
+    fn invalid_facts_give_specific_errors() {
         let error =
             ReadFact::try_from(wire(v1::Family::Bonds.into(), r#"[{"name": 7}]"#)).unwrap_err();
         assert!(matches!(

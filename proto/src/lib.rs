@@ -1,7 +1,8 @@
-//! The wire between agents, collectors and terminals: messages, their conversions from and to the model, and TLS.
-//! Nothing is decided here, and nothing kept.
+//! The protocol between agents, collectors and terminals: messages, their conversions from and to
+//! the model, and TLS. This crate makes no decisions and stores nothing.
 //!
-//! The messages are documented in `proto/quorate/v1/*.proto`; `cargo xtask gen` makes [`v1`] of them.
+//! The messages are documented in `proto/quorate/v1/*.proto`, from which `cargo xtask gen`
+//! generates [`v1`].
 
 pub mod broken;
 pub mod codec;

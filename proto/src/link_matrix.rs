@@ -2,7 +2,7 @@
 
 use crate::v1::{LinkMatrix, LinkRows, LinkState};
 
-/// The longest end of a name that can head a column.
+/// The maximum length of a name suffix used as a column label.
 const MAX_LABEL: usize = 3;
 
 /// One cell of the matrix: what the row's node reports about the column's node, compared with

@@ -1,14 +1,15 @@
-//! What a joining node signs with the key that Proxmox VE gave it, so that the collector knows the machine behind a name.
+//! The text that a joining node signs with its Proxmox VE key, to prove to the collector which
+//! machine it is.
 //!
-//! The text names the collector's CA and the request for the certificate: a signature is of no use to another collector, nor
-//! with another key.
+//! The text includes the collector's CA and the certificate request, so a signature cannot be
+//! reused with another collector or another key.
 
 use crate::hex::to_hex;
 use crate::token::{Fingerprint, fingerprint};
 
 const LABEL: &str = "quorate: a node joins";
 
-/// The text that is signed. Neither the cluster's id nor the node's name can hold a line break.
+/// Returns the text to sign. The cluster id and the node name cannot contain a line break.
 pub fn signed_text(
     collector_ca: &Fingerprint,
     cluster: &str,
@@ -20,7 +21,8 @@ pub fn signed_text(
     format!("{LABEL}\n{ca}\n{cluster}\n{node}\n{request}\n")
 }
 
-/// How the joining node announces its request below `/etc/pve`, where only the living cluster can write.
+/// Returns the request's digest. The joining node publishes it under `/etc/pve`, where only the
+/// running cluster can write.
 pub fn announced(certificate_request: &[u8]) -> String {
     to_hex(&fingerprint(certificate_request))
 }

@@ -1,4 +1,5 @@
-//! "Ask another member": the status UNAVAILABLE, with that member's addresses in its metadata.
+//! Redirects to another member: the status UNAVAILABLE with that member's addresses in its
+//! metadata.
 
 use std::collections::VecDeque;
 
@@ -16,7 +17,7 @@ pub fn to(addresses: &[String], why: String) -> Status {
     status
 }
 
-/// Where to ask instead; empty for any other status.
+/// Returns the addresses to redirect to, or none if the status is not a redirect.
 pub fn addresses(status: &Status) -> Vec<String> {
     let value = status
         .metadata()
@@ -30,7 +31,7 @@ pub fn addresses(status: &Status) -> Vec<String> {
         .collect()
 }
 
-/// The addresses of one round of attempts, in their order.
+/// The addresses to try in one round of attempts, in order.
 #[derive(Debug)]
 pub struct AddressQueue {
     left: VecDeque<String>,
@@ -38,7 +39,7 @@ pub struct AddressQueue {
 }
 
 impl AddressQueue {
-    /// One that `broke` is tried after the others.
+    /// Creates the queue. `broke` is the address that failed last, and is tried after the others.
     pub fn new(addresses: &[String], broke: Option<&String>) -> Self {
         let mut left = VecDeque::from(addresses.to_vec());
         left.rotate_left(
@@ -50,7 +51,8 @@ impl AddressQueue {
         Self { left, redirects: 0 }
     }
 
-    /// Whether the status names another member, which is next then.
+    /// Moves a redirect's addresses to the front. Returns false if the status is not a redirect or
+    /// the redirect limit is reached.
     pub fn follow(&mut self, status: &Status) -> bool {
         let named = addresses(status);
         if named.is_empty() || self.redirects == MAX_REDIRECTS {
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_name_each_other_do_not_keep_a_caller_for_ever() {
+    fn redirect_loops_are_bounded() {
         let all = ["a:1", "b:1", "c:1"].map(str::to_owned);
         let (mut queue, mut tried) = (AddressQueue::new(&all, all.first()), Vec::new());
         while let Some(address) = queue.next() {

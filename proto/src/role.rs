@@ -1,5 +1,6 @@
-//! For whom a node asks: root's programs on it speak to a collector over its agent, with the node's certificate, and say
-//! so in this header. An agent sets it for itself only where root told it to ask (`quorate-agent guard-reboot enable`).
+//! The header that says on whose behalf a node makes a request. Root's programs reach a collector
+//! through the agent, with the node's certificate, and set this header. The agent sets it on its
+//! own requests only if root enabled that (`quorate-agent guard-reboot enable`).
 
 pub const ON_BEHALF_OF: &str = "quorate-on-behalf-of";
 pub const ROOT: &str = "root";

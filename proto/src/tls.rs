@@ -1,5 +1,6 @@
-//! TLS as both ends speak it: version 1.3 alone, no sessions to resume (whoever was revoked would come back with one),
-//! and a collector that is known by its CA and a fixed name, not by its address.
+//! TLS settings for both ends. Only TLS 1.3 is allowed. Session resumption is off, because a
+//! revoked client could use it to reconnect. A collector is identified by its CA and a fixed name,
+//! not by its address.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -13,7 +14,7 @@ use crate::token::{Fingerprint, fingerprint};
 
 /// The DNS name in every collector's certificate, wherever it runs.
 pub const SERVER_NAME: &str = "collector.quorate.internal";
-/// gRPC is HTTP/2 and nothing else.
+/// gRPC runs only over HTTP/2.
 pub const ALPN: &[u8] = b"h2";
 
 #[derive(Debug, thiserror::Error)]
@@ -26,12 +27,12 @@ pub enum TlsError {
     NoTrust,
 }
 
-/// The one provider of cryptography.
+/// Returns the crypto provider used everywhere.
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// Certificates that the other end's must come from.
+/// Builds the store of CAs that may sign the peer's certificate.
 pub fn roots(trust: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in trust {
@@ -43,7 +44,7 @@ pub fn roots(trust: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, Tl
     Ok(Arc::new(roots))
 }
 
-/// How whoever has a certificate speaks to a collector.
+/// Returns the configuration for a client that has a certificate.
 pub fn client(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -56,7 +57,7 @@ pub fn client(
     Ok(finished(config))
 }
 
-/// The same, and what the collector shows is remembered. To be used for one connection.
+/// Like `client`, but also records the collector's certificates. Use it for one connection only.
 pub fn client_seeing(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -75,7 +76,8 @@ pub fn client_seeing(
     Ok((finished(config), shown))
 }
 
-/// The certificates that a collector showed on a connection, its own first, and when. Shared by its clones.
+/// The certificate chain that a collector presented, leaf first, and the time of the handshake.
+/// Clones share the data.
 #[derive(Debug, Clone, Default)]
 pub struct PeerCertificates(Arc<Mutex<Option<Handshake>>>);
 
@@ -86,8 +88,9 @@ struct Handshake {
 }
 
 impl PeerCertificates {
-    /// Whether one of these CAs signed it. Before anything was shown, none did. A connection outlives the certificate that it began
-    /// with, so what counts is the time at which it was shown.
+    /// Whether one of these CAs signed the certificate. Returns false before the handshake.
+    /// Validity is checked at the time of the handshake, because a connection can outlive its
+    /// certificate.
     pub fn is_of(&self, trust: &[CertificateDer<'static>]) -> Result<bool, TlsError> {
         let Some(Handshake { certificates, at }) = self.handshake().clone() else {
             return Ok(false);
@@ -102,7 +105,7 @@ impl PeerCertificates {
         Ok(checked.is_ok())
     }
 
-    /// The fingerprint of that one of these CAs which signed it.
+    /// Returns the fingerprint of the CA in `trust` that signed the certificate.
     pub fn ca(&self, trust: &[CertificateDer<'static>]) -> Option<Fingerprint> {
         let mut each = trust.iter();
         let ca = each.find(|ca| {
@@ -117,7 +120,7 @@ impl PeerCertificates {
     }
 }
 
-/// Checks as rustls does, and remembers what passed.
+/// Verifies with rustls and records the accepted chain.
 #[derive(Debug)]
 struct RecordingVerifier {
     checks: Arc<WebPkiServerVerifier>,
@@ -173,7 +176,8 @@ impl ServerCertVerifier for RecordingVerifier {
     }
 }
 
-/// How a node without a certificate speaks to the collector whose CA has this fingerprint.
+/// Returns the configuration for a node without a certificate. It trusts only the CA with this
+/// fingerprint.
 pub fn stranger(ca: Fingerprint) -> Result<ClientConfig, TlsError> {
     let config = builder()?
         .dangerous()
@@ -194,7 +198,7 @@ fn finished(mut config: ClientConfig) -> ClientConfig {
     config
 }
 
-/// Trusts the CA with this fingerprint, which the collector shows behind its own certificate.
+/// Trusts the CA with this fingerprint, which the collector sends after its own certificate.
 #[derive(Debug)]
 struct ByFingerprint {
     ca: Fingerprint,
@@ -278,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn who_signed_what_was_shown_is_known_after_it_has_ended() {
+    fn signer_is_known_after_the_certificate_expires() {
         let (signer, other) = (ca(), ca());
         let mut params = CertificateParams::new(vec![SERVER_NAME.to_owned()]).unwrap();
         params.not_before = date_time_ymd(2020, 1, 1);

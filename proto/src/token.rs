@@ -1,7 +1,8 @@
 //! The token that a node joins with: which CA to trust, and a secret.
 //!
-//! The CA's fingerprint in it is what lets a node without any certificate know its collector; the secret is what lets
-//! the collector know that the node was invited. Collectors keep only [`JoinToken::secret_hash`].
+//! The CA's fingerprint lets a node without a certificate authenticate the collector. The secret
+//! proves to the collector that the node was invited. Collectors store only
+//! [`JoinToken::secret_hash`].
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,12 +12,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-/// The version of the format stands in front, so that another one can be told from a broken one.
+/// The prefix contains the format version, to distinguish other versions from corrupt tokens.
 const PREFIX: &str = "quorate1_";
 pub const FINGERPRINT_BYTES: usize = 32;
 const SECRET_BYTES: usize = 20;
 
-/// The SHA-256 of a certificate, DER.
+/// The SHA-256 of a DER-encoded certificate.
 pub type Fingerprint = [u8; FINGERPRINT_BYTES];
 
 pub fn fingerprint(certificate_der: &[u8]) -> Fingerprint {
@@ -41,7 +42,7 @@ pub struct JoinToken {
 }
 
 impl JoinToken {
-    /// Makes a new one.
+    /// Creates a token with a random secret.
     pub fn mint(ca: Fingerprint) -> Result<Self, BadToken> {
         let mut secret = [0; SECRET_BYTES];
         let filled = SystemRandom::new().fill(&mut secret);
@@ -54,12 +55,13 @@ impl JoinToken {
         self.ca
     }
 
-    /// All that a collector keeps of it. The secret has 160 random bits: no slow hash is needed.
+    /// Returns the hash that a collector stores. The secret has 160 random bits, so a fast hash is
+    /// enough.
     pub fn secret_hash(&self) -> [u8; 32] {
         sha256(&self.secret)
     }
 
-    /// The token as it is copied from terminal to terminal.
+    /// Returns the token as text for the user to copy.
     pub fn to_text(&self) -> String {
         let mut bytes = Vec::with_capacity(FINGERPRINT_BYTES + SECRET_BYTES);
         bytes.extend_from_slice(&self.ca);
@@ -82,7 +84,7 @@ impl FromStr for JoinToken {
     }
 }
 
-/// The secret is never printed by accident.
+/// Hides the secret so that it is not printed by accident.
 impl fmt::Debug for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("JoinToken(..)")
@@ -100,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_read_as_it_was_written() {
+    fn token_round_trips() {
         let token = JoinToken::mint([7; FINGERPRINT_BYTES]).unwrap();
         let text = token.to_text();
         assert_eq!(format!(" {text}\n").parse(), Ok(token.clone()));
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_one_is_told_from_none() {
+    fn truncated_token_differs_from_wrong_prefix() {
         let text = JoinToken::mint([7; FINGERPRINT_BYTES]).unwrap().to_text();
         let cut = &text[..text.len() - 1];
         assert_eq!(cut.parse::<JoinToken>(), Err(BadToken::Broken));

@@ -1,9 +1,9 @@
-//! All nodes' votequorum together: who runs, who sees whom, and what happens next.
+//! Simulates the votequorum of all nodes together, connected in partitions.
 //!
-//! [`Voters::outcomes`] plays one event to its end: memberships form, every node hears every other, the qdevice is
-//! asked, and only then is the outcome looked at. In which order the nodes hear each other is not known
-//! beforehand ([`Order`]), and once in a while it decides: `wait_for_all` latches on a node that hears too little
-//! first. So an event has one outcome or several, and what is not the same in all of them is not certain.
+//! [`Voters::outcomes`] runs one event to completion: memberships form, the nodes exchange
+//! messages, and the qdevice is polled. The message order ([`Order`]) is not known in advance, and
+//! it sometimes decides the result: `wait_for_all` latches on a node that receives too few votes
+//! first. So an event can have several outcomes, and only what they all share is certain.
 
 mod resume;
 
@@ -24,15 +24,15 @@ use crate::voter::Voter;
 pub struct Voters {
     config: Arc<QuorumConfig>,
     voters: BTreeMap<NodeId, Voter>,
-    /// Who sees whom: every running node is in exactly one.
+    /// The groups of connected nodes. Every running node is in exactly one.
     partitions: Vec<BTreeSet<NodeId>>,
     qdevice: QdeviceState,
-    /// How the nodes hear each other in the step that is being played.
+    /// The message order of the step being simulated.
     order: Order,
 }
 
 impl Voters {
-    /// Every configured node runs and sees every other, and the qdevice, if there is one, does its work.
+    /// Creates a cluster in which all nodes run and are connected, and the qdevice, if any, votes.
     pub fn healthy(config: QuorumConfig) -> Self {
         let qdevice = match config.qdevice {
             Some(_) => QdeviceState::Votes,
@@ -41,7 +41,8 @@ impl Voters {
         Self::started(config, qdevice)
     }
 
-    /// Every configured node has started and sees every other; the qdevice has been so from the beginning.
+    /// Creates a cluster in which all nodes run and are connected, with the qdevice in the given
+    /// state since startup.
     pub fn started(config: QuorumConfig, qdevice: QdeviceState) -> Self {
         let nodes: BTreeSet<NodeId> = config.votes.keys().copied().collect();
         let config = Arc::new(config);
@@ -62,7 +63,7 @@ impl Voters {
         cluster
     }
 
-    /// The qdevice answers so from the next event on; until then nobody has asked it again.
+    /// Sets the qdevice's state. The nodes notice it at the next event, when they poll again.
     #[must_use]
     pub fn with_qdevice(mut self, state: QdeviceState) -> Self {
         self.qdevice = state;
@@ -77,37 +78,37 @@ impl Voters {
         self.voters.contains_key(&node)
     }
 
-    /// What this node's own votequorum holds, if it runs.
+    /// Returns the node's votequorum state, if the node is running.
     pub fn voter(&self, node: NodeId) -> Option<&Voter> {
         self.voters.get(&node)
     }
 
-    /// The cluster after the event, if the nodes hear each other in the likeliest order. What is so already stays
-    /// so: a node that is down can be lost again.
+    /// Returns the cluster after the event, using the likeliest message order. An event may repeat
+    /// the current state: a node that is down can be lost again.
     pub fn step(&self, event: &Event) -> Result<Self, ImpossibleEvent> {
         self.step_in(event, Order::LIKELIEST)
     }
 
-    /// Every cluster that there may be after the event; the likeliest first.
+    /// Returns every possible cluster after the event, the likeliest first.
     pub fn outcomes(&self, event: &Event) -> Result<Vec<Self>, ImpossibleEvent> {
         let (likeliest, others) = self.branches(event)?;
         Ok([vec![likeliest], others].concat())
     }
 
-    /// The likeliest cluster after the event, and the others that there may be.
+    /// Returns the likeliest cluster after the event, and the other possible ones.
     pub(crate) fn branches(&self, event: &Event) -> Result<(Self, Vec<Self>), ImpossibleEvent> {
         let orders = Order::all(&self.voices(event), CountMoment::AtTheEnd);
-        // In the first of them the lowest of all begins, as in the likeliest.
+        // Skip the first order: it starts with the lowest node, like the likeliest one.
         self.branches_in(event, orders.into_iter().skip(1))
     }
 
-    /// Does [`Self::outcomes`] let everybody begin who may make a difference by it?
+    /// Whether [`Self::outcomes`] tries every first sender that could change the result.
     pub(crate) fn tries_every_beginning(&self, event: &Event) -> bool {
         self.voices(event).len() <= MOST_FIRST_SPEAKERS
     }
 
-    /// Every cluster that there may be after the event in corosync-vqsim, whose nodes do not wait for each other
-    /// before they count for the last time.
+    /// Returns every possible cluster after the event in corosync-vqsim, whose nodes do not wait
+    /// for each other before their final count.
     pub fn outcomes_without_barrier(&self, event: &Event) -> Result<Vec<Self>, ImpossibleEvent> {
         let everybody: Vec<NodeId> = self.voters.keys().copied().collect();
         let counted = [
@@ -120,8 +121,8 @@ impl Voters {
         Ok([vec![likeliest], others].concat())
     }
 
-    /// Who may make a difference by beginning to speak: the first of each run of nodes that say the same of
-    /// themselves, and nodes that start now.
+    /// Returns the nodes that could change the result by sending first: the first of each run of
+    /// nodes with identical messages, and the nodes that start now.
     fn voices(&self, event: &Event) -> Vec<NodeId> {
         let mut voices = Vec::new();
         let mut before = None;
@@ -179,13 +180,13 @@ impl Voters {
             Event::WindowPasses => next.voters.values_mut().for_each(Voter::window_passes),
         }
         next.poll_everywhere();
-        // The order is how it came about, not what it is: two outcomes that hold the same are the same.
+        // Reset the order so that outcomes with the same state compare equal.
         next.order = Order::LIKELIEST;
         Ok(next)
     }
 
-    /// This outcome, with the nodes of one partition as they are in another outcome of the same event: partitions
-    /// do not hear each other, so each has an order of its own.
+    /// Replaces the partition of `node` with its state in another outcome of the same event.
+    /// Partitions exchange no messages, so each has its own order.
     #[must_use]
     pub fn with_partition_of(mut self, other: &Self, node: NodeId) -> Self {
         let members = other
@@ -200,7 +201,7 @@ impl Voters {
         self
     }
 
-    /// Is a last man standing window running anywhere?
+    /// Whether a last man standing window is running on any node.
     pub fn window_runs(&self) -> bool {
         self.voters.values().any(Voter::window_runs)
     }
@@ -250,7 +251,8 @@ impl Voters {
     fn leave(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
         self.must_know(nodes)?;
         for node in nodes {
-            // Only allow_downscale makes a leaving node say so (votequorum_exec_exit_fn).
+            // A node announces that it leaves only with `allow_downscale`
+            // (`votequorum_exec_exit_fn`).
             if self.config.allow_downscale
                 && let Some(voter) = self.voters.get_mut(node)
             {
@@ -287,8 +289,8 @@ impl Voters {
         Ok(())
     }
 
-    /// The node starts and at first sees nobody but itself. Gives what it then says: it is the first word that the
-    /// others hear when it joins them.
+    /// Starts the node in a membership of its own. Returns its initial message, which is the first
+    /// one the others receive when it joins them.
     fn boot(&mut self, node: NodeId) -> NodeInfo {
         let mut voter = Voter::start(node, &self.config);
         let word = voter.node_info();
@@ -363,7 +365,7 @@ impl Voters {
             .ok_or(ImpossibleEvent::NotRunning { node })
     }
 
-    /// Sets who sees whom; memberships that differ from before form anew.
+    /// Sets the partitions and re-forms the memberships that changed.
     fn rearrange(&mut self, partitions: Vec<BTreeSet<NodeId>>) {
         let partitions = partitions
             .into_iter()
@@ -377,8 +379,8 @@ impl Voters {
         }
     }
 
-    /// One membership forms: everybody learns who is there, tells of itself, is told by the qdevice, and counts.
-    /// `first_words` are heard before anybody tells of itself.
+    /// Forms one membership: each node learns the members, sends its state, polls the qdevice and
+    /// counts. `first_words` are delivered before any node sends its state.
     fn form(&mut self, index: usize, first_words: &[NodeInfo]) {
         let Some(members) = self.partitions.get(index).cloned() else {
             return;
@@ -407,7 +409,7 @@ impl Voters {
         }
     }
 
-    /// What this node tells the others while a membership forms.
+    /// Returns the message that the node sends while a membership forms.
     fn speak(&mut self, node: NodeId) -> Option<NodeInfo> {
         let voter = self.voters.get_mut(&node)?;
         let word = voter.node_info();
@@ -417,14 +419,14 @@ impl Voters {
         Some(word)
     }
 
-    /// Everybody in the partition hears these messages in this order: totem's promise.
+    /// Delivers the messages to every node of the partition in the same order, as totem guarantees.
     fn deliver(&mut self, index: usize, words: &[NodeInfo]) {
         for word in words {
             self.each_in(index, |voter| voter.hear(*word));
         }
     }
 
-    /// The qdevice tells each node of the partition whether it votes for it; who learns something new says so.
+    /// Polls the qdevice for each node of the partition. A node whose vote changed broadcasts that.
     fn poll(&mut self, index: usize) {
         let Some(members) = self.partitions.get(index) else {
             return;
@@ -472,7 +474,7 @@ impl Voters {
         }
     }
 
-    /// Whom the qdevice votes for until it is asked again.
+    /// Returns the nodes that hold the qdevice's vote until the next poll.
     fn with_qdevice_votes(&self) -> BTreeSet<NodeId> {
         let with = self
             .voters

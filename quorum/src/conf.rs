@@ -1,4 +1,4 @@
-//! What a corosync.conf says, as plain structs. `quorate-facts` has a parser that fills them from the text.
+//! The contents of a corosync.conf as plain structs. The parser is in `quorate-facts`.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 /// The number of a knet link (corosync 3) or a ring (corosync 2): 0 to 7.
 pub type LinkNumber = u8;
 
-/// One corosync.conf. `None` is "not in the file", so that corosync's default holds.
+/// One corosync.conf. `None` means that the setting is not in the file and the default applies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CorosyncConf {
     pub totem: Totem,
     pub nodes: Vec<ConfNode>,
     pub quorum: QuorumSection,
-    /// Every other setting of the file by its dotted path: `logging.to_syslog` -> `yes`. A path that stands in
-    /// several sections (`logging.logger_subsys.debug`) holds every value in the order of the file.
+    /// All other settings by dotted path: `logging.to_syslog` -> `yes`. A path that occurs in
+    /// several sections (`logging.logger_subsys.debug`) has all its values, in file order.
     pub other: BTreeMap<String, Vec<String>>,
 }
 
@@ -49,7 +49,7 @@ pub struct TotemInterface {
 pub struct ConfNode {
     pub name: Option<String>,
     pub node_id: Option<u32>,
-    /// 1 where the file is silent.
+    /// Corosync defaults to 1.
     pub votes: Option<u32>,
     /// `ring0_addr` to `ring7_addr`.
     pub addresses: BTreeMap<LinkNumber, String>,
@@ -60,7 +60,7 @@ pub struct ConfNode {
 pub struct QuorumSection {
     pub provider: Option<String>,
     pub expected_votes: Option<u32>,
-    /// Votes of this node where there is no nodelist.
+    /// The votes of this node if there is no nodelist.
     pub votes: Option<u32>,
     pub two_node: Option<bool>,
     pub wait_for_all: Option<bool>,
@@ -81,7 +81,7 @@ pub struct DeviceSection {
     pub votes: Option<u32>,
     pub timeout_ms: Option<u32>,
     pub sync_timeout_ms: Option<u32>,
-    /// `net { host }`: where the qnetd runs.
+    /// `net { host }`: the host that runs qnetd.
     pub host: Option<String>,
     /// `net { algorithm }`: `ffsplit`, `lms`, `test`.
     pub algorithm: Option<String>,

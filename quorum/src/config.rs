@@ -1,7 +1,7 @@
 //! corosync's quorum options, and the combinations that corosync refuses to start with.
 //!
-//! The order of the checks is votequorum's own (`votequorum_readconfig`): some options switch others off, and what
-//! is refused depends on what was switched off before.
+//! The checks run in the same order as in `votequorum_readconfig`. The order matters: some options
+//! disable others, which affects the combinations that are rejected later.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,15 @@ use crate::conf::{ConfNode, CorosyncConf, DeviceSection};
 use crate::node_id::NodeId;
 use crate::qnetd::{Algorithm, TieBreaker};
 
-/// The quorum options of one cluster, as votequorum uses them after it has read its configuration.
-/// The same on every node; what changes at run time is in [`crate::voter::Voter`].
+/// The effective quorum options of one cluster, identical on every node. Run-time state is in
+/// [`crate::voter::Voter`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumConfig {
     /// Every configured node with its votes.
     pub votes: BTreeMap<NodeId, u32>,
-    /// As the file names them. A node may have none, and one that cannot be printed is none.
+    /// The node names from the file. Missing and unprintable names have no entry.
     pub names: BTreeMap<NodeId, String>,
-    /// What a node expects when it starts.
+    /// The expected votes of a node at startup.
     pub expected_votes: u32,
     pub two_node: bool,
     pub wait_for_all: bool,
@@ -28,16 +28,16 @@ pub struct QuorumConfig {
     pub allow_downscale: bool,
     pub expected_votes_tracking: bool,
     pub qdevice: Option<QdeviceConfig>,
-    /// What corosync would log and then do otherwise than the file says.
+    /// Warnings about settings that corosync logs and does not apply as written.
     pub notes: Vec<Note>,
 }
 
-/// Which half goes on when exactly half of the votes are left.
+/// Selects the half that keeps quorum when exactly half of the votes are left.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AutoTieBreaker {
     Lowest,
     Highest,
-    /// The first of these that was in the membership before must be in the half that goes on.
+    /// The half with the first listed node that was in the previous membership.
     List(Vec<u32>),
 }
 
@@ -65,7 +65,7 @@ impl QdeviceConfig {
     }
 }
 
-/// corosync starts, but not with what the file says.
+/// A warning: corosync starts, but does not behave as the file says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Note {
     #[error("two_node is ignored, because auto_tie_breaker is set too")]
@@ -108,7 +108,8 @@ pub enum Note {
     ExpectedVotesIgnored,
 }
 
-/// corosync would not start with this, or what it would start with is not in the file ([`BadQuorumConfig::is_corosyncs`]).
+/// A configuration that corosync rejects, or whose nodes cannot be determined from the file. See
+/// [`BadQuorumConfig::is_corosyncs`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadQuorumConfig {
     #[error("it has no nodelist; list every node with its nodeid")]
@@ -155,14 +156,16 @@ pub enum BadQuorumConfig {
 }
 
 impl BadQuorumConfig {
-    /// Would corosync itself refuse it? Without, it may start, but the file alone does not say with which nodes.
+    /// Whether corosync itself rejects the file. If not, corosync may start, but the file alone
+    /// does not determine the nodes.
     pub fn is_corosyncs(&self) -> bool {
         !matches!(self, Self::NoNodes | Self::NodeIdMadeAtStart { .. })
     }
 }
 
 impl QuorumConfig {
-    /// Takes the options out of a corosync.conf, or says which pair of them corosync refuses.
+    /// Extracts the quorum options from a corosync.conf. Fails if corosync rejects their
+    /// combination.
     pub fn new(conf: &CorosyncConf) -> Result<Self, BadQuorumConfig> {
         let section = &conf.quorum;
         let (votes, names) = nodes(conf)?;
@@ -174,7 +177,7 @@ impl QuorumConfig {
             notes.push(Note::NoProvider);
         }
 
-        // A device without a model is none (votequorum_qdevice_is_configured).
+        // A device without a model is ignored (`votequorum_qdevice_is_configured`).
         let device = section.device.as_ref();
         let device = device.filter(|device| device.model.as_ref().is_some_and(|m| !m.is_empty()));
         let mut two_node = section.two_node.unwrap_or(false);
@@ -183,7 +186,7 @@ impl QuorumConfig {
         }
         let last_man_standing = section.last_man_standing.unwrap_or(false);
         let allow_downscale = section.allow_downscale.unwrap_or(false);
-        // wait_for_all follows two_node even if two_node is switched off a moment later.
+        // `wait_for_all` defaults to `two_node`, even if `two_node` is disabled below.
         let wait_for_all = section.wait_for_all.unwrap_or(two_node);
         let mut auto_tie_breaker = tie_breaker(conf, &mut notes);
         if two_node && auto_tie_breaker.is_some() {
@@ -221,7 +224,7 @@ impl QuorumConfig {
             }
         };
         if expected_votes_tracking && configured.is_some() {
-            // The tracked number takes the place of the configured one, and it is zero at first.
+            // The tracked value replaces the configured one and starts at zero.
             expected_votes = nodes_votes;
             notes.push(Note::ExpectedVotesIgnored);
         }
@@ -248,7 +251,7 @@ impl QuorumConfig {
         self
     }
 
-    /// All that could ever vote: every node and the qdevice.
+    /// Returns the total votes of all nodes and the qdevice.
     pub fn all_votes(&self) -> u32 {
         let device = self.qdevice.as_ref().map_or(0, |device| device.votes);
         self.votes
@@ -281,7 +284,8 @@ fn nodes(conf: &CorosyncConf) -> Result<(NodeVotes, BTreeMap<NodeId, String>), B
     }
 }
 
-/// Only the old transports make up node ids, out of IPv4 addresses.
+/// Returns the error for a node without an id. Only the old transports derive ids, from IPv4
+/// addresses.
 fn without_id(conf: &CorosyncConf, node: &ConfNode) -> BadQuorumConfig {
     let called = node
         .name
@@ -294,7 +298,7 @@ fn without_id(conf: &CorosyncConf, node: &ConfNode) -> BadQuorumConfig {
     }
 }
 
-/// The device's votes, and what a node then expects at its start.
+/// Returns the device's votes and a node's expected votes at startup.
 fn device_votes(
     device: &DeviceSection,
     configured: Option<u32>,
@@ -311,7 +315,8 @@ fn device_votes(
         (Some(device), Some(expected)) if device > 0 && expected < device.saturating_add(2) => {
             Err(BadQuorumConfig::DeviceVotesTooHigh { device, expected })
         }
-        // The nodes alone are expected at first; the device's votes are added when all nodes are there.
+        // At first only the nodes' votes are expected. The device's are added once all nodes are
+        // present.
         (Some(device), configured) => Ok((device, configured.unwrap_or(nodes_votes))),
     }
 }
@@ -324,7 +329,7 @@ fn tie_breaker(conf: &CorosyncConf, notes: &mut Vec<Note>) -> Option<AutoTieBrea
         None | Some("lowest") => Some(AutoTieBreaker::Lowest),
         Some("highest") => Some(AutoTieBreaker::Highest),
         Some(list) => {
-            // As strtol in a loop: the list ends at the first word that is no number.
+            // Like `strtol` in a loop: the list ends at the first word that is not a number.
             let ids = list
                 .split_whitespace()
                 .map_while(|word| word.parse::<u32>().ok());

@@ -1,4 +1,4 @@
-//! What happens to a cluster, and what cannot happen.
+//! Events to simulate, and the error for impossible ones.
 
 use std::collections::BTreeSet;
 
@@ -7,25 +7,25 @@ use crate::node_id::NodeId;
 /// Something that happens to a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// These nodes are lost together, without a word: power, kernel, fence.
+    /// These nodes fail at the same time without notice: power loss, kernel crash or fencing.
     Down(BTreeSet<NodeId>),
     /// These nodes stop corosync cleanly, one after the other.
     Leave(BTreeSet<NodeId>),
     /// These nodes start, one after the other, and join the partition of the lowest running node.
     Up(BTreeSet<NodeId>),
-    /// The network falls into these groups. Running nodes that stand in none stay together as they are.
+    /// The network splits into these groups. Running nodes that are not listed stay together.
     Split(Vec<BTreeSet<NodeId>>),
-    /// The network is whole again.
+    /// All partitions merge.
     Join,
-    /// The membership of this node forms anew with the same members: a token was lost, nobody left.
+    /// This node's membership re-forms with the same members, as after a lost token.
     Reform(NodeId),
     Qdevice(QdeviceState),
-    /// `pvecm expected VOTES` on this node; it reaches its whole partition.
+    /// `pvecm expected VOTES` is run on this node. It affects the whole partition.
     Expected {
         node: NodeId,
         votes: u32,
     },
-    /// `wait_for_all` is cancelled by hand on this node; it reaches its whole partition.
+    /// `wait_for_all` is cancelled manually on this node. It affects the whole partition.
     CancelWaitForAll {
         node: NodeId,
     },
@@ -33,18 +33,18 @@ pub enum Event {
     WindowPasses,
 }
 
-/// What the qdevice does.
+/// The behaviour of the qdevice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QdeviceState {
-    /// Not there, or not reached by anybody.
+    /// Missing, or unreachable from every node.
     Away,
-    /// It votes as its algorithm says.
+    /// Votes according to its algorithm.
     Votes,
-    /// There, and votes for exactly these nodes: what a node was seen to have, or a device of another make.
+    /// Votes for exactly these nodes. Models an observed state, or another kind of device.
     VotesFor(BTreeSet<NodeId>),
 }
 
-/// An event that cannot be.
+/// An event that cannot happen to this cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ImpossibleEvent {
     #[error("there is no node {id} in the nodelist; it has {}", list(known))]

@@ -1,4 +1,4 @@
-//! What a cluster will be after some events, and what of it is certain.
+//! Predicts the state of a cluster after a series of events, and how certain that is.
 
 use std::fmt;
 
@@ -8,24 +8,25 @@ use crate::event::{Event, ImpossibleEvent};
 use crate::node_id::NodeId;
 use crate::partition::PartitionVerdict;
 
-/// How many clusters are followed at once. Beyond it nothing is certain any more.
+/// The maximum number of alternative clusters to track. Beyond that, no result is certain.
 const MOST_CLUSTERS: usize = 64;
 
-/// Every cluster that there may be after the events so far.
+/// All possible clusters after the events so far.
 #[derive(Debug, Clone)]
 pub struct Forecast {
-    /// The likeliest first; never empty.
+    /// The cluster that results from the likeliest message order.
     likeliest: Voters,
     others: Vec<Voters>,
     overflowed: bool,
 }
 
-/// One partition, and how sure that is.
+/// The verdict for one partition, and whether it is certain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outlook {
     pub partition: PartitionVerdict,
-    /// `quorate` is the same in every order that was tried, and enough were; all nodes of the partition agree on it.
-    /// The other numbers are those of the likeliest order. `partition.quorate` is never true without.
+    /// True if enough orders were tried, `quorate` is the same in all of them, and all nodes of the
+    /// partition agree. If false, `partition.quorate` is false too. The other numbers come from the
+    /// likeliest order.
     pub certain: bool,
 }
 
@@ -58,7 +59,7 @@ impl Forecast {
         Self::new(Voters::healthy(config))
     }
 
-    /// From this cluster on.
+    /// Starts a forecast from this cluster.
     pub fn new(cluster: Voters) -> Self {
         Self {
             likeliest: cluster,
@@ -73,7 +74,7 @@ impl Forecast {
         for cluster in &self.others {
             overflowed |= !cluster.tries_every_beginning(event);
             let Ok(outcomes) = cluster.outcomes(event) else {
-                // It can be done in the likeliest cluster, but not in every one that there may be.
+                // The event is possible in the likeliest cluster, but not in this one.
                 overflowed = true;
                 continue;
             };
@@ -95,7 +96,7 @@ impl Forecast {
         })
     }
 
-    /// The last man standing window passes, if one is running.
+    /// Lets the last man standing window expire, if one is running.
     pub fn let_window_pass(&self) -> Result<Self, ImpossibleEvent> {
         if self.all().any(Voters::window_runs) {
             self.step(&Event::WindowPasses)
@@ -104,7 +105,8 @@ impl Forecast {
         }
     }
 
-    /// The partitions, ordered by their lowest node. Who sees whom is certain; what they decide may not be.
+    /// Returns the partitions, ordered by their lowest node. Their members are certain; their
+    /// decisions may not be.
     pub fn partitions(&self) -> Vec<Outlook> {
         let others: Vec<Vec<PartitionVerdict>> =
             self.others.iter().map(Voters::partitions).collect();

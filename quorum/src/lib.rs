@@ -1,14 +1,19 @@
-//! corosync's votequorum as a library: which part of a cluster has quorum, and what happens to it when nodes fail. It is a machine
-//! with memory, not a formula. No I/O, no clock.
+//! Corosync's votequorum as a library: which part of a cluster has quorum, and what happens when
+//! nodes fail. Votequorum is a state machine, not a formula. This crate uses no I/O and no clock.
 //!
-//! [`conf`] is a corosync.conf; [`config`] takes the options out of it and refuses what corosync refuses. [`voter`] is one node's
-//! votequorum: what it knows of the others and what it decides. [`cluster`] is all of them, connected in
-//! partitions: what an [`event`] leads to, in every [`order`] in which the nodes may hear each other. [`qnetd`]
-//! says which partition the qdevice votes for. [`partition`] is the answer for one of them, with its reason in one
-//! sentence; [`forecast`] says what of it is certain. [`story`] reads events from words.
+//! - [`conf`] holds a corosync.conf. [`config`] extracts its options and rejects what corosync
+//!   rejects.
+//! - [`voter`] is the votequorum of one node.
+//! - [`cluster`] connects the voters in partitions and applies an [`event`] in every possible
+//!   message [`order`].
+//! - [`qnetd`] decides which partition the qdevice votes for.
+//! - [`partition`] is the verdict for one partition, with its reason as a sentence.
+//! - [`forecast`] determines which verdicts are certain.
+//! - [`story`] parses events from text.
 //!
-//! The truth is exec/votequorum.c of corosync 3.1 and man votequorum(5). `cargo xtask oracle` holds this against
-//! corosync-vqsim, which is that very code; `tests/exhaustive.rs` against a second, dumb implementation.
+//! The references are exec/votequorum.c of corosync 3.1 and votequorum(5). `cargo xtask oracle`
+//! compares this crate with corosync-vqsim, which runs that code. `tests/exhaustive.rs` compares it
+//! with a second, naive implementation.
 
 pub mod cluster;
 pub mod conf;

@@ -1,14 +1,14 @@
-//! What nodes tell each other: their votes, what they expect, and their flags.
+//! The message that nodes exchange: votes, expected votes and flags.
 
 use crate::node_id::NodeId;
 
-/// What a node says of itself (`NODE_FLAGS_*`).
+/// The flags that a node reports about itself (`NODE_FLAGS_*`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Flags {
     pub(crate) quorate: bool,
     pub(crate) leaving: bool,
     pub(crate) waits_for_all: bool,
-    /// It has been alone since it started.
+    /// The node has been alone since it started.
     pub(crate) first: bool,
     pub(crate) qdevice_votes: bool,
 }
@@ -23,7 +23,7 @@ pub(crate) struct NodeInfo {
 }
 
 impl NodeInfo {
-    /// Two nodes that say the same of themselves are one voice.
+    /// Returns the content without the sender, to find nodes with identical messages.
     pub(crate) fn without_sender(self) -> (u32, u32, Flags) {
         (self.votes, self.expected_votes, self.flags)
     }

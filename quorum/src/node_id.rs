@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_id_is_never_zero_because_zero_is_the_qdevice() {
+    fn node_id_zero_is_rejected() {
         assert!(NodeId::new(0).is_err());
         assert_eq!(NodeId::new(1).unwrap().get(), 1);
     }

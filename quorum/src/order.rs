@@ -1,42 +1,44 @@
-//! In which order the nodes of a forming membership hear each other.
+//! The order in which nodes send their state while a membership forms.
 //!
-//! Totem promises one order for all, but not which one: each node tells of itself when the token comes by, so who
-//! speaks late may have heard the others already. An outcome is certain if it is the same in every order.
+//! Totem guarantees that all nodes see the same order, but not which one. Each node sends when it
+//! gets the token, so a late sender may already have received the others' messages. An outcome is
+//! certain if it is the same in every order.
 
 use std::collections::BTreeSet;
 
 use crate::node_id::NodeId;
 
-/// How many nodes are tried as the first to speak; of more, these are picked evenly, and nothing is certain then.
+/// The maximum number of nodes to try as the first sender. If there are more, an evenly spaced
+/// sample is tried and no result is certain.
 pub(crate) const MOST_FIRST_SPEAKERS: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Order {
-    /// Who begins, or the next one after it; `None` is the lowest.
+    /// The first sender, or the next member if this node is not one. `None` is the lowest node.
     first: Option<NodeId>,
     descending: bool,
     pub(crate) words: Words,
     pub(crate) counted: CountMoment,
 }
 
-/// What a node says of itself when its turn has come.
+/// The state that a node sends on its turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Words {
-    /// What it was before it heard anybody.
+    /// Its state before it received any message.
     Together,
-    /// What it is after it heard those before it.
+    /// Its state after it received the earlier senders' messages.
     InTurn,
 }
 
-/// When a node counts for the last time.
+/// The moment of a node's final count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CountMoment {
-    /// When a barrier says that all have heard all: corosync.
+    /// After a barrier, when all nodes have received all messages. Corosync does this.
     AtTheEnd,
-    /// When it has spoken, whatever it has heard by then: corosync-vqsim, which has no such barrier.
+    /// Right after the node has sent. corosync-vqsim does this, because it has no barrier.
     AtOnce,
-    /// Also when the qdevice has left it, before it hears its own word of that: corosync-vqsim too, whose qdevice
-    /// leaves in the middle of a forming membership.
+    /// Also when the node loses the qdevice's vote, before it receives its own message about that.
+    /// This happens in corosync-vqsim, whose qdevice leaves while the membership forms.
     WithoutQdevice,
 }
 
@@ -48,8 +50,8 @@ impl Order {
         counted: CountMoment::AtTheEnd,
     };
 
-    /// Every order in which one of `first_speakers` begins; the first of them is the likeliest, if the first speaker is the
-    /// lowest of all.
+    /// Returns every order that starts with one of `first_speakers`. The first order is the
+    /// likeliest one if the first speaker is the lowest node.
     pub(crate) fn all(first_speakers: &[NodeId], counted: CountMoment) -> Vec<Self> {
         let tried = first_speakers.len().min(MOST_FIRST_SPEAKERS);
         let spread = |index: usize| first_speakers.get(index * first_speakers.len() / tried);
@@ -57,7 +59,7 @@ impl Order {
         for first in (0..tried).filter_map(spread) {
             for words in [Words::InTurn, Words::Together] {
                 for descending in [false, true] {
-                    // With one voice, who begins and which way round makes no difference.
+                    // With a single candidate, the direction makes no difference.
                     if !descending || tried > 1 {
                         orders.push(Self {
                             first: Some(*first),
@@ -72,7 +74,7 @@ impl Order {
         orders
     }
 
-    /// The members in the order in which they speak.
+    /// Returns the members in sending order.
     pub(crate) fn sort(self, members: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let mut speakers: Vec<NodeId> = members.iter().copied().collect();
         if self.descending {
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn members_speak_in_a_circle_that_begins_with_the_first_or_the_next_one_after_it() {
+    fn members_rotate_from_the_first_speaker() {
         let members = ids(&[1, 3, 5]).into_iter().collect();
         let orders = Order::all(&ids(&[2, 9]), CountMoment::AtTheEnd);
         let spoken: Vec<_> = orders.iter().map(|order| order.sort(&members)).collect();
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn one_voice_needs_no_second_beginning() {
+    fn number_of_orders_is_bounded() {
         assert_eq!(Order::all(&ids(&[4]), CountMoment::AtTheEnd).len(), 2);
         assert_eq!(Order::all(&[], CountMoment::AtTheEnd).len(), 0);
         let many: Vec<u32> = (1..=32).collect();

@@ -1,5 +1,5 @@
-//! The answer for one partition, with its reason in one finished sentence: the same one in the terminal, on the
-//! page and in the chat.
+//! The verdict for one partition. Its reason is a complete sentence, shared by the terminal, the
+//! page and alerts.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ pub enum QuorumReason {
         votes: u32,
         of: u32,
     },
-    /// The latch is closed; the votes may be too few without it, too.
+    /// `wait_for_all` is latched. The votes may also be too few.
     WaitsForAll {
         votes: u32,
         of: u32,
@@ -105,16 +105,16 @@ impl fmt::Display for QuorumReason {
 /// One partition after a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionVerdict {
-    /// In order.
+    /// The members, sorted.
     pub nodes: Vec<NodeId>,
-    /// The qdevice's votes included, where it votes for this partition.
+    /// Includes the qdevice's votes if it votes for this partition.
     pub votes: u32,
     pub expected: u32,
     /// The needed votes.
     pub quorum: u32,
-    /// True only if every node of it says so.
+    /// True only if every node of the partition is quorate.
     pub quorate: bool,
-    /// Nodes that decide otherwise than the first one of the partition does.
+    /// The nodes that disagree with the first node of the partition.
     pub dissenting: Vec<NodeId>,
     pub reason: QuorumReason,
 }

@@ -1,5 +1,5 @@
-//! Which partition the qdevice votes for: the decision of corosync-qnetd (man corosync-qnetd(8), its
-//! qnetd-algo-ffsplit.c and qnetd-algo-lms.c), when every node reaches it and no heuristics are set.
+//! Decides which partition the qdevice votes for, like corosync-qnetd(8) (qnetd-algo-ffsplit.c and
+//! qnetd-algo-lms.c). Assumes that every node reaches qnetd and that no heuristics are set.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,13 +12,13 @@ pub enum Algorithm {
     Ffsplit,
     /// The largest partition, however small.
     Lms,
-    /// Everybody who asks; meant for qnetd's own tests, and switched off unless corosync-qdevice is told otherwise.
+    /// Every partition. Meant for qnetd's own tests, and disabled in corosync-qdevice by default.
     Test,
-    /// A word with which corosync-qdevice does not start, so that nobody is voted for.
+    /// An invalid name. corosync-qdevice does not start, so no partition gets the vote.
     Unknown,
 }
 
-/// Which of two equal partitions is preferred.
+/// Selects one of two equal partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TieBreaker {
     Lowest,
@@ -59,7 +59,7 @@ impl TieBreaker {
         }
     }
 
-    /// Is the preferred one of `all` in `part`?
+    /// Whether `part` contains the preferred node of `all`.
     fn prefers(self, part: &BTreeSet<NodeId>, all: &BTreeSet<NodeId>) -> bool {
         match self {
             Self::Lowest => all.first().is_some_and(|node| part.contains(node)),
@@ -69,8 +69,8 @@ impl TieBreaker {
     }
 }
 
-/// Does the qdevice vote for `part`? `partitions` are all that run (with `part` among them), `configured` is
-/// every node of the cluster, `active` those that it votes for until now.
+/// Whether the qdevice votes for `part`. `partitions` are all running partitions, including `part`.
+/// `configured` is every node of the cluster, and `active` the nodes that have the vote now.
 pub fn votes_for(
     algorithm: Algorithm,
     tie_breaker: TieBreaker,
@@ -89,8 +89,8 @@ pub fn votes_for(
             std::cmp::Ordering::Equal => {
                 match others().find(|other| other.len() == part.len()) {
                     None => true,
-                    // Its vote does not go over from a half that has it to one that has not
-                    // (keep_active_partition_tie_breaker, which is on unless switched off).
+                    // The half that has the vote keeps it (`keep_active_partition_tie_breaker`, on
+                    // by default).
                     Some(other) => match (part.is_disjoint(active), other.is_disjoint(active)) {
                         (false, true) => true,
                         (true, false) => false,
@@ -105,7 +105,7 @@ pub fn votes_for(
                 std::cmp::Ordering::Greater => true,
                 std::cmp::Ordering::Less => false,
                 std::cmp::Ordering::Equal => {
-                    // Unlike ffsplit, lms looks for the tie-breaker among those who are connected.
+                    // Unlike ffsplit, lms picks the tie-breaker among the connected nodes.
                     let running = partitions.iter().flatten().copied().collect();
                     tie_breaker.prefers(part, &running)
                 }
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn ffsplit_does_not_take_its_vote_from_a_half_that_has_it() {
+    fn ffsplit_keeps_its_vote_with_the_active_half() {
         let (ffsplit, tie) = (Algorithm::Ffsplit, TieBreaker::Lowest);
         let halves: [&[u32]; 2] = [&[1, 2], &[3, 4]];
         check_after(&[3, 4], ffsplit, tie, &halves, 4, &[3, 4]);
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_word_it_is_ffsplit_and_an_unknown_word_votes_for_nobody() {
+    fn default_is_ffsplit_and_unknown_never_votes() {
         assert_eq!(Algorithm::from_conf(None), Algorithm::Ffsplit);
         let word = Algorithm::from_conf(Some("majority"));
         check(word, TieBreaker::Lowest, &[&[1, 2, 3]], 3, &[]);

@@ -1,4 +1,4 @@
-//! Events in words: what a person types, what a scenario file holds, and what the oracle prints.
+//! The text form of events, used in user input, scenario files and the oracle's output.
 //!
 //! `down 1,3` · `leave 2` · `up 1` · `split 1,2/3,4` · `join` · `reform 1` · `qdevice on|off|1,2` · `expected 1 3` ·
 //! `cancel-wait-for-all 1` · `window`
@@ -10,7 +10,7 @@ use std::str::FromStr;
 use crate::event::{Event, QdeviceState};
 use crate::node_id::{BadNodeId, NodeId};
 
-/// Words that tell no event.
+/// Text that is not a valid event.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadEvent {
     #[error(transparent)]
@@ -34,7 +34,7 @@ pub enum BadEvent {
     Unknown { words: String },
 }
 
-/// Node ids with commas between them: `1,3`.
+/// Parses comma-separated node ids: `1,3`.
 pub fn node_ids(words: &str) -> Result<BTreeSet<NodeId>, BadEvent> {
     let words = words.trim();
     let ids: BTreeSet<NodeId> = words
@@ -59,7 +59,7 @@ fn node_id(word: &str) -> Result<NodeId, BadEvent> {
     Ok(NodeId::new(word.parse().map_err(|_| bad())?).map_err(|_| bad())?)
 }
 
-/// Groups of node ids with slashes between them: `1,2/3,4`.
+/// Parses slash-separated groups of node ids: `1,2/3,4`.
 pub fn groups(words: &str) -> Result<Vec<BTreeSet<NodeId>>, BadEvent> {
     let groups: Vec<_> = words.split('/').map(node_ids).collect::<Result<_, _>>()?;
     if groups.len() < 2 {
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_event_is_read_back_as_it_is_written() {
+    fn every_event_round_trips() {
         for words in [
             "down 1,3",
             "leave 2",
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn words_that_tell_no_event_say_what_would() {
+    fn parse_errors_explain_the_syntax() {
         let wrong = [
             "down",
             "down 0",

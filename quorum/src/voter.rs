@@ -1,8 +1,8 @@
-//! One node's votequorum: what it knows of the others, and what it decides.
+//! The votequorum state machine of one node.
 //!
-//! A transcription of the decisions (not of the text) of exec/votequorum.c. Nodes tell each other their votes and
-//! flags in messages; every message is a reason to count again, and what is counted stays: the needed votes do not
-//! fall by themselves, `wait_for_all` latches, the tie-breaker looks at who was there before.
+//! Follows the decisions of exec/votequorum.c, but not its text. Nodes exchange their votes and
+//! flags in messages, which trigger a recount. Results persist: the needed votes do not decrease by
+//! themselves, `wait_for_all` latches, and the tie-breaker depends on the previous membership.
 
 mod resume;
 
@@ -20,7 +20,7 @@ enum Presence {
     Leaving,
 }
 
-/// The state of one node, as another one or itself knows it.
+/// The known state of one node, which may be the local one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct PeerState {
     presence: Presence,
@@ -29,14 +29,14 @@ struct PeerState {
     flags: Flags,
 }
 
-/// May the needed votes fall at this count? (`allow_decrease`)
+/// Whether a count may lower the needed votes (`allow_decrease`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum VotesNeeded {
     MayFall,
     NeverFall,
 }
 
-/// What is expected at this count. (`by_current_nodes`)
+/// The expected votes to use in a count (`by_current_nodes`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ExpectedVotes {
     AsBefore,
@@ -49,14 +49,14 @@ enum ExpectedVotes {
 pub struct Voter {
     id: NodeId,
     config: Arc<QuorumConfig>,
-    /// Everybody in the membership that this node has heard, itself included.
+    /// The members whose message this node has received, including itself.
     known: BTreeMap<NodeId, PeerState>,
-    /// The needed votes. votequorum keeps them in eight bits.
+    /// The needed votes. Votequorum stores them in eight bits.
     quorum: u8,
     quorate: bool,
-    /// `wait_for_all_status`: not before everybody was seen.
+    /// `wait_for_all_status`: no quorum until all nodes have been seen.
     waits_for_all: bool,
-    /// Switched off at run time by a node with more than one vote.
+    /// Disabled at run time if any node has more than one vote.
     last_man_standing: bool,
     /// The last man standing window is running.
     window_runs: bool,
@@ -72,7 +72,7 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// A node that has just started and sees nobody but itself.
+    /// Creates a node that has just started and is alone.
     pub(crate) fn start(id: NodeId, config: &Arc<QuorumConfig>) -> Self {
         let us = PeerState {
             presence: Presence::Member,
@@ -145,8 +145,8 @@ impl Voter {
         let mut somebody_left = false;
         for gone in self.members.difference(members) {
             somebody_left = true;
-            // votequorum keeps it as dead. It never looks at the dead again, and one that comes back is news
-            // either way.
+            // Votequorum marks the node as dead instead. That is equivalent: dead nodes are never
+            // read, and a returning node counts as a change either way.
             self.known.remove(gone);
         }
         let quorum = usize::from(self.quorum);
@@ -161,7 +161,7 @@ impl Voter {
         self.previous_members = std::mem::replace(&mut self.members, members.clone());
     }
 
-    /// What this node tells the others when a membership forms.
+    /// Returns the message that this node sends when a membership forms.
     pub(crate) fn node_info(&self) -> NodeInfo {
         let PeerState {
             votes,
@@ -182,7 +182,8 @@ impl Voter {
         self.count(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
     }
 
-    /// A node, maybe this one, tells of itself (`message_handler_req_exec_votequorum_nodeinfo`).
+    /// Handles a message from a node, possibly this one
+    /// (`message_handler_req_exec_votequorum_nodeinfo`).
     pub(crate) fn hear(&mut self, info: NodeInfo) {
         let old = self.known.get(&info.sender).copied();
         let mut needed = VotesNeeded::NeverFall;
@@ -193,7 +194,7 @@ impl Voter {
             needed = VotesNeeded::MayFall;
             expect = ExpectedVotes::Members;
         }
-        // Who is not quorate believes one who is.
+        // An inquorate node adopts the expected votes of a quorate one.
         if !self.quorate && info.flags.quorate {
             needed = VotesNeeded::MayFall;
             self.us_mut().expected_votes = info.expected_votes;
@@ -218,8 +219,8 @@ impl Voter {
         if old != Some(new) || info.sender == self.id || info.flags.first {
             self.count(needed, expect);
         }
-        // What it holds of the sender now, not what the message said: its own word may be older than what it has
-        // just decided.
+        // Use the stored flags, not the message's: this node's own message may be older than the
+        // decision it just made.
         let held = self
             .known
             .get(&info.sender)
@@ -236,13 +237,14 @@ impl Voter {
         }
     }
 
-    /// Would this node take `pvecm expected VOTES`? (`message_handler_req_lib_votequorum_setexpected`)
+    /// Whether this node accepts `pvecm expected VOTES`
+    /// (`message_handler_req_lib_votequorum_setexpected`).
     pub(crate) fn takes_expected(&self, votes: u32) -> bool {
         let total = self.total_votes();
         votes >= total && !(self.quorate && self.needed(votes, total, None) > total)
     }
 
-    /// Somebody in the membership set the expected votes.
+    /// Applies the expected votes that a member has set.
     pub(crate) fn set_expected(&mut self, votes: u32) {
         self.expect_everywhere(votes);
         self.expected_barrier = votes;
@@ -254,13 +256,15 @@ impl Voter {
         self.count(VotesNeeded::MayFall, ExpectedVotes::AsBefore);
     }
 
-    /// Somebody in the membership cancelled wait_for_all (`corosync-cfgtool`, `quorum.cancel_wait_for_all`).
+    /// Handles a member's cancellation of `wait_for_all` (`corosync-cfgtool`,
+    /// `quorum.cancel_wait_for_all`).
     pub(crate) fn cancel_wait_for_all(&mut self) {
         self.set_waits_for_all(false);
         self.count(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
     }
 
-    /// The qdevice tells this node whether it votes for it. True if that is a change the others must hear of.
+    /// Records whether the qdevice votes for this node. Returns true if that changed and must be
+    /// broadcast.
     pub(crate) fn poll_qdevice(&mut self, votes: bool) -> bool {
         let changed = self.us().flags.qdevice_votes != votes;
         self.us_mut().flags.qdevice_votes = votes;
@@ -284,7 +288,7 @@ impl Voter {
                 qdevice_votes: false,
             },
         };
-        // A node knows itself from its start; the fallback has no votes, so it could only lose quorum.
+        // `known` always contains this node. The fallback has no votes, so it cannot grant quorum.
         self.known.get(&self.id).unwrap_or(&NOBODY)
     }
 
@@ -366,7 +370,8 @@ impl Voter {
         } else {
             by_members
         };
-        // Eight bits, as votequorum has it: of 256 needed votes none are left (config.rs has a note on that).
+        // Truncate to eight bits like votequorum: 256 needed votes become 0. See
+        // `Note::TooManyVotes`.
         #[expect(clippy::cast_possible_truncation)]
         let eight_bits = self.needed(target, total, floor) as u8;
         self.quorum = eight_bits;
@@ -374,8 +379,9 @@ impl Voter {
         self.decide(total);
     }
 
-    /// The needed votes (`calculate_quorum`): a majority of what is expected and of what is there, never below
-    /// `floor`; one if two_node is set and at most two are there. `expected` 0 takes the highest expectation.
+    /// Returns the needed votes (`calculate_quorum`): a majority of both the expected and the
+    /// present votes, and at least `floor`. Returns 1 if `two_node` is set and at most two voters
+    /// are present. If `expected` is 0, the highest expected votes of any member are used.
     fn needed(&self, expected: u32, total: u32, floor: Option<u8>) -> u32 {
         let present = self.present().count() + usize::from(self.us().flags.qdevice_votes);
         if self.config.two_node && present <= 2 {
@@ -393,13 +399,13 @@ impl Voter {
             .max(u32::from(floor.unwrap_or(0)))
     }
 
-    /// Quorate or not (`are_we_quorate`).
+    /// Decides whether this node is quorate (`are_we_quorate`).
     fn decide(&mut self, total: u32) {
         let expected = self.us().expected_votes;
         let needed = u32::from(self.quorum);
         if self.config.wait_for_all && self.waits_for_all {
             if total != expected {
-                // It was not quorate when the latch closed, so it is not quorate now.
+                // The node was inquorate when `wait_for_all` latched, and stays so.
                 self.quorate = false;
                 self.reason = QuorumReason::WaitsForAll {
                     votes: total,
@@ -454,7 +460,7 @@ impl Voter {
         }
     }
 
-    /// Exactly half of the votes, and nobody else could have the other half with quorum.
+    /// Whether this partition has exactly half of the votes and the other half cannot be quorate.
     fn is_a_tie(&self, total: u32, expected: u32) -> bool {
         let gone = self.previous_members.len().checked_sub(self.members.len());
         self.config.auto_tie_breaker.is_some()

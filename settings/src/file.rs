@@ -1,4 +1,4 @@
-//! The file: read as a whole, and every mistake in it told with its line.
+//! Reads a configuration file and reports every error with its line number.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -14,12 +14,13 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 pub enum SettingsError {
     #[error("cannot read the configuration {}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    /// One line each, with file and line number.
+    /// One line per error, with file name and line number.
     #[error("{}", lines.join("\n"))]
     Wrong { lines: Vec<String> },
 }
 
-/// Reads the file that `--config` names, which must be there, or else the default one, which need not.
+/// Reads the file named by `--config`, which must exist, or else the default file, which may be
+/// missing.
 pub fn read<S: Settings>(default: &str, named: Option<&Path>) -> Result<S, SettingsError> {
     let path = named.unwrap_or(Path::new(default));
     match text_of(path) {
@@ -34,7 +35,7 @@ pub fn read<S: Settings>(default: &str, named: Option<&Path>) -> Result<S, Setti
     }
 }
 
-/// Reads a text; `path` is what the errors call it.
+/// Parses a configuration. `path` is used only in error messages.
 pub fn parse<S: Settings>(path: &Path, text: &str) -> Result<S, SettingsError> {
     let mut reading = SettingsReader::<S>::new("", None, 0);
     match DeTable::parse(text) {
@@ -64,7 +65,7 @@ fn line_number(text: &[u8], at: usize) -> usize {
 }
 
 fn text_of(path: &Path) -> io::Result<String> {
-    // Opening a pipe would wait for somebody to write.
+    // Opening a pipe would block until it has a writer.
     if !std::fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
@@ -121,14 +122,14 @@ mod tests {
     }
 
     #[test]
-    fn what_contradicts_is_told_with_the_line_of_its_key_wherever_its_name_stands_else() {
+    fn conflict_reports_the_line_of_its_key() {
         check("[deep]\nb = '/b'\n", &expect![""]);
         let text = "# deep.b, and b\na = '/a'\n[deep] # b\nb = '/b'\n";
         check(text, &expect!["x.toml:4: `deep.b` does not go with `a`"]);
     }
 
     #[test]
-    fn a_key_in_the_wrong_table_and_a_table_that_is_none_are_named() {
+    fn misplaced_keys_and_invalid_tables_are_reported() {
         check(
             "b = 1",
             &expect!["x.toml:1: unknown key `b`; did you mean `a`? Known keys: a, deep.b"],
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_a_list_and_inner_tables_are_read_and_each_mistake_in_them_has_its_line() {
+    fn nested_tables_report_errors_by_line() {
         let read = |text: &str| parse::<site::Config>(Path::new("x.toml"), text);
         let good = read(
             "[inner]\npath = '/i'\n[[row]]\npath = '/a'\n[[row]]\npath = '/b'\n[[deep.row]]\npath = '/d'\n",
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_too_large_or_no_text_or_no_file_is_not_read() {
+    fn rejects_oversized_binary_and_irregular_files() {
         let dir = tempfile::tempdir().unwrap();
         let why = |path: &Path| match read::<Config>("/nowhere", Some(path)) {
             Err(SettingsError::Read { source, .. }) => source.to_string(),

@@ -1,4 +1,4 @@
-//! The table of keys, and what is said of a key that is not in it.
+//! Declares configuration keys and reports unknown ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,21 +6,21 @@ use toml::de::{DeTable, DeValue};
 
 use crate::value::{Taken, Value};
 
-/// The configuration of one program, or one table of it; [`keys!`](crate::keys) makes one from a table.
+/// A program's configuration, or one table of it. [`keys!`](crate::keys) implements this trait.
 pub trait Settings: Default {
-    /// With a dot between a table and its key.
+    /// The key names, with a dot between table and key.
     const KEYS: &'static [&'static str];
 
     /// Tables with settings of their own: `[name]`, or `[[name]]` for each row of a list.
     const TABLES: &'static [TableKeys] = &[];
 
-    /// Takes the value of a key; `None` if there is no such key, or why the value cannot be taken.
+    /// Sets a key. Returns `None` if the key is unknown, and an error if the value is invalid.
     fn take(&mut self, key: &str, value: &Value<'_>) -> Option<Taken<()>>;
 
-    /// Takes one of [`Self::TABLES`], or one row of it.
+    /// Reads one of [`Self::TABLES`], or one row of it.
     fn take_table(&mut self, _name: &str, _inner: Inner<'_, '_>) {}
 
-    /// What each key alone is right about, and all together are not.
+    /// Returns the conflicts between keys that are each valid on their own.
     fn contradictions(&self) -> Vec<KeyConflict> {
         Vec::new()
     }
@@ -30,17 +30,17 @@ pub trait Settings: Default {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TableKeys {
     pub name: &'static str,
-    /// It is written `[[name]]`, any number of times.
+    /// Whether the table is written `[[name]]` and can repeat.
     pub is_list: bool,
     pub keys: &'static [&'static str],
 }
 
-/// A key that does not go with another one, or that is missing.
+/// A key that conflicts with another one, or is missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyConflict {
-    /// It is this one's line that is named, or that of its table where it is missing.
+    /// The error points to this key's line, or to its table's line if the key is missing.
     pub key: &'static str,
-    /// Of a key in a list: in which row, from 0.
+    /// The zero-based row, if the key is in a list.
     pub row: Option<usize>,
     pub why: String,
 }
@@ -63,7 +63,7 @@ impl KeyConflict {
     }
 }
 
-/// A table that is to be read into settings of its own.
+/// A nested table to read into its own settings type.
 #[derive(Debug)]
 pub struct Inner<'a, 'de> {
     pub(crate) above: &'a str,
@@ -85,19 +85,19 @@ impl Inner<'_, '_> {
     }
 }
 
-/// Where a key stands, in bytes from the beginning, and in which row of a list.
+/// Maps a key and its list row to the key's byte offset in the file.
 type Places = BTreeMap<(String, Option<usize>), usize>;
-/// Where something is wrong, and what.
+/// The byte offset and message of an error.
 type Wrong = (usize, String);
 
 pub(crate) struct SettingsReader<S> {
     settings: S,
-    /// The name of the table that is read, with a dot.
+    /// The name of the current table, with a trailing dot.
     above: String,
     row: Option<usize>,
     at: usize,
     places: Places,
-    /// Keys whose value was not taken: nothing more is said of them.
+    /// Keys with an invalid value. No conflicts are reported for them.
     refused: BTreeSet<String>,
     wrong: Vec<Wrong>,
 }
@@ -119,7 +119,7 @@ impl<S: Settings> SettingsReader<S> {
         self.wrong.push((at, why));
     }
 
-    /// `within`: the tables of this one's own keys, with their dots.
+    /// Reads a table. `within` is its dotted prefix, relative to these settings.
     pub(crate) fn take(&mut self, within: &str, table: &DeTable<'_>) {
         for (name, value) in table {
             let key = format!("{within}{}", name.get_ref());
@@ -181,7 +181,7 @@ impl<S: Settings> SettingsReader<S> {
         self.settings.take_table(known.name, inner);
     }
 
-    /// The settings with what contradicts itself in them.
+    /// Checks for conflicts, and returns the settings, the key positions and all errors.
     pub(crate) fn end(mut self) -> (S, Places, Vec<Wrong>) {
         for found in self.settings.contradictions() {
             let key = format!("{}{}", self.above, found.key);
@@ -205,10 +205,11 @@ fn no_list(name: &str) -> String {
     format!("`{name}` is a list of tables: write [[{name}]] and its keys below it, once for each")
 }
 
-/// Makes of one table of keys the configuration, its defaults, the names of the keys, and how each is taken.
+/// Generates a configuration struct, its defaults and its parser from a table of keys.
 ///
-/// `struct NAME;` gives it another name than `Config`. `check FUNCTION;` gives the [`KeyConflict`]s. Behind the keys
-/// `table NAME => FIELD: TYPE;` and `list NAME => FIELD: TYPE;` are tables that are [`Settings`] themselves.
+/// `struct NAME;` overrides the default name `Config`. `check FUNCTION;` names a function that
+/// returns [`KeyConflict`]s. After the keys, `table NAME => FIELD: TYPE;` and
+/// `list NAME => FIELD: TYPE;` declare nested tables that implement [`Settings`].
 #[macro_export]
 macro_rules! keys {
     (struct $name:ident; $($rest:tt)+) => {
@@ -263,7 +264,7 @@ macro_rules! keys {
                 match name {
                     $($($table => self.$table_field = inner.read(),)+)?
                     $($($list => self.$list_field.push(inner.read()),)+)?
-                    // Only the names of TABLES are asked for.
+                    // Only called with names from `TABLES`.
                     _ => {
                         let _ = inner;
                     }
@@ -280,7 +281,8 @@ macro_rules! keys {
     };
 }
 
-/// Whether keys or tables stand below it: `[enrolment]`, or the first part of `[[receiver.mail]]`.
+/// Whether `key` contains other keys or tables: `[enrolment]`, or the first part of
+/// `[[receiver.mail]]`.
 pub(crate) fn is_table<S: Settings>(key: &str) -> bool {
     let tables = S::TABLES.iter().map(|table| table.name);
     S::KEYS.iter().copied().chain(tables).any(|known| {
@@ -290,13 +292,13 @@ pub(crate) fn is_table<S: Settings>(key: &str) -> bool {
     })
 }
 
-/// A key can be misspelt, or stand in the wrong table: then its last word is a known one. `above` is the table that it
-/// stands in, with its dot.
+/// Returns the error for an unknown key, with a suggestion. The key may be misspelt, or be in the
+/// wrong table, in which case its last segment is known. `above` is its table, with a trailing dot.
 pub(crate) fn unknown<S: Settings>(above: &str, key: &str) -> String {
     let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
     let distance = |known: &str| {
         let whole = strsim::osa_distance(key, known);
-        // In the right table is better than in another.
+        // Prefer a match in the same table.
         whole.min(strsim::osa_distance(&last(key), &last(known)) + usize::from(whole > 0))
     };
     let tables = S::TABLES.iter();
@@ -321,7 +323,7 @@ pub(crate) fn unknown<S: Settings>(above: &str, key: &str) -> String {
     )
 }
 
-/// The word that somebody most likely meant; "" of none.
+/// Returns the closest match for `word`, or "" if `words` is empty.
 pub fn nearest<'a>(words: &[&'a str], word: &str) -> &'a str {
     let nearest = words
         .iter()
@@ -329,8 +331,8 @@ pub fn nearest<'a>(words: &[&'a str], word: &str) -> &'a str {
     nearest.map_or("", |known| known)
 }
 
-/// The keys that a text sets, sorted, for the test that holds an example against the table. A text that is no TOML sets
-/// none.
+/// Returns the sorted keys that a text sets, or none if it is not TOML. Tests use this to compare
+/// an example file with the declared keys.
 pub fn in_text(text: &str) -> Vec<String> {
     fn leaves(above: &str, table: &DeTable<'_>, found: &mut Vec<String>) {
         for (name, value) in table {

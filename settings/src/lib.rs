@@ -1,9 +1,9 @@
-//! How a configuration file is read. A program names its keys in one table, and a file that says something unknown or
-//! impossible is an error that names file, line, key and what is allowed, all of them at once.
+//! Reads configuration files. A program declares its keys in one table. All unknown keys and
+//! invalid values are reported at once, each with file, line, key and the allowed values.
 //!
-//! Which keys there are, and what they mean, stands with the program that has them.
+//! Each program defines and documents its own keys.
 //!
-//! Beside it what systemd sets and is told where it runs the program: [`systemd`].
+//! The [`systemd`] module handles service notifications and journal log levels.
 
 mod file;
 mod key;

@@ -1,9 +1,10 @@
-//! systemd, where it runs the program: it is told when the program is ready, how it is and that it goes on (sd_notify(3),
-//! sd_watchdog_enabled(3)), and its journal takes the level of a line from the line (sd-daemon(3), `JOURNAL_STREAM` in
-//! systemd.exec(5)).
+//! Integration with systemd: readiness, status and watchdog notifications (sd_notify(3),
+//! sd_watchdog_enabled(3)), and log level prefixes for the journal (sd-daemon(3), `JOURNAL_STREAM`
+//! in systemd.exec(5)).
 //!
-//! Not by the crate sd-notify: it waits where systemd does not take what it is sent, and a PID 1 that stands still must not
-//! stop those who watch the node. Nothing here waits; what systemd does not take is lost, and told again by the next one.
+//! The sd-notify crate is not used because it blocks when systemd does not read, and a stalled PID
+//! 1 must not stop the monitoring. Nothing here blocks. A notification that systemd does not accept
+//! is dropped, and the next one replaces it.
 
 use std::env;
 use std::ffi::OsStr;
@@ -23,10 +24,10 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 const WATCHDOG: &str = "WATCHDOG_USEC";
 const WATCHDOG_OF: &str = "WATCHDOG_PID";
 const JOURNAL: &str = "JOURNAL_STREAM";
-/// Signs of life for each time that systemd waits for one: two may be late.
+/// Watchdog pings per timeout, so that two may be late.
 const SIGNS: u32 = 3;
 
-/// The way to systemd; where it did not start the program, nobody is told anything.
+/// Sends notifications to systemd. Does nothing if systemd did not start the program.
 #[derive(Debug)]
 pub struct Systemd {
     way: Option<(UnixDatagram, SocketAddr)>,
@@ -34,7 +35,7 @@ pub struct Systemd {
 }
 
 impl Systemd {
-    /// By what systemd put into the environment.
+    /// Creates a notifier from the environment variables that systemd sets.
     #[must_use]
     pub fn of_the_environment() -> Self {
         let address = env::var_os(SOCKET).and_then(|text| address(&text));
@@ -47,50 +48,51 @@ impl Systemd {
         }
     }
 
-    /// Whether anybody is told.
+    /// Whether there is a socket to notify.
     #[must_use]
     pub fn is_there(&self) -> bool {
         self.way.is_some()
     }
 
-    /// How often [`Self::alive`] is to be said; nothing where systemd does not wait for it.
+    /// Returns the interval for calling [`Self::alive`], or `None` if the watchdog is off.
     #[must_use]
     pub fn pace(&self) -> Option<Duration> {
         self.watchdog.map(|longest| longest / SIGNS)
     }
 
-    /// It does what it is for, from now on. Also: it has read its configuration again.
+    /// Reports that startup or a reload has finished.
     pub fn ready(&self, status: &str) {
         self.send(&format!("READY=1\n{}", status_line(status)));
     }
 
-    /// How it is, as one sentence: `systemctl status` shows it.
+    /// Sets the one-sentence status that `systemctl status` shows.
     pub fn status(&self, status: &str) {
         self.send(&status_line(status));
     }
 
-    /// It goes on. To be said by who does the work, and by nobody else.
+    /// Pings the watchdog. Call this only from the task that does the actual work.
     pub fn alive(&self) {
         self.send("WATCHDOG=1\n");
     }
 
-    /// It reads its configuration again; [`Self::ready`] follows.
+    /// Reports the start of a reload. Call [`Self::ready`] afterwards.
     pub fn reloading(&self, status: &str) {
-        // Since 253 systemd wants to know when, to tell this reload from an earlier one.
+        // Since version 253, systemd needs a timestamp to distinguish this reload from earlier
+        // ones.
         let usec = clock_gettime(ClockId::CLOCK_MONOTONIC)
             .map(|now| i128::from(now.tv_sec()) * 1_000_000 + i128::from(now.tv_nsec()) / 1_000);
         let since = usec.map_or_else(|_| String::new(), |usec| format!("MONOTONIC_USEC={usec}\n"));
         self.send(&format!("RELOADING=1\n{since}{}", status_line(status)));
     }
 
-    /// It was told to end, and does.
+    /// Reports that the program is shutting down on request.
     pub fn stopping(&self, status: &str) {
         self.send(&format!("STOPPING=1\n{}", status_line(status)));
     }
 
     fn send(&self, words: &str) {
         if let Some((socket, address)) = &self.way {
-            // Where systemd does not listen there is nobody to complain to.
+            // If systemd is not listening, there is nowhere to report the error.
             let _ = socket.send_to_addr(words.as_bytes(), address);
         }
     }
@@ -102,7 +104,7 @@ fn socket() -> io::Result<UnixDatagram> {
     Ok(socket)
 }
 
-/// A path, or with `@` a name that stands in no directory.
+/// Parses a socket path, or an abstract socket name that starts with `@`.
 fn address(text: &OsStr) -> Option<SocketAddr> {
     match text.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name),
@@ -115,7 +117,7 @@ fn status_line(sentence: &str) -> String {
     format!("STATUS={}\n", sentence.replace('\n', " "))
 }
 
-/// How much a line matters, by its number in syslog(3).
+/// A log level, numbered as in syslog(3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
     Error = 3,
@@ -123,7 +125,7 @@ pub enum Level {
     Info = 6,
 }
 
-/// Whether what is written to standard error becomes lines of the journal.
+/// Whether standard error is connected to the journal.
 #[must_use]
 pub fn is_journal() -> bool {
     let Some(stream) = env::var_os(JOURNAL) else {
@@ -132,13 +134,13 @@ pub fn is_journal() -> bool {
     let Ok(own) = io::stderr().as_fd().try_clone_to_owned() else {
         return false;
     };
-    // The variable is inherited by whoever writes elsewhere: it names the file that it speaks of.
+    // Processes with a redirected stderr inherit the variable too, so compare device and inode.
     File::from(own)
         .metadata()
         .is_ok_and(|about| stream.to_str() == Some(&format!("{}:{}", about.dev(), about.ino())))
 }
 
-/// A line for standard error, with its level where that is the journal.
+/// Prefixes the line with its level if standard error is the journal.
 #[must_use]
 pub fn for_journal(level: Level, line: String) -> String {
     if is_journal() {
@@ -148,7 +150,7 @@ pub fn for_journal(level: Level, line: String) -> String {
     }
 }
 
-/// The text with its level before every line, as the journal takes it.
+/// Prefixes every line with the level, in the journal's format.
 #[must_use]
 pub fn with_level(level: Level, text: &str) -> String {
     let mark = format!("<{}>", level as u8);
@@ -161,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_socket_is_a_path_or_a_name_and_anything_else_is_none() {
+    fn parses_socket_paths_and_abstract_names() {
         let path = address(OsStr::new("/run/systemd/notify")).unwrap();
         assert_eq!(path.as_pathname().unwrap(), "/run/systemd/notify");
         let name = address(OsStr::new("@quorate/notify")).unwrap();
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_waits_for_a_systemd_that_takes_nothing() {
+    fn notifications_never_block() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notify");
         let silent = UnixDatagram::bind(&path).unwrap();
@@ -179,7 +181,7 @@ mod tests {
             watchdog: None,
         };
         systemd.status("the first\nof many");
-        // More than any queue takes.
+        // More than any socket queue holds.
         for _ in 0..10_000 {
             systemd.alive();
         }

@@ -1,20 +1,20 @@
-//! Values that more than one program takes: each is taken, or refused with what is allowed.
+//! Parsers for values that several programs use. Each error states what is allowed.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-/// What stands behind a key.
+/// The value of a key.
 pub use toml::de::DeValue as Value;
 
-/// The value, or the end of a sentence that begins with its key.
+/// A parsed value, or an error message to append to the key's name.
 pub type Taken<T> = Result<T, String>;
 
 pub fn text<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<&'a str> {
     value.as_str().ok_or_else(|| other_kind(value, allowed))
 }
 
-/// `allowed`: what the list is to be.
+/// Parses a list of strings. `allowed` describes a valid list for the error message.
 pub fn texts<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<Vec<&'a str>> {
     let list = value.as_array().ok_or_else(|| other_kind(value, allowed))?;
     let texts = list.iter().map(|item| text(item.get_ref(), allowed));
@@ -30,7 +30,7 @@ pub fn absolute(value: &Value<'_>) -> Taken<PathBuf> {
     Ok(PathBuf::from(path))
 }
 
-/// "" stands for none, so that every key can stand in an example.
+/// Parses an absolute path. "" means `None`, so that an example file can list every key.
 pub fn absolute_or_none(value: &Value<'_>) -> Taken<Option<PathBuf>> {
     match value.as_str() {
         Some("") => Ok(None),
@@ -38,7 +38,7 @@ pub fn absolute_or_none(value: &Value<'_>) -> Taken<Option<PathBuf>> {
     }
 }
 
-/// `unit`: of what so many are allowed.
+/// Parses an integer in the `allowed` range. `unit` is used in the error message.
 pub fn whole_number(value: &Value<'_>, unit: &str, allowed: &RangeInclusive<u32>) -> Taken<u32> {
     let words = format!(
         "a whole number of {unit} from {} to {}",
@@ -54,7 +54,7 @@ pub fn whole_number(value: &Value<'_>, unit: &str, allowed: &RangeInclusive<u32>
         .ok_or_else(|| refused(&words, number))
 }
 
-/// Why a value is not taken.
+/// Formats the error for an invalid value.
 pub fn refused(allowed: &str, found: impl Display) -> String {
     format!("must be {allowed}, and is {found}")
 }

@@ -1,4 +1,4 @@
-//! Bonds and their ports.
+//! Describes changes of bonds and their ports.
 
 use crate::bond::{Bond, BondPort, MiiStatus};
 use crate::change::pair::{ItemChange, pairs};
@@ -123,7 +123,7 @@ fn status_change(what: &str, status: Option<&MiiStatus>) -> String {
     }
 }
 
-/// All zero is how the kernel writes that nobody answers.
+/// Describes a change of LACP partner. The kernel prints an all-zero address if none answers.
 fn partner(who: &str, was: Option<&HardwareAddress>, is: Option<&HardwareAddress>) -> String {
     match (was, is) {
         (_, None) => format!("the LACP partner of {who} is unknown"),

@@ -1,4 +1,4 @@
-//! Bridges and the VLANs of their ports.
+//! Describes changes of bridges and the VLANs of their ports.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::change::sentence::{became, sentence};
 use crate::change::{Change, differences};
 use crate::report::Family;
 
-/// Addresses come and go with the traffic.
+/// Fields to ignore: learnt addresses change with the traffic.
 const LEFT_OUT: &[&str] = &["seen"];
 
 pub(super) fn changes(before: &[Bridge], after: &[Bridge]) -> Vec<Change> {
@@ -109,7 +109,7 @@ fn ids(ranges: &[VlanRange]) -> BTreeSet<u16> {
         .collect()
 }
 
-/// How many ranges are named in a sentence.
+/// The maximum number of ranges listed in a sentence.
 const MAX_RANGES: usize = 6;
 
 /// `VLAN 30`, `VLANs 2-4, 7`

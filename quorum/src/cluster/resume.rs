@@ -1,4 +1,4 @@
-//! A cluster that was not followed from its start: one partition of it, as its nodes say that it is.
+//! Builds a cluster from the observed state of one partition, without its history.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::observed::ObservedMembership;
 use crate::order::Order;
 
 impl Voters {
-    /// Only these members run; all others are lost.
+    /// Creates a cluster in which only the observed members run.
     pub fn resume(config: QuorumConfig, seen: &ObservedMembership) -> Self {
         let config = Arc::new(config);
         let voter = |node: &NodeId| (*node, Voter::resume(*node, &config, seen));
@@ -23,8 +23,8 @@ impl Voters {
         }
     }
 
-    /// Whether what was seen is what would be decided anew with the same members. If not, a decision rests on something
-    /// that does not show, and nothing can be said of what comes next.
+    /// Whether re-forming with the same members reproduces the observed decision. If not, the
+    /// decision depends on hidden state and no prediction is possible.
     pub fn is_understood(&self) -> bool {
         let Some(node) = self.voters.keys().next() else {
             return false;
@@ -79,7 +79,8 @@ mod tests {
         }
     }
 
-    /// All but the words: of two reasons that hold both, the one that is told depends on how often was counted.
+    /// The verdicts without their reasons. If two reasons apply, the reported one depends on how
+    /// often the votes were counted.
     fn decisions(cluster: &Voters) -> Vec<(Vec<NodeId>, u32, u32, u32, bool)> {
         let partitions = cluster.partitions().into_iter();
         let decided =
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_was_only_looked_at_goes_on_as_the_one_that_was_followed() {
+    fn resumed_cluster_behaves_like_simulated_one() {
         let options: [fn(&mut CorosyncConf); 4] = [
             |_| (),
             |conf| conf.quorum.wait_for_all = Some(true),
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decision_that_the_configuration_cannot_explain_is_not_understood() {
+    fn unexplained_decision_is_not_understood() {
         let config = config(5, |_| ());
         let mut seen = observed(&Voters::healthy(config.clone()), 1);
         seen.expected = 3;

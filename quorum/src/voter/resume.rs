@@ -1,4 +1,4 @@
-//! A voter as a running node was seen: its memory as far as it shows.
+//! Builds a voter from the observed state of a running node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use crate::observed::ObservedMembership;
 use crate::partition::QuorumReason;
 
 impl Voter {
-    /// What does not show is taken as it must have come about: `wait_for_all` is latched exactly while the node is not
-    /// quorate, and no last man standing window runs.
+    /// Infers the hidden state: `wait_for_all` is latched exactly while the node is inquorate, and
+    /// no last man standing window is running.
     pub(crate) fn resume(
         id: NodeId,
         config: &Arc<QuorumConfig>,
@@ -40,7 +40,7 @@ impl Voter {
                 .iter()
                 .map(|(node, votes)| (*node, known(node, *votes)))
                 .collect(),
-            // votequorum has eight bits for it.
+            // Votequorum stores this in eight bits.
             quorum: u8::try_from(seen.needed).unwrap_or(u8::MAX),
             quorate: seen.quorate,
             waits_for_all,
