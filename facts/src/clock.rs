@@ -1,18 +1,18 @@
-//! Is the node's clock kept right, and by what? From chrony or systemd-timedated.
+//! The node's clock synchronisation, from chrony or systemd-timedated.
 
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clock {
-    /// Does the kernel hold its clock for synchronised? Whoever keeps the clock tells it so.
+    /// Whether the kernel considers the clock synchronised. The time daemon sets this flag.
     pub synchronised: Option<bool>,
-    /// `None`: chrony is not here, or its daemon does not answer (then a problem says so).
+    /// `None` if chrony is not installed, or if its daemon does not answer (reported as a problem).
     pub chrony: Option<Chrony>,
 }
 
 /// `chronyc tracking`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chrony {
-    /// The address of the server that is followed, if any is.
+    /// The address of the selected server, if any.
     pub server: Option<String>,
 }

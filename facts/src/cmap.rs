@@ -17,18 +17,19 @@ pub struct Cmap {
     values: Box<[CmapValue]>,
 }
 
-/// In order. Most nodes have the same as many others.
+/// The sorted keys. Most nodes share the same list with many others.
 type CmapKeys = Arc<[Box<str>]>;
 
-/// Names and addresses are shorter.
+/// The longest string that is shared. Names and addresses are shorter.
 const MAX_SHARED_BYTES: usize = 128;
 
-/// The keys and texts that maps have in common. What is not in use goes, so that nobody fills it with what he made up.
+/// Interns the keys and strings that maps have in common. Unused entries are dropped, so that an
+/// agent cannot fill the pool with arbitrary data.
 #[derive(Debug, Default)]
 pub struct CmapPool {
     keys: BTreeSet<CmapKeys>,
     texts: BTreeSet<Arc<String>>,
-    /// When they were counted last.
+    /// The number of strings after the last cleanup.
     texts_in_use: usize,
 }
 
@@ -77,12 +78,12 @@ impl Cmap {
         }
     }
 
-    /// The value of a key of any whole type; a negative one is no count of anything.
+    /// Returns the value of an integer key, or `None` if it is negative.
     pub fn count(&self, key: &str) -> Option<u64> {
         self.get(key)?.as_count()
     }
 
-    /// The keys that begin with `prefix`, each with what follows it.
+    /// Returns the entries whose key starts with `prefix`, with the prefix removed.
     pub fn below<'a>(
         &'a self,
         prefix: &'a str,
@@ -95,7 +96,7 @@ impl Cmap {
         entries.filter_map(move |(key, value)| Some((key.get(prefix.len()..)?, value)))
     }
 
-    /// Uses the pool's copies of its keys and texts, or puts them there.
+    /// Replaces the keys and strings with the pool's copies, adding them to the pool if needed.
     pub fn share(&mut self, pool: &mut CmapPool) {
         match pool.keys.get(&self.keys) {
             Some(known) => self.keys = Arc::clone(known),
@@ -121,9 +122,9 @@ impl Cmap {
     }
 }
 
-/// A value with its type. Read back from JSON, the type is the widest that the number fits.
+/// A typed value. Numbers read from JSON get the widest type that fits.
 ///
-/// Most are numbers. With texts behind a thin pointer, each takes 16 bytes.
+/// Most values are numbers. Strings use a thin pointer so that each value takes 16 bytes.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CmapValue {
     I8(i8),
@@ -134,13 +135,14 @@ pub enum CmapValue {
     U16(u16),
     U32(u32),
     U64(u64),
-    /// Held wider than corosync does, so that it is shown as it was printed. Always finite.
+    /// Wider than in corosync, so that it displays as it was printed. Always finite.
     Flt(f64),
     Dbl(f64),
     Str(Arc<String>),
-    /// `None` unless the tool was asked to show binary values; then as it escapes them: `\x00\x1F`.
+    /// `None` unless the tool was asked to show binary values. Escaped as the tool does:
+    /// `\x00\x1F`.
     Bin(Option<Arc<String>>),
-    /// Of a type of a newer corosync, as it was printed.
+    /// A value of a type from a newer corosync, as printed.
     Other(Arc<String>),
 }
 
@@ -219,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_map_is_one_plain_object_in_json() {
+    fn map_is_a_plain_json_object() {
         let keys = [
             ("a.count", CmapValue::U64(u64::MAX)),
             ("a.delta", CmapValue::I64(-1)),
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_shares_equal_texts_and_forgets_unused_ones() {
+    fn pool_shares_texts_and_drops_unused_ones() {
         let mut pool = CmapPool::default();
         let mut shared = |text: String| {
             let mut map = Cmap::from_iter([(text.clone(), CmapValue::Str(text.into()))]);

@@ -1,11 +1,11 @@
-//! Corosync as it runs: membership, votes, links. One fact, gathered from several tools, because that is how
-//! everybody thinks of it; what none of them stated is `None`.
+//! Corosync's run-time state: membership, votes and links. Several tools contribute to this one
+//! fact, because users think of it as one. A value that no tool reported is `None`.
 
 use serde::{Deserialize, Serialize};
 
 use crate::name::LinkNumber;
 
-/// What corosync on one node says now (`corosync-quorumtool`, `corosync-cmapctl`).
+/// The current state of corosync on one node (`corosync-quorumtool`, `corosync-cmapctl`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Corosync {
     pub cluster_name: Option<String>,
@@ -17,12 +17,12 @@ pub struct Corosync {
     pub expected_votes: Option<u32>,
     pub highest_expected: Option<u32>,
     pub total_votes: Option<u32>,
-    /// The votes that are needed.
+    /// The votes needed for quorum.
     pub quorum: Option<u32>,
-    /// Empty where the tool printed the line with nothing on it, as it does without quorum.
+    /// Empty if the tool printed an empty list, as it does without quorum.
     pub flags: Option<Vec<String>>,
     pub members: Option<Vec<Member>>,
-    /// Nodes that corosync's map names only to say that they left.
+    /// The nodes that corosync's map lists as having left.
     pub not_members: Option<Vec<Member>>,
     pub qdevice: Option<Qdevice>,
     pub links: Option<Vec<LinkStatus>>,
@@ -35,9 +35,9 @@ pub struct Member {
     pub votes: Option<u32>,
     /// A name or an address, whichever the tool was asked for.
     pub name: Option<String>,
-    /// The addresses that some text gave for the node.
+    /// The node's addresses, if the output lists any.
     pub addresses: Option<Vec<String>>,
-    /// `None` where nothing says which node is the local one.
+    /// `None` if the output does not identify the local node.
     pub local: Option<bool>,
     /// As printed: `A,V,NMW` = alive, voting, not master-wins; `NR` = not registered; `NA` = not alive.
     pub qdevice_flags: Option<String>,
@@ -48,9 +48,9 @@ pub struct Member {
 /// The row of node id 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Qdevice {
-    /// The votes that it casts for this node now: 0 while it casts none.
+    /// The votes currently cast for this node, possibly 0.
     pub votes: Option<u32>,
-    /// What it would cast, printed only while it does not: `(votes 1)`.
+    /// The votes that the device could cast. Printed only while it casts none: `(votes 1)`.
     pub votes_if_cast: Option<u32>,
     /// The flags that the tool printed in the device's own row, else those in the row of the local node.
     pub flags: Option<String>,
@@ -60,9 +60,9 @@ pub struct Qdevice {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkStatus {
     pub link: LinkNumber,
-    /// This node's address on it.
+    /// This node's address on the link.
     pub address: Option<String>,
-    /// `None` where the text says nothing of the single nodes: the rings of corosync 2.
+    /// `None` if the output has no per-node data, as for the rings of corosync 2.
     pub peers: Option<Vec<LinkPeer>>,
 }
 
@@ -73,8 +73,8 @@ pub struct LinkPeer {
     /// `None` for this node itself (`localhost`) and where the tool does not say.
     pub connected: Option<bool>,
     pub address: Option<String>,
-    /// What knet found to pass, less its own overhead: not the MTU of the interface.
+    /// The path MTU that knet measured, minus its overhead. This is not the interface's MTU.
     pub mtu_bytes: Option<u32>,
-    /// The row is this node itself.
+    /// Whether the peer is this node.
     pub local: Option<bool>,
 }

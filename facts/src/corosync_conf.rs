@@ -17,14 +17,15 @@ pub struct CorosyncConfFiles {
     pub local: Option<CorosyncConf>,
 }
 
-/// The names by which its nodes join a collector, in the order of the file.
+/// Returns the names under which the nodes join a collector, in file order.
 ///
-/// `None` if one has none: whoever is left out of the list could not join, or would be taken for removed.
+/// Returns `None` if any node lacks a valid name. A node missing from the list could not join, or
+/// would be treated as removed.
 pub fn node_names(conf: &CorosyncConf) -> Option<Vec<NodeName>> {
     conf.nodes.iter().map(joins_as).collect()
 }
 
-/// `name`, or where there is none the address of the first link, which can be a name.
+/// Returns `name`, or else the address of the first link, which can be a host name.
 fn joins_as(node: &ConfNode) -> Option<NodeName> {
     let name = node.name.as_ref().or_else(|| node.addresses.get(&0))?;
     NodeName::new(name.as_str()).ok()
@@ -56,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_joins_by_its_name_or_else_by_the_first_address() {
+    fn node_name_falls_back_to_first_address() {
         check(
             vec![
                 node(Some("pve-02"), Some("192.0.2.2")),
@@ -68,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn with_a_node_that_has_no_name_no_list_is_known() {
+    fn nameless_node_makes_the_list_unknown() {
         check(vec![node(Some("pve-01"), None), node(None, None)], None);
         check(vec![node(Some("two words"), Some("pve-01"))], None);
     }

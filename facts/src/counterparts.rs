@@ -1,11 +1,12 @@
-//! Which elements of two lists in JSON are the same thing: by what they are called, not by their place. A port that leaves a bond
-//! does not change all those behind it.
+//! Matches the elements of two JSON lists by name instead of position. When a port leaves a bond,
+//! the ports after it do not count as changed.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// The fields that name the elements of a list; the first that name all of them, and each differently.
+/// Candidate key fields for list elements. The first set that identifies every element uniquely is
+/// used.
 const NAMES: &[&[&str]] = &[
     &["name"],
     &["interface"],
@@ -21,16 +22,16 @@ const NAMES: &[&[&str]] = &[
     &["unit"],
     &["unit", "verb"],
     &["slot"],
-    // A node tells of several storages, and a storage is seen by several nodes.
+    // A node reports several storages, and several nodes report the same storage.
     &["node", "storage"],
     &["guest", "target"],
-    // An interface can hear several neighbours.
+    // An interface can have several neighbours.
     &["interface", "port"],
 ];
 
 pub(crate) type Named<'a> = BTreeMap<String, &'a Value>;
 
-/// The elements of both lists by the same kind of name.
+/// Indexes both lists by the same key fields.
 pub(crate) fn both_named<'a>(was: &'a [Value], is: &'a [Value]) -> Option<(Named<'a>, Named<'a>)> {
     NAMES
         .iter()
@@ -46,7 +47,7 @@ fn name(element: &Value, fields: &[&str]) -> Option<String> {
     Some(words.collect::<Option<Vec<String>>>()?.join(" "))
 }
 
-/// The elements by their names; nothing if one has none, or two have the same.
+/// Indexes the elements by name. Returns `None` if a name is missing or duplicated.
 fn named<'a>(list: &'a [Value], fields: &[&str]) -> Option<Named<'a>> {
     let mut named = BTreeMap::new();
     for element in list {

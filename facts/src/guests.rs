@@ -1,7 +1,7 @@
-//! The guests of this node, as their files below `/etc/pve/nodes/NODE` say they will run, and whether they run now.
+//! This node's guests: their configuration under `/etc/pve/nodes/NODE`, and whether they run.
 //!
-//! What decides whether a guest can move is here as it is written: where its disks are, which bridges and VLANs it wants,
-//! which of the host's devices it holds. Whether a disk's storage is shared, the storage's own fact says.
+//! Includes the settings that decide whether a guest can migrate: disks, bridges, VLANs and host
+//! devices. The storage fact says whether a disk's storage is shared.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +13,13 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guests {
-    /// Those of this node, by their ids.
+    /// The guests of this node, sorted by id.
     pub here: Vec<Guest>,
-    /// How many guests of this node were not read, because there are more than are kept.
+    /// The number of this node's guests that were skipped because of the limit.
     pub left_out: usize,
-    /// The guest of this node that corosync.conf's qnetd is in: this node's neighbour table has qnetd's address with the
-    /// hardware address of one of the guest's network cards. `None`: not found, which does not say that it is elsewhere.
+    /// The guest of this node that runs the qnetd from corosync.conf. It is found when the
+    /// neighbour table maps qnetd's address to one of the guest's network cards. `None` means not
+    /// found, which does not prove that qnetd runs elsewhere.
     pub with_qnetd: Option<u32>,
 }
 
@@ -26,28 +27,28 @@ pub struct Guests {
 pub struct Guest {
     pub id: u32,
     pub kind: GuestKind,
-    /// Does it run now? `None`: not known, as in a captured tree.
+    /// `None` if unknown, as in a captured tree.
     pub running: Option<bool>,
-    /// `None`: its file could not be read.
+    /// `None` if the guest's file could not be read.
     pub config: Option<GuestConfig>,
 }
 
 impl Guest {
-    /// Of its network cards.
+    /// Returns the addresses of the guest's network cards.
     pub fn hardware_addresses(&self) -> impl Iterator<Item = &HardwareAddress> {
         let nets = self.config.iter().flat_map(|config| &config.nets);
         nets.filter_map(|net| net.hardware_address.as_ref())
     }
 }
 
-/// A guest's file, up to its first section: what stands below `[name]` is a snapshot or a change that waits for the
-/// next start, and not the guest.
+/// A guest's file up to its first section. A `[name]` section holds a snapshot or changes pending
+/// for the next start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuestConfig {
     /// A machine's `name`, a container's `hostname`.
     pub name: Option<String>,
     pub memory_mib: Option<u64>,
-    /// What is being done to it: nothing else may be meanwhile.
+    /// The operation in progress, which blocks all others.
     pub lock: Option<GuestLock>,
     pub template: bool,
     pub disks: Vec<GuestDisk>,
@@ -59,10 +60,10 @@ pub struct GuestConfig {
 pub struct GuestDisk {
     /// `scsi0`, `rootfs`, `mp1`, `efidisk0`, `unused0`.
     pub slot: String,
-    /// The storage that it lies on; `None` for a device or a directory of the node itself, and for an empty drive.
+    /// The disk's storage. `None` for a device or directory of the node, and for an empty drive.
     pub storage: Option<String>,
     pub cdrom: bool,
-    /// The operator says that a device or a directory is the same on every node.
+    /// Whether the operator marked the device or directory as identical on every node.
     pub shared: bool,
 }
 
@@ -71,19 +72,20 @@ pub struct GuestNet {
     /// `net0`
     pub slot: String,
     pub hardware_address: Option<HardwareAddress>,
-    /// `None`: QEMU's own user network.
+    /// `None` for QEMU's user-mode network.
     pub bridge: Option<String>,
     pub vlan: Option<VlanId>,
 }
 
-/// A device of the host that a guest holds.
+/// A host device passed through to a guest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Passthrough {
     /// `hostpci0`, `usb1`, `serial0`, `dev0`.
     pub slot: String,
-    /// The name of a mapping of the cluster, which can name a device on each node.
+    /// The name of a cluster-wide mapping, which can name a device on each node.
     pub mapping: Option<String>,
-    /// Or the device of this node: `0000:01:00.0`, `1234:5678`, `/dev/dri/renderD128`.
+    /// A device of this node, instead of a mapping: `0000:01:00.0`, `1234:5678`,
+    /// `/dev/dri/renderD128`.
     pub device: Option<String>,
 }
 
@@ -95,12 +97,12 @@ words! {
 }
 
 words! {
-    /// Who holds a guest.
+    /// The operation that has locked a guest.
     pub enum GuestLock {
         Backup = "backup",
         Clone = "clone",
         Create = "create",
-        /// It is on its way to this node or from it: a migration is a task of the node that it leaves.
+        /// The guest is migrating to or from this node. The task runs on the source node.
         Migrate = "migrate",
         Rollback = "rollback",
         Snapshot = "snapshot",
@@ -126,6 +128,6 @@ pub struct GuestList {
 pub struct ListedGuest {
     pub node: NodeName,
     pub kind: GuestKind,
-    /// Another one after each write to the guest's file, and never the same again while pmxcfs runs.
+    /// Changes with each write to the guest's file, and never repeats while pmxcfs runs.
     pub version: Option<u64>,
 }

@@ -1,7 +1,7 @@
-//! What the HA managers write of themselves: each node's own (`lrm_status`), and the cluster's (`manager_status`).
+//! The status of the HA managers: each node's `lrm_status` and the cluster's `manager_status`.
 //!
-//! Without quorum nobody writes these files, and reading them gives yesterday without an error: judge them by the
-//! time stamps inside.
+//! Without quorum these files are not updated, but reading them still succeeds. Check their
+//! timestamps.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,11 @@ use crate::ha_config::HaConfig;
 use crate::name::NodeName;
 use crate::word::words;
 
-/// A manager that has not written for so long is dead, by Proxmox VE's own measure.
+/// Proxmox VE considers a manager dead if it has not written for this long.
 const DEAD_AFTER_S: i64 = 30;
 
-/// Whether what a manager wrote then was too old when it was read. The time itself is told seldom, and this at once.
+/// Whether a manager's status was stale when it was read. The timestamp itself is sent with a
+/// delay, but a change of this flag is sent at once.
 pub fn is_old(written: Option<Timestamp>, read_at: Timestamp) -> Option<bool> {
     Some(read_at.as_second() - written?.as_second() >= DEAD_AFTER_S)
 }
@@ -30,13 +31,14 @@ pub struct Ha {
     pub manager: Option<ManagerStatus>,
     #[serde(default)]
     pub config: HaConfig,
-    /// What somebody asked for and no master has taken up yet: `migrate vm:100 pve2`, `disarm-ha freeze`. A master looks every 10 s.
+    /// Commands that no master has processed yet: `migrate vm:100 pve2`, `disarm-ha freeze`. The
+    /// master polls every 10 s.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<String>,
 }
 
 impl Ha {
-    /// Whether this node's LRM holds a watchdog, by what was last written of it.
+    /// Whether the node's LRM holds a watchdog, according to its last status.
     pub fn armed(&self, node: &NodeName) -> Armed {
         let services = self
             .manager
@@ -46,18 +48,19 @@ impl Ha {
             return Armed::Unknown;
         };
         match lrm.armed(services) {
-            // Written while the LRM let go. The manager says `disarmed` only when all have.
+            // The LRM wrote this while releasing its watchdog. The manager reports `disarmed` only
+            // after all LRMs have.
             Armed::Unknown if lrm.mode == Some(LrmMode::Disarm) && self.is_disarmed() => Armed::No,
             armed => armed,
         }
     }
 
-    /// Is there anything that HA looks after?
+    /// Whether HA manages any service.
     pub fn has_services(&self) -> bool {
         self.services().next().is_some()
     }
 
-    /// All that HA looks after, by `vm:100`, `ct:101`.
+    /// Returns all HA services with their ids, such as `vm:100` or `ct:101`.
     pub fn services(&self) -> impl Iterator<Item = (&String, &HaService)> {
         let managers = self.manager.iter();
         managers
@@ -65,17 +68,17 @@ impl Ha {
             .flatten()
     }
 
-    /// Does a living manager lead the cluster? `None`: an agent of an older version does not say.
+    /// Whether the cluster has a live master. `None` if unknown; older agents do not report it.
     pub fn has_master(&self) -> Option<bool> {
         Some(!self.manager.as_ref()?.is_old?)
     }
 
-    /// Does the manager say that no node of the cluster would reset itself?
+    /// Whether the manager reports that no node of the cluster would reset itself.
     pub fn is_disarmed(&self) -> bool {
         self.fencing() == Some(&FencingState::Disarmed)
     }
 
-    /// The LRMs are letting go of their watchdogs; services are frozen already.
+    /// Whether the LRMs are releasing their watchdogs. Services are already frozen.
     pub fn is_disarming(&self) -> bool {
         self.fencing() == Some(&FencingState::Disarming)
     }
@@ -96,25 +99,25 @@ pub enum Armed {
     Unknown,
 }
 
-/// One node's local resource manager, as it wrote of itself: `/etc/pve/nodes/NODE/lrm_status`.
+/// The status of one node's local resource manager: `/etc/pve/nodes/NODE/lrm_status`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LrmStatus {
     pub mode: Option<LrmMode>,
     pub state: Option<LrmState>,
-    /// When it was written: every 10 s or so while the node is quorate.
+    /// The time of writing. Updated about every 10 s while the node is quorate.
     pub timestamp: Option<Timestamp>,
-    /// See [`is_old`]; `None` in a captured tree, whose time of reading is not known.
+    /// See [`is_old`]. `None` in a captured tree, where the time of reading is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_old: Option<bool>,
 }
 
 impl LrmStatus {
-    /// Whether the LRM held its watchdog when it wrote this. How old that is, is the caller's to judge.
+    /// Whether the LRM held its watchdog when it wrote this status. The caller must check the age.
     ///
-    /// The LRM opens the watchdog with its lock and closes it when it gives the lock back, so the state decides:
-    /// a mode (`shutdown`, `restart`) only says what is meant to come. In mode `disarm` an active LRM is about to let go,
-    /// or has: that alone is not certain. In maintenance it keeps both until the last active service has left;
-    /// `active_services` is how many this node has, `None` if that is not known.
+    /// The LRM holds the watchdog exactly as long as its lock, so the state decides. A mode
+    /// (`shutdown`, `restart`) only states an intent. In mode `disarm`, an active LRM may or may
+    /// not have released the watchdog yet. In maintenance it holds both until the last active
+    /// service has left. `active_services` is this node's count, or `None` if unknown.
     pub fn armed(&self, active_services: Option<usize>) -> Armed {
         let in_maintenance =
             self.mode == Some(LrmMode::Maintenance) || self.state == Some(LrmState::Maintenance);
@@ -139,7 +142,7 @@ impl LrmStatus {
 pub struct ManagerStatus {
     pub master_node: Option<NodeName>,
     pub timestamp: Option<Timestamp>,
-    /// As of [`LrmStatus`].
+    /// Same as in [`LrmStatus`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_old: Option<bool>,
     pub node_status: BTreeMap<NodeName, HaNodeState>,
@@ -150,8 +153,9 @@ pub struct ManagerStatus {
 }
 
 impl ManagerStatus {
-    /// How many services keep this node's LRM active, counted as the LRM does: stopped, frozen and erroneous ones
-    /// do not. One whose node or state could not be read counts on every node. `None` if that is not known.
+    /// Counts the services that keep the node's LRM active, or returns `None` if unknown. Like the
+    /// LRM, it skips services that are stopped, frozen or in error. A service with an unreadable
+    /// state counts as active, and one with an unreadable node counts on every node.
     pub fn active_services(&self, node: &NodeName) -> Option<usize> {
         let services = self.service_status.as_ref()?.values();
         let active = services.filter(|service| {
@@ -169,7 +173,7 @@ impl ManagerStatus {
 /// `disarm`: `{"mode": "freeze", "state": "disarmed"}`
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disarm {
-    /// What happens to services meanwhile: `freeze` or `ignore`.
+    /// How services are treated while disarmed: `freeze` or `ignore`.
     pub mode: Option<String>,
     pub state: Option<FencingState>,
 }
@@ -179,7 +183,7 @@ pub struct HaService {
     pub node: Option<NodeName>,
     pub state: Option<ServiceState>,
     pub running: Option<bool>,
-    /// Where it is migrated or relocated to.
+    /// The target of a migration or relocation.
     pub target: Option<NodeName>,
 }
 
@@ -214,7 +218,7 @@ words! {
 }
 
 words! {
-    /// What the CRM holds of a node.
+    /// A node's state in the CRM.
     pub enum HaNodeState {
         Online = "online",
         Maintenance = "maintenance",
@@ -226,7 +230,7 @@ words! {
 }
 
 words! {
-    /// The state of a service, of the CRM (`manager_status`) or in the tool's words.
+    /// The state of a service, from the CRM's `manager_status` or from the tool.
     pub enum ServiceState {
         Started = "started",
         Stopped = "stopped",

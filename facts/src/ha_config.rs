@@ -1,5 +1,5 @@
-//! How high availability is configured: which guests it keeps running and where it may, and what it does with them when
-//! a node is shut down.
+//! The HA configuration: which guests HA keeps running, on which nodes, and what happens to them
+//! when a node shuts down.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,11 +10,11 @@ use crate::word::words;
 pub struct HaConfig {
     /// `resources.cfg`; `None` where it is not there or could not be read.
     pub resources: Option<Vec<HaResource>>,
-    /// `groups.cfg`, until Proxmox VE 9 made rules of them.
+    /// `groups.cfg`. Proxmox VE 9 replaced groups with rules.
     pub groups: Option<Vec<HaGroup>>,
     /// `rules.cfg`, since Proxmox VE 9.
     pub rules: Option<Vec<HaRule>>,
-    /// `None` where there is no `datacenter.cfg`, which means: everything as by default.
+    /// `None` if there is no `datacenter.cfg`, so all defaults apply.
     pub datacenter: Option<Datacenter>,
 }
 
@@ -23,16 +23,16 @@ pub struct HaResource {
     /// `vm:100`, `ct:101`.
     pub id: String,
     pub group: Option<String>,
-    /// What is asked for; `None`: started.
+    /// The requested state. `None` means started.
     pub state: Option<RequestedState>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HaGroup {
     pub id: String,
-    /// With their priorities; higher is better.
+    /// The nodes with their priorities; higher is preferred.
     pub nodes: Vec<(NodeName, Option<u32>)>,
-    /// It may run on these nodes only: without one of them it stops.
+    /// Whether resources may run only on these nodes. They stop if none is available.
     pub restricted: bool,
 }
 
@@ -43,22 +43,22 @@ pub struct HaRule {
     /// `vm:100`, `ct:101`.
     pub resources: Vec<String>,
     pub disabled: bool,
-    /// Of a rule about nodes, with their priorities.
+    /// For node affinity: the nodes with their priorities.
     pub nodes: Vec<(NodeName, Option<u32>)>,
-    /// Of a rule about nodes: on these nodes only.
+    /// For node affinity: whether only these nodes are allowed.
     pub strict: bool,
-    /// Of a rule about resources: together, or apart.
+    /// For resource affinity: whether to keep the resources together or apart.
     pub affinity: Option<Affinity>,
 }
 
-/// What is read of `datacenter.cfg`.
+/// The relevant settings of `datacenter.cfg`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Datacenter {
-    /// What a shutdown of a node does with its services; `None`: [`ShutdownPolicy::Conditional`].
+    /// How a node's shutdown affects its services. `None` means [`ShutdownPolicy::Conditional`].
     pub shutdown_policy: Option<ShutdownPolicy>,
-    /// The network that guests are migrated over, as a CIDR; `None`: the one that the node's name leads to.
+    /// The migration network as a CIDR. `None` means the network that the node's name resolves to.
     pub migration_network: Option<String>,
-    /// `watchdog`, or one of the two that were never finished.
+    /// `watchdog`, or one of the two modes that Proxmox VE never completed.
     pub fencing: Option<String>,
 }
 
@@ -89,13 +89,13 @@ words! {
 
 words! {
     pub enum ShutdownPolicy {
-        /// They stop, and stay on the node until it is back.
+        /// Services stop and stay on the node until it is back.
         Freeze = "freeze",
-        /// They stop, and other nodes take them.
+        /// Services stop and other nodes take them over.
         Failover = "failover",
         /// Frozen for a reboot, taken over after a shutdown.
         Conditional = "conditional",
-        /// They are moved away first. One that cannot move holds the shutdown up for ever.
+        /// Services migrate first. One that cannot migrate blocks the shutdown forever.
         Migrate = "migrate",
     }
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A text that is no hardware address.
+/// Text that is not a hardware address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a hardware address: pairs of hexadecimal digits with ':' between them")]
 pub struct BadHardwareAddress {
@@ -17,18 +17,18 @@ pub struct BadHardwareAddress {
 #[serde(try_from = "String", into = "String")]
 pub struct HardwareAddress(Box<[u8]>);
 
-/// The longest that the kernel knows (MAX_ADDR_LEN).
+/// The kernel's maximum address length (`MAX_ADDR_LEN`).
 const MAX_BYTES: usize = 32;
 
 impl HardwareAddress {
-    /// As the kernel's messages carry it; `None` if it is too short or too long to be one.
+    /// Creates an address from raw bytes. Returns `None` if they are too short or too long.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         (2..=MAX_BYTES)
             .contains(&bytes.len())
             .then(|| Self(bytes.into()))
     }
 
-    /// All zero: how the kernel writes "no LACP partner answered".
+    /// Whether all bytes are zero, which the kernel uses for "no LACP partner answered".
     pub fn is_zero(&self) -> bool {
         self.0.iter().all(|byte| *byte == 0)
     }
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ethernet_and_infiniband_addresses_are_read_and_written_in_lower_case() {
+    fn ethernet_and_infiniband_print_in_lower_case() {
         let infiniband = "80:00:02:08:fe:80:00:00:00:00:00:00:e4:1d:2d:03:00:1d:67:f1";
         for (text, written) in [
             ("08:00:27:A2:8d:f5", "08:00:27:a2:8d:f5"),
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         for text in [
             "",
             "00",

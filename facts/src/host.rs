@@ -1,4 +1,4 @@
-//! How busy the node is. Measures, which change all the time; no fact of the cluster hangs on one of them.
+//! The node's load. These measures change all the time, and no cluster fact depends on them.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ pub struct HostLoad {
     pub uptime_s: u64,
     pub load: LoadAverage,
     pub memory: Option<Memory>,
-    /// `None`: this kernel does not count it.
+    /// `None` if the kernel does not track pressure.
     pub pressure: Option<Pressure>,
 }
 
@@ -21,11 +21,11 @@ pub struct LoadAverage {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
     pub total_bytes: u64,
-    /// What new processes can have without swapping, by the kernel's estimate.
+    /// The kernel's estimate of the memory available without swapping.
     pub available_bytes: u64,
 }
 
-/// For how much of the last minute some process waited, in percent.
+/// The share of the last minute in which some process was stalled, in percent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Pressure {
     pub cpu_percent: f64,

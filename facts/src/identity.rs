@@ -1,4 +1,4 @@
-//! Who is who: the id of a cluster, and the name that a certificate carries.
+//! Identities: the id of a cluster, and the name in a certificate.
 
 use std::fmt;
 
@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::name::{BadName, NodeName};
 
 const SCHEME: &str = "quorate://";
-/// In place of a cluster: whoever it is, is it for every cluster of the collector.
+/// Replaces the cluster id in an identity that is valid for all clusters of the collector.
 const EVERYWHERE: &str = "all";
 const DIGEST_PREFIX: &str = "sha256-";
 const DIGEST_DIGITS: usize = 64;
-/// Where a UUID has its dashes.
+/// The positions of the dashes in a UUID.
 const DASHES: [usize; 4] = [8, 13, 18, 23];
 const UUID_CHARS: usize = 36;
 
@@ -29,10 +29,10 @@ pub enum BadIdentity {
     Name(#[from] BadName),
 }
 
-/// What a cluster is known by: many clusters have the same name.
+/// The unique id of a cluster. Cluster names are not unique.
 ///
-/// The UUID in the subject of Proxmox VE's own CA, else `sha256-` and the digest of that CA's public key; without
-/// Proxmox VE a UUID minted at the first join.
+/// This is the UUID in the subject of Proxmox VE's CA, or else `sha256-` and the digest of that
+/// CA's public key. Without Proxmox VE, a UUID is generated at the first join.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ClusterId(String);
@@ -76,7 +76,7 @@ impl From<ClusterId> for String {
     }
 }
 
-/// A UUID of the kind that this project writes: 8-4-4-4-12 small hex digits.
+/// Whether the text is a UUID in this project's format: 8-4-4-4-12 lower-case hex digits.
 pub fn is_uuid(text: &str) -> bool {
     text.len() == UUID_CHARS
         && text.bytes().enumerate().all(|(at, byte)| {
@@ -100,7 +100,7 @@ pub enum Role {
     Node,
     /// A person who may change things.
     Operator,
-    /// A person or program that may look.
+    /// A person or program with read-only access.
     Viewer,
 }
 
@@ -136,12 +136,12 @@ pub fn short_name(identity: &str) -> &str {
         .unwrap_or(identity)
 }
 
-/// Who speaks, as its certificate's URI name says: `quorate://CLUSTER/ROLE/NAME`, with `all` in place of the cluster
-/// for a person who is welcome in every one.
+/// The identity in a certificate's URI name: `quorate://CLUSTER/ROLE/NAME`. The cluster is `all`
+/// for a person with access to every cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Identity {
-    /// `None`: every cluster of the collector. Never so for a node.
+    /// `None` means every cluster of the collector. A node always has a cluster.
     cluster: Option<ClusterId>,
     role: Role,
     name: NodeName,
@@ -184,7 +184,7 @@ impl Identity {
         &self.name
     }
 
-    /// Whether it may see this cluster at all.
+    /// Whether this identity has access to the cluster.
     pub fn belongs_to(&self, cluster: &ClusterId) -> bool {
         self.cluster.as_ref().is_none_or(|own| own == cluster)
     }
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn identities_round_trip() {
         check(&format!("quorate://{UUID}/node/pve-03"));
         check(&format!("quorate://{UUID}/viewer/grafana"));
         check("quorate://all/operator/anna");
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_identity_is_refused_by_name() {
+    fn invalid_identities_give_specific_errors() {
         refuse(
             "https://all/operator/anna",
             &expect![[r#""https://all/operator/anna" is not quorate://CLUSTER/ROLE/NAME"#]],
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_in_capitals_or_cut_short_is_none() {
+    fn upper_case_or_truncated_id_is_rejected() {
         assert!(ClusterId::new(UUID.to_uppercase()).is_err());
         assert!(ClusterId::new(&UUID[1..]).is_err());
         assert!(ClusterId::new("sha256-00").is_err());

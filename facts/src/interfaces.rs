@@ -1,6 +1,6 @@
-//! What `/etc/network/interfaces` says shall be: not what is running, but what the next `ifreload` or boot makes of
-//! it. Names here are plain texts, because Proxmox VE 9 allows alternative names (`altname`) in the file, and those
-//! may be longer than an interface name.
+//! The configuration in `/etc/network/interfaces`: not the running state, but what the next
+//! `ifreload` or boot applies. Names are plain strings, because Proxmox VE 9 allows alternative
+//! names (`altname`), which can be longer than an interface name.
 
 use core::net::IpAddr;
 
@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::VlanId;
 
-/// The configurations of a node's network: the one in force and the one that waits.
+/// A node's current and pending network configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interfaces {
     /// `/etc/network/interfaces` and the files that it names; `None` if it is not there or cannot be read.
     pub current: Option<Configuration>,
-    /// `/etc/network/interfaces.new` and the files that it names. Proxmox VE puts it in the place of `interfaces`
-    /// when it is applied in the GUI, and *at the next boot* if nobody does. `None`: nothing waits, or the file cannot
-    /// be read (then a problem says so).
+    /// `/etc/network/interfaces.new` and the files that it names. Proxmox VE replaces `interfaces`
+    /// with it when it is applied in the GUI, or else *at the next boot*. `None` if nothing is
+    /// pending, or if the file is unreadable (reported as a problem).
     pub pending: Option<Configuration>,
 }
 
-/// What one or several files say together.
+/// The combined contents of one or more files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
-    /// The files, below the root, in the order in which they were read.
+    /// The file paths, relative to the root, in reading order.
     pub files: Vec<String>,
     /// One for each name, in the order in which the names are first mentioned.
     pub interfaces: Vec<Interface>,
@@ -38,7 +38,7 @@ impl Configuration {
 /// `source PATTERN` or `source-directory DIR`, as it is written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncludeLine {
-    /// The file that holds the line, below the root.
+    /// The file that contains the line, relative to the root.
     pub file: String,
     /// Counted from 1.
     pub line_number: usize,
@@ -47,13 +47,13 @@ pub struct IncludeLine {
     pub pattern: String,
 }
 
-/// What the files say about one interface.
+/// The configuration of one interface.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interface {
     pub name: String,
-    /// `auto` or `allow-auto`: it comes up at boot.
+    /// Whether the interface comes up at boot (`auto` or `allow-auto`).
     pub auto: bool,
-    /// It has an `iface` stanza. Without one it is only mentioned in an `auto` or `allow-` line.
+    /// Whether it has an `iface` stanza. If not, it appears only in an `auto` or `allow-` line.
     pub has_stanza: bool,
     pub mtu_bytes: Option<u32>,
     pub addresses: Vec<IpAddr>,
@@ -65,21 +65,22 @@ pub struct Interface {
     /// `bridge-vids 2-4094`. On a bridge: the VLANs of every port that has none of its own.
     pub vids: Vec<VlanSpan>,
     pub vlan: Option<ConfVlan>,
-    /// Open vSwitch makes it.
+    /// Whether Open vSwitch creates the interface.
     pub is_ovs: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfBond {
-    /// Empty also where `bond-slaves none` stands, as ifenslave wants it.
+    /// Also empty for `bond-slaves none`, which ifenslave uses.
     pub slaves: Vec<String>,
-    /// `bond-slaves regex eno.*`: which ports these are is only known on the machine.
+    /// Whether ports are given as a pattern (`bond-slaves regex eno.*`), which only the machine can
+    /// resolve.
     pub has_patterns: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfBridge {
-    /// Those that are named; none of a pattern.
+    /// The ports listed by name. Patterns are not expanded.
     pub ports: Vec<String>,
 }
 

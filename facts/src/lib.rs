@@ -1,7 +1,8 @@
-//! What a node can tell us, and how it is read from text: plain structs with public fields and units in their names. A field that
-//! the text did not state, or that could not be read, is `None`: unknown, which is never the same as zero or "no".
+//! The facts that a node reports, and their parsers. Facts are plain structs with public fields and
+//! units in the field names. A missing or unreadable value is `None`, which means unknown and never
+//! zero or "no".
 //!
-//! No I/O and no clock: text comes in as `&str`, facts go out. `model` judges them.
+//! This crate uses no I/O and no clock: it turns `&str` into facts. `model` evaluates them.
 
 pub mod identity;
 pub mod name;

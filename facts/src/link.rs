@@ -1,5 +1,5 @@
-//! A network interface as the kernel has it now: what rtnetlink says, or `ip addr` in a captured tree; and what only
-//! `/sys/class/net` says. What the source is silent of is `None`.
+//! The current state of a network interface, from rtnetlink (or `ip addr` in a captured tree) and
+//! `/sys/class/net`. Values that the source does not report are `None`.
 
 use core::net::IpAddr;
 
@@ -14,13 +14,14 @@ use crate::word::words;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
     pub name: IfaceName,
-    /// The kernel's number; a new one each time the interface is made.
+    /// The kernel's index. It changes each time the interface is created.
     pub ifindex: Option<u32>,
-    /// What this interface stands on: `bond0` of `bond0.30@bond0`, or the other end of a veth in this namespace.
+    /// The parent interface: `bond0` for `bond0.30@bond0`, or a veth's peer in this namespace.
     pub link: Option<IfaceName>,
-    /// Was it set up by the administrator (flag `UP`)? That says nothing of the cable.
+    /// Whether the interface is administratively up (flag `UP`), regardless of the cable.
     pub admin_up: Option<bool>,
-    /// Is there a carrier (flag `LOWER_UP`)? `None` while it is not set up: the kernel then does not tell.
+    /// Whether there is a carrier (flag `LOWER_UP`). `None` while administratively down, because
+    /// the kernel does not report it then.
     pub carrier: Option<bool>,
     pub operstate: Option<OperState>,
     pub mtu_bytes: Option<u32>,
@@ -31,12 +32,12 @@ pub struct Link {
     /// `None` also for tunnels, whose "hardware address" is an IP address.
     pub mac: Option<HardwareAddress>,
     pub altnames: Vec<String>,
-    /// From `/sys/class/net`, of NICs and bonds only. `None` also while the kernel does not know it: a port without a
-    /// link has no speed. A driver can go on telling the last one: judge it by `carrier` first.
+    /// From `/sys/class/net`, for NICs and bonds only. `None` if the kernel does not know it, as on
+    /// a port without a link. Some drivers keep reporting the last speed, so check `carrier` first.
     pub speed_mbps: Option<u32>,
-    /// As `speed_mbps`.
+    /// Has the same source and caveats as `speed_mbps`.
     pub duplex: Option<Duplex>,
-    /// The driver of the device behind it, of NICs only.
+    /// The device driver, for NICs only.
     pub driver: Option<String>,
     /// `bond`, `bridge`, `vlan`, `veth`, `tun`, `openvswitch`, …; `None` for a NIC.
     pub kind: Option<String>,
@@ -44,18 +45,18 @@ pub struct Link {
     pub vlan: Option<VlanId>,
     pub bond: Option<BondDetails>,
     pub bond_port: Option<BondPortDetails>,
-    /// Of a bridge. Off: it ignores VLAN tags, and its VLAN table is without effect.
+    /// For a bridge. If false, it ignores VLAN tags and its VLAN table has no effect.
     pub vlan_filtering: Option<bool>,
-    /// Of a bridge's port.
+    /// The port state, if the interface is a bridge port.
     pub bridge_port: Option<BridgePortState>,
-    /// `None`: they could not be read. Empty: it has none.
+    /// `None` if the addresses could not be read, empty if there are none.
     pub addresses: Option<Vec<Address>>,
-    /// Counters since the interface was made, or its driver loaded.
+    /// Counters since the interface was created or its driver was loaded.
     pub statistics: Option<Statistics>,
 }
 
 impl Link {
-    /// An interface of which nothing but the name is known.
+    /// Creates an interface with only its name known.
     pub fn named(name: IfaceName) -> Self {
         Self {
             name,
@@ -83,14 +84,14 @@ impl Link {
         }
     }
 
-    /// Notes what the flags `UP` and `LOWER_UP` say.
+    /// Sets `admin_up` and `carrier` from the flags `UP` and `LOWER_UP`.
     pub fn set_flags(&mut self, up: bool, lower_up: bool) {
         self.admin_up = Some(up);
         self.carrier = (up || lower_up).then_some(lower_up);
     }
 }
 
-/// What netlink shows of a bond, to every reader; the rest is in `/proc/net/bonding`.
+/// The bond attributes that netlink shows to any user. The rest is in `/proc/net/bonding`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BondDetails {
     pub mode: Option<BondMode>,
@@ -98,7 +99,7 @@ pub struct BondDetails {
     pub lacp_rate: Option<LacpRate>,
 }
 
-/// The same of a bond's port: LACP's bit fields; see [`crate::bond::is_passing`].
+/// The LACP state bits of a bond port, from netlink. See [`crate::bond::is_passing`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BondPortDetails {
     pub actor_port_state: Option<u32>,
@@ -116,13 +117,13 @@ pub struct Address {
     pub scope: Option<String>,
 }
 
-/// Counters, as the driver keeps them.
+/// The driver's counters.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statistics {
     pub rx_errors: Option<u64>,
     pub rx_crc_errors: Option<u64>,
     pub tx_errors: Option<u64>,
-    /// How often the carrier came or went since the interface was made.
+    /// The number of carrier changes since the interface was created.
     pub carrier_changes: Option<u64>,
 }
 
@@ -131,9 +132,9 @@ words! {
     pub enum OperState {
         Up = "UP",
         Down = "DOWN",
-        /// The driver does not tell: usual for `lo` and tunnels, and no sign of trouble.
+        /// The driver reports no state. This is normal for `lo` and tunnels.
         Unknown = "UNKNOWN",
-        /// What it stands on is down.
+        /// The parent interface is down.
         LowerLayerDown = "LOWERLAYERDOWN",
         Dormant = "DORMANT",
         NotPresent = "NOTPRESENT",

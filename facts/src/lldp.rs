@@ -1,7 +1,7 @@
-//! A neighbour on the wire, as lldpd heard it (LLDP, and CDP and its kin where they are switched on).
+//! Neighbours discovered by lldpd, through LLDP or, if enabled, CDP and similar protocols.
 //!
-//! Everything here is what the *neighbour* said of itself. lldpd keeps a neighbour until its time to live has run
-//! out, so one can stay in the list for two minutes after the cable was pulled.
+//! All values are what the *neighbour* announced. lldpd keeps a neighbour until its time to live
+//! expires, so it can stay listed for two minutes after the cable is pulled.
 
 use std::collections::BTreeSet;
 
@@ -9,31 +9,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::{IfaceName, VlanId};
 
-/// One neighbour on one of this node's interfaces; an interface can hear several.
+/// One neighbour on one of this node's interfaces. An interface can have several.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Neighbour {
-    /// This node's own interface, on which the neighbour is heard.
+    /// The local interface on which the neighbour was discovered.
     pub interface: Option<IfaceName>,
     pub chassis: Chassis,
-    /// Its port, by the name it gives it: `Ethernet1/1`, or a hardware address.
+    /// The neighbour's id for its port: `Ethernet1/1`, or a hardware address.
     pub port: Option<String>,
-    /// The VLANs that the neighbour announced. Empty: it announced none, never "the port carries no VLAN".
+    /// The VLANs that the neighbour announced. An empty list does not mean that the port carries no
+    /// VLAN.
     pub vlans: Vec<VlanId>,
 }
 
 /// The system on the other side.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chassis {
-    /// Mostly a hardware address.
+    /// Usually a hardware address.
     pub id: Option<String>,
     /// Its system name, if it sent one.
     pub name: Option<String>,
-    /// It says that it passes frames on, or not what it does.
+    /// True if the system announces the bridge capability, or no capabilities at all.
     pub is_switch: bool,
 }
 
-/// The one switch among the neighbours of the port; several are none, for the port is then behind something that passes
-/// LLDP on.
+/// Returns the id and name of the only switch on the interface. Returns `None` if there are
+/// several, because then a device in between forwards LLDP.
 pub fn chassis_on(neighbours: &[Neighbour], iface: &IfaceName) -> Option<(String, Option<String>)> {
     let here = neighbours
         .iter()

@@ -1,14 +1,15 @@
-//! Which values of the facts are measures: numbers and times that go on or waver by themselves. A fact goes to the collector
-//! when it changes; a measure goes along, or waits. Otherwise eight idle nodes would talk all day.
+//! Defines which values of a fact are measures: numbers and times that grow or fluctuate by
+//! themselves. A changed fact is sent to the collector at once. A changed measure is sent with it,
+//! or after a delay. Otherwise eight idle nodes would send all day.
 //!
-//! Error counters are no measures: that one rises is news.
+//! Error counters are not measures, because every increase matters.
 
 use serde_json::Value;
 
 use crate::reading::Reading;
 use crate::report::{Fact, Family};
 
-/// How long a reading may wait until it is told.
+/// The longest time that a reading may wait before it is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SendDelay {
     AtOnce,
@@ -22,8 +23,9 @@ type Row = (
     &'static [&'static str],
 );
 
-/// Of each family the measures that are judged, which wait a minute if they differ by this much, and the others. Of the keys
-/// of corosync's map, the last word.
+/// The measures of each family. The first list has those that are evaluated: they wait a minute if
+/// they differ by the given step. The second list has all others. Keys of corosync's map are
+/// matched by their last segment.
 const MEASURES: &[Row] = &[
     (Family::Agent, &[], &["cost", "bytes", "first", "last"]),
     (Family::Boot, &[("used_percent", 1.0)], &[]),
@@ -73,7 +75,7 @@ const MEASURES: &[Row] = &[
     (Family::Storage, &[], &["at"]),
 ];
 
-/// How long this field of a family may wait, if it is a measure, and by how much it must differ not to wait longer.
+/// If the field is a measure, returns its delay and the minimum difference for that delay to apply.
 fn measure(family: Family, field: &str) -> Option<(SendDelay, f64)> {
     let (_, judged, others) = MEASURES.iter().find(|(of, ..)| *of == family)?;
     let name = field.rsplit('.').next()?;
@@ -85,7 +87,7 @@ fn measure(family: Family, field: &str) -> Option<(SendDelay, f64)> {
         .then_some((SendDelay::QuarterHour, 0.0))
 }
 
-/// A value of a family without its measures: what of it is a fact.
+/// Returns the value with the family's measures removed.
 pub fn without(family: Family, value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
@@ -100,7 +102,8 @@ pub fn without(family: Family, value: &Value) -> Value {
     }
 }
 
-/// How long a new reading of a family may wait where the one before is known. `None`: it says nothing new.
+/// Returns how long a new reading may wait, given the previous one. Returns `None` if there is
+/// nothing new to send.
 pub fn send_delay(before: &Fact, now: &Fact) -> Option<SendDelay> {
     let is_new = match (before.to_json(), now.to_json()) {
         (
@@ -128,7 +131,7 @@ fn difference(family: Family, was: &Value, is: &Value) -> Option<SendDelay> {
             let of_field = |(key, is): (&String, &Value)| match (was.get(key), measure(family, key))
             {
                 (None, _) => Some(SendDelay::AtOnce),
-                // That a measure became known, or unknown, is news.
+                // A measure that becomes known or unknown does not match here, and is sent at once.
                 (Some(was), Some((due, step))) if was.is_null() == is.is_null() => (was != is)
                     .then(|| {
                         if is_near(was, is, step) {
@@ -179,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_measure_that_becomes_unknown_is_news() {
+    fn measure_becoming_unknown_is_sent_at_once() {
         let (known, unknown) = (json!({"uptime_s": 5}), json!({"uptime_s": null}));
         let delay = |was, is| difference(Family::Host, was, is);
         assert_eq!(delay(&known, &unknown), Some(SendDelay::AtOnce));
@@ -187,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn without_its_measures_a_value_is_what_it_says_of_the_state() {
+    fn without_removes_only_measures() {
         let bridges = json!([{"name": "vmbr0", "seen": 7}]);
         let state = json!([{"name": "vmbr0"}]);
         assert_eq!(without(Family::Bridges, &bridges), state);

@@ -6,14 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::{NodeId, NodeName};
 
-/// What pmxcfs on this node holds of the cluster. It is answered from memory, so it is as fresh as the reading.
+/// The cluster state in this node's pmxcfs. It is served from memory, so it is as fresh as the
+/// reading.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// The node that answers.
+    /// The local node.
     pub node_name: Option<NodeName>,
     /// Counts the changes of this list since pmxcfs started.
     pub version: Option<u64>,
-    /// `None` on a node that is in no cluster, and before pmxcfs has heard of corosync.
+    /// `None` on a standalone node, and until pmxcfs has connected to corosync.
     pub cluster: Option<MembersCluster>,
     /// In the order of their ids.
     pub nodes: Vec<MemberNode>,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub use quorum::conf::LinkNumber;
 pub use quorum::node_id::NodeId;
 
-/// A name that cannot be one.
+/// An invalid name or id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadName {
     #[error("{name:?} is not a node name: 1 to 63 letters, digits, '-', '_' or '.'")]
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interface_name_is_what_the_kernel_would_take() {
+    fn interface_names_follow_kernel_rules() {
         for name in ["eno1", "bond0.30", "vmbr0v30", "enp17s0f0np0", "eth0:1"] {
             assert!(IfaceName::new(name).is_ok(), "{name}");
         }
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_name_in_json_is_refused_by_name() {
+    fn json_error_quotes_the_invalid_name() {
         let refused = serde_json::from_str::<NodeName>("\"pve 3\"").unwrap_err();
         let why = NodeName::new("pve 3").unwrap_err().to_string();
         assert!(why.contains("\"pve 3\""), "{why}");

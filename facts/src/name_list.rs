@@ -1,6 +1,6 @@
-//! Many names in few words: `pve-01..08`.
+//! Abbreviates lists of names: `pve-01..08`.
 
-/// `pve-01..05, pve-07`: of names that only count on, the first and the last.
+/// Joins names and collapses consecutive ones into ranges: `pve-01..05, pve-07`.
 pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>) -> String {
     let words: Vec<String> = things.into_iter().map(|thing| thing.to_string()).collect();
     let mut listed: Vec<String> = Vec::new();
@@ -16,7 +16,8 @@ pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>) -> String {
     listed.join(", ")
 }
 
-/// Groups the lines that have the same words, each group with its nodes [`listed`]. `parts` gives node and words of a line.
+/// Groups lines with the same text, with each group's nodes [`listed`]. `parts` returns a line's
+/// node and text.
 pub fn group_by_words<'a, T>(
     lines: &'a [T],
     parts: impl Fn(&'a T) -> (&'a str, &'a str),
@@ -41,7 +42,7 @@ pub fn group_by_words<'a, T>(
     groups.into_iter().map(group).collect()
 }
 
-/// The same words from several nodes.
+/// The same text reported by several nodes.
 #[derive(Debug)]
 pub struct LineGroup<'a, T> {
     pub nodes: String,
@@ -49,7 +50,7 @@ pub struct LineGroup<'a, T> {
     pub lines: Vec<&'a T>,
 }
 
-/// A name and the digits that it ends with.
+/// Splits a name into its stem and its trailing digits.
 fn numbered(name: &str) -> (&str, &str) {
     let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
     name.split_at(stem.len())
@@ -76,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_words_are_said_once() {
+    fn equal_lines_are_grouped() {
         let lines = [("n1", "a"), ("n1", "b"), ("n2", "a"), ("n3", "a")];
         let groups = group_by_words(&lines, |line| *line);
         let groups: Vec<_> = groups

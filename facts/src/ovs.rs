@@ -1,4 +1,4 @@
-//! Open vSwitch: its configuration database, and what ovs-vswitchd knows of its bonds.
+//! Open vSwitch: its configuration database, and the state of its bonds from ovs-vswitchd.
 //!
 //! The database says what is *configured*: only ovs-vswitchd itself knows which members of a bond carry traffic.
 
@@ -10,7 +10,7 @@ use crate::word::words;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ovs {
     pub bridges: Vec<OvsBridge>,
-    /// As ovs-vswitchd says; `None` where it was not asked, or did not answer.
+    /// From ovs-vswitchd. `None` if it was not queried or did not answer.
     #[serde(default)]
     pub bonds: Option<Vec<OvsBond>>,
 }
@@ -27,7 +27,7 @@ pub struct OvsPort {
     pub name: Option<String>,
     /// The access (or native) VLAN, 0 to 4095.
     pub tag: Option<u16>,
-    /// More than one: this port is a bond.
+    /// A port with more than one interface is a bond.
     pub interfaces: Vec<OvsInterface>,
 }
 
@@ -36,7 +36,7 @@ pub struct OvsPort {
 pub struct OvsInterface {
     /// Not always a network device of the kernel: patch ports have names of any length.
     pub name: Option<String>,
-    /// A device of the system where the text is silent.
+    /// `None` means a system device.
     pub kind: Option<OvsInterfaceKind>,
 }
 
@@ -46,7 +46,7 @@ pub struct OvsBond {
     pub name: String,
     pub mode: Option<OvsBondMode>,
     pub lacp_status: Option<OvsLacpStatus>,
-    /// The one that carries what is not balanced; `None` where none does.
+    /// The member that carries the traffic that is not balanced, if any.
     pub active_member: Option<String>,
     pub members: Vec<OvsBondMember>,
 }
@@ -66,7 +66,7 @@ impl OvsBond {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OvsBondMember {
     pub name: String,
-    /// It carries traffic.
+    /// Whether the member carries traffic.
     pub enabled: Option<bool>,
 }
 
@@ -81,7 +81,7 @@ words! {
 words! {
     pub enum OvsLacpStatus {
         Off = "off",
-        /// Nobody answers.
+        /// LACP is enabled, but no partner answers.
         Configured = "configured",
         Negotiated = "negotiated",
     }

@@ -1,4 +1,4 @@
-//! Versions of the packages that matter, and whether dpkg brought all of them to an end.
+//! The versions of relevant packages, and the packages that dpkg left unfinished.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +10,16 @@ use crate::word::words;
 pub struct Packages {
     /// The installed pve-manager.
     pub manager_version: Option<String>,
-    /// Those that `parse::dpkg_status` lists.
+    /// The versions of the packages that `parse::dpkg_status` lists.
     pub versions: BTreeMap<String, String>,
-    /// Packages that an upgrade stopped halfway of: the node may not come up as it is. Of all packages, not only of those
-    /// that matter. `None`: dpkg's list was not read.
+    /// Packages left by an interrupted upgrade, which may keep the node from booting. Covers all
+    /// packages, not only the relevant ones. `None` if dpkg's list was not read.
     #[serde(default)]
     pub unsettled: Option<Vec<UnsettledPackage>>,
-    /// How many more there were than a report may hold.
+    /// The number of unsettled packages omitted because of the limit.
     #[serde(default)]
     pub unsettled_not_kept: u32,
-    /// Packages that matter, and that no upgrade may touch.
+    /// The relevant packages that are held back from upgrades.
     #[serde(default)]
     pub on_hold: BTreeSet<String>,
 }
@@ -30,7 +30,7 @@ pub struct UnsettledPackage {
     pub package: String,
     pub version: Option<String>,
     pub state: DpkgState,
-    /// It is broken so that only installing it anew helps.
+    /// Whether the package is broken and must be reinstalled.
     pub reinstall_required: bool,
 }
 
@@ -49,7 +49,7 @@ words! {
 }
 
 impl DpkgState {
-    /// Nothing is left to be done. Of a state that is not known nobody can say so.
+    /// Whether dpkg has no work left for the package. False for an unknown state.
     pub fn is_settled(&self) -> bool {
         matches!(
             self,

@@ -1,5 +1,5 @@
-//! Is the node running, on its way up or down, or told to go down at a time? From systemd, `/run/systemd/shutdown` and
-//! the kernel's boot id.
+//! The power state of a node: running, booting, shutting down or scheduled to shut down. Read from
+//! systemd, `/run/systemd/shutdown` and the kernel's boot id.
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -9,24 +9,26 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Power {
-    /// Follows from what is below; see [`PowerState::combine`].
+    /// Derived from the fields below; see [`PowerState::combine`].
     pub state: PowerState,
-    /// Drawn by the kernel at each boot: another one means that the node was restarted in between.
+    /// A random id that the kernel generates at each boot. A new id means that the node restarted.
     pub boot_id: Option<String>,
-    /// By the node's own clock as it is set now, so it moves when the clock is set.
+    /// Computed from the node's current clock, so it shifts when the clock is set.
     pub booted_at: Option<Timestamp>,
-    /// `None`: none is planned, or that could not be read (then a problem says so, and the state is not known unless the
-    /// node is already on its way down).
+    /// `None` if no shutdown is scheduled, or if the file was unreadable. In that case a problem is
+    /// reported, and the state is unknown unless the node is already shutting down.
     pub scheduled: Option<ScheduledShutdown>,
-    /// `None`: systemd is not this node's init, or it did not answer (then a problem says so).
+    /// `None` if systemd is not the init, or did not answer (reported as a problem).
     pub systemd: Option<SystemdState>,
-    /// What systemd-logind announced to the running agent. `None`: nothing is announced, or nobody listens.
+    /// The shutdown that systemd-logind announced to the running agent. `None` if there is none or
+    /// the agent is not listening.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub announced: Option<AnnouncedShutdown>,
 }
 
 impl Power {
-    /// What was announced outweighs what systemd says of itself: it is still busy with telling everybody.
+    /// Records or clears an announced shutdown. It overrides systemd's own state, which lags while
+    /// logind notifies its clients.
     pub fn announce(&mut self, announced: Option<AnnouncedShutdown>) {
         if announced.is_some() {
             self.state = PowerState::ShuttingDown;
@@ -36,7 +38,7 @@ impl Power {
         self.announced = announced;
     }
 
-    /// What the node becomes behind its way down, as far as anything says.
+    /// Returns whether the node will reboot or stay off, if known.
     pub fn shutdown_kind(&self) -> ShutdownKind {
         let announced = self.announced.as_ref().and_then(|told| told.mode.clone());
         let jobs = || self.systemd.as_ref().and_then(SystemdState::going_to);
@@ -82,13 +84,14 @@ impl ShutdownKind {
 #[serde(rename_all = "snake_case")]
 pub enum PowerState {
     Running,
-    /// systemd has not yet started all that belongs to the boot.
+    /// systemd has not finished starting the boot units.
     Booting,
-    /// Running, and told to go down at a time.
+    /// Running, with a shutdown scheduled.
     ShutdownScheduled,
-    /// On its way down. It keeps its vote for as long as corosync runs: minutes, while guests are stopped.
+    /// Shutting down. The node keeps its vote while corosync runs, which can be minutes while
+    /// guests stop.
     ShuttingDown,
-    /// Nobody says: no systemd, or no answer from it.
+    /// There is no systemd, or it did not answer.
     #[default]
     Unknown,
 }
@@ -106,7 +109,8 @@ impl std::fmt::Display for PowerState {
 }
 
 impl PowerState {
-    /// Going down outweighs the plan to, and the plan outweighs coming up: each is the later part of the story.
+    /// Derives the state. The later stage wins: shutting down overrides a scheduled shutdown, which
+    /// overrides booting.
     pub fn combine(scheduled: Option<&ScheduledShutdown>, systemd: Option<&SystemdState>) -> Self {
         let state = systemd.and_then(|systemd| systemd.state.as_ref());
         if state == Some(&SystemState::Stopping)
@@ -130,7 +134,7 @@ impl PowerState {
 }
 
 impl PowerState {
-    /// What is left of it where a shutdown may be planned, and nobody knows.
+    /// Returns the state to report when it is unknown whether a shutdown is scheduled.
     pub fn without_the_plan(self) -> Self {
         match self {
             Self::ShuttingDown | Self::ShutdownScheduled => self,
@@ -144,13 +148,14 @@ impl PowerState {
 pub struct ScheduledShutdown {
     pub at: Option<Timestamp>,
     pub mode: Option<ShutdownMode>,
-    /// Are those who are logged in told?
+    /// Whether logged-in users are warned.
     pub warns: Option<bool>,
-    /// What they are told, as whoever scheduled it wrote it.
+    /// The warning text, as given when the shutdown was scheduled.
     pub message: Option<String>,
 }
 
-/// PrepareForShutdown of org.freedesktop.login1(5): the shutdown begins as soon as all who hold a delay inhibitor let go.
+/// PrepareForShutdown of org.freedesktop.login1(5). The shutdown begins once all delay inhibitors
+/// are released.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnnouncedShutdown {
     /// By the node's own clock.
@@ -160,27 +165,27 @@ pub struct AnnouncedShutdown {
 }
 
 impl ScheduledShutdown {
-    /// `shutdown --dry-run` style modes do all but the deed.
+    /// Whether this is a dry run (`shutdown --dry-run`), which does not shut down.
     fn is_only_a_rehearsal(&self) -> bool {
         matches!(&self.mode, Some(ShutdownMode::Other(mode)) if mode.starts_with("dry-"))
     }
 }
 
 words! {
-    /// What the node is to become, in logind's words.
+    /// The kind of shutdown, as logind names it.
     pub enum ShutdownMode {
         Reboot = "reboot",
         PowerOff = "poweroff",
         Halt = "halt",
         Kexec = "kexec",
-        /// All but the kernel is started anew.
+        /// Restarts everything but the kernel.
         SoftReboot = "soft-reboot",
         Exit = "exit",
     }
 }
 
 words! {
-    /// systemd's own word for itself: `systemctl is-system-running`.
+    /// The state that `systemctl is-system-running` reports.
     pub enum SystemState {
         Initializing = "initializing",
         Starting = "starting",
@@ -205,11 +210,11 @@ pub struct SystemdState {
     pub jobs: Option<Jobs>,
 }
 
-/// What systemd has begun or still has to do.
+/// systemd's running and queued jobs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Jobs {
     pub listed: Vec<SystemdJob>,
-    /// How many more there were than a report may hold.
+    /// The number of jobs omitted because of the limit.
     #[serde(default)]
     pub not_kept: u32,
 }
@@ -240,7 +245,7 @@ words! {
     }
 }
 
-/// The targets that a node goes down through, and what it becomes behind each.
+/// The shutdown targets and their modes.
 const TARGETS: &[(&str, ShutdownMode)] = &[
     ("reboot.target", ShutdownMode::Reboot),
     ("poweroff.target", ShutdownMode::PowerOff),
@@ -251,7 +256,7 @@ const TARGETS: &[(&str, ShutdownMode)] = &[
 ];
 
 impl SystemdState {
-    /// What the node is going down to, as far as the jobs tell.
+    /// Returns the shutdown mode that the queued jobs indicate.
     pub fn going_to(&self) -> Option<ShutdownMode> {
         let named = |target: &str| self.starts().any(|unit| unit == target);
         let found = TARGETS.iter().find(|(target, _)| named(target));
@@ -309,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn going_down_outweighs_the_plan_and_the_plan_outweighs_running() {
+    fn later_shutdown_stage_wins() {
         check(None, "running", &[], PowerState::Running);
         check(
             None,
@@ -345,12 +350,12 @@ mod tests {
     }
 
     #[test]
-    fn a_rehearsed_shutdown_is_none() {
+    fn dry_run_shutdown_is_ignored() {
         check(Some("dry-reboot"), "running", &[], PowerState::Running);
     }
 
     #[test]
-    fn what_was_announced_outweighs_all_until_it_is_taken_back() {
+    fn announcement_overrides_state_until_cancelled() {
         let running = SystemdState {
             state: Some(SystemState::Running),
             ..SystemdState::default()
@@ -372,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn without_systemd_nothing_is_said_of_the_state() {
+    fn state_is_unknown_without_systemd() {
         assert_eq!(PowerState::combine(None, None), PowerState::Unknown);
         check(None, "a new word", &[], PowerState::Unknown);
     }

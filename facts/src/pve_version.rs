@@ -1,14 +1,14 @@
-//! What pmxcfs counts: `/etc/pve/.version`. Nothing tells that another node wrote below `/etc/pve` (inotify never
-//! sees it), but each of these counters goes up when something did.
+//! The change counters of pmxcfs: `/etc/pve/.version`. inotify does not see writes to `/etc/pve`
+//! from other nodes, but these counters do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-/// The counters of one node's pmxcfs. They begin anew with it, and two nodes count differently.
+/// The counters of one node's pmxcfs. They reset when it restarts, and differ between nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PveVersion {
-    /// When pmxcfs started, in seconds since 1970 by the clock of then.
+    /// The start time of pmxcfs in seconds since 1970, by the clock at that time.
     pub start_time: Option<i64>,
     /// `clinfo` (who is a member, who is online, corosync.conf's version), `vmlist` (which guests are where, and every
     /// write to a guest's file), and one for each file that pmxcfs watches: `storage.cfg`, `ha/resources.cfg`.
@@ -16,7 +16,7 @@ pub struct PveVersion {
 }
 
 impl PveVersion {
-    /// The counters that are not as they were: all of them, if pmxcfs started anew.
+    /// Returns the counters that changed, or all of them if pmxcfs restarted.
     pub fn changed_since<'a>(&'a self, before: &'a Self) -> BTreeSet<&'a str> {
         let restarted = self.start_time != before.start_time;
         let gone = before

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_kind_is_no_repetition() {
+    fn different_kind_is_not_a_repetition() {
         let earlier = ReadError::other("pid 17 failed");
         assert!(ReadError::other("pid 4711 failed").repeats(&earlier));
         assert!(!ReadError::timeout("pid 17 failed").repeats(&earlier));

@@ -1,5 +1,5 @@
-//! What we hold of one fact: known, failed, absent, or never heard of. These are four different things, and none
-//! of the last three is zero, empty, or good news.
+//! The state of one fact: known, failed, absent or never reported. None of the last three means
+//! zero, empty or healthy.
 
 use jiff::Timestamp;
 use serde::de::{DeserializeOwned, Error as _};
@@ -15,24 +15,24 @@ use crate::text::BadLine;
 /// In JSON: `{"known": …, "at": …}`, `{"failed": {"kind": …, "detail": …}}`, `"absent"`, `"never_heard"`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reading<T> {
-    /// It was read. Single values in it that could not be read are unknown (`null`), and `problems` says why.
+    /// The fact was read. Unreadable values in it are unknown (`null`), and `problems` says why.
     Known {
         value: T,
         at: Timestamp,
         problems: Vec<Problem>,
     },
-    /// It is there, but could not be read, or reading it failed.
+    /// The source exists, but reading it failed.
     Failed(ReadError),
-    /// It is not there: no bonding on this node, no ceph.
+    /// The source does not exist, such as bonding or Ceph on a node without them.
     Absent,
-    /// Nobody has told us yet.
+    /// The fact has not been reported yet.
     NeverHeard,
 }
 
-/// Something in a known reading that could not be read: one line, or one file or answer of several.
+/// An unreadable part of a known reading: one line, or one of several files or outputs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Below the root: `proc/net/bonding/bond0`, `commands/corosync-quorumtool_-s`.
+    /// The path relative to the root: `proc/net/bonding/bond0`, `commands/corosync-quorumtool_-s`.
     pub source: String,
     /// Counted from 1; `None` where the text as a whole could not be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,7 +68,7 @@ impl Problem {
 }
 
 impl<T> Reading<T> {
-    /// The value, if it is known. Everything else is unknown, for whatever reason.
+    /// Returns the value if it is known.
     pub fn known(&self) -> Option<&T> {
         match self {
             Self::Known { value, .. } => Some(value),
@@ -76,7 +76,7 @@ impl<T> Reading<T> {
         }
     }
 
-    /// The same reading of a value that stays where it is.
+    /// Converts `&Reading<T>` to `Reading<&T>`.
     pub fn as_ref(&self) -> Reading<&T> {
         match self {
             Self::Known {
@@ -94,7 +94,7 @@ impl<T> Reading<T> {
         }
     }
 
-    /// Turns the value into another, keeping everything that was said about it.
+    /// Maps the value, keeping the time and the problems.
     pub fn map<U>(self, turn: impl FnOnce(T) -> U) -> Reading<U> {
         match self {
             Self::Known {
@@ -113,7 +113,7 @@ impl<T> Reading<T> {
     }
 }
 
-/// The state of a reading, whatever it is of.
+/// The state of a reading without its value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadingState<'a> {
     pub known: bool,
@@ -142,7 +142,7 @@ impl<'a> ReadingState<'a> {
         standing
     }
 
-    /// Neither known nor failed: it is not there, or nobody has told.
+    /// Whether the fact is absent or was never reported.
     pub fn is_absent(&self) -> bool {
         !self.known && self.failed.is_none()
     }
@@ -199,7 +199,8 @@ enum ReadingWord {
     NeverHeard,
 }
 
-/// The value is read by itself: within an untagged enum, serde takes no number for the key of a map.
+/// Deserializes the value in a second step, because serde cannot read numeric map keys inside an
+/// untagged enum.
 impl<'de, T: DeserializeOwned> Deserialize<'de> for Reading<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(match Wire::deserialize(deserializer)? {
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_four_kinds_of_reading_stay_apart_in_json() {
+    fn all_four_states_round_trip_in_json() {
         let at = Timestamp::UNIX_EPOCH;
         check(
             &Reading::Known {

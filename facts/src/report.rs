@@ -1,4 +1,4 @@
-//! Everything that one node can tell at one moment, and one part of it was just read.
+//! A node's report of all fact families, and the single facts that update it.
 
 use std::borrow::Cow;
 
@@ -37,21 +37,22 @@ use crate::tasks::Tasks;
 /// `[3].mtu_bytes: invalid type: string "big", expected u32`
 pub type BadValue = serde_path_to_error::Error<serde_json::Error>;
 
-/// What is not there, or cannot be read, is looked for this often, and not more often than the family is read.
+/// The interval for retrying an absent or unreadable source, unless the family's own interval is
+/// longer.
 pub const MISSING_EVERY_S: u64 = 60;
 
-/// Makes of one table of fact families the report that holds them all, the fact that is one of them, and their names.
+/// Generates `NodeReport`, `Fact` and `Family` from a table of fact families.
 macro_rules! families {
     ($($key:ident: $family:ident($value:ty) every $seconds:literal s,)+) => {
-        /// Every fact family of one node, each with how well it is known. The field names are the keys of
-        /// `quorate-agent snapshot --json`, a contract.
+        /// The readings of all fact families of one node. The field names are a contract: they are
+        /// the keys of `quorate-agent snapshot --json`.
         #[derive(Debug, Clone, PartialEq, Deserialize)]
         pub struct NodeReport {
             $(pub $key: Reading<$value>,)+
         }
 
-        /// By way of a JSON value, as single facts are: facts have 150 types, and each way of writing them down is
-        /// a quarter of a megabyte of the agent.
+        /// Serializes through a JSON value, like single facts. Facts have 150 types, and each
+        /// additional serializer adds 250 kB to the agent.
         impl Serialize for NodeReport {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 let mut object = serializer.serialize_map(None)?;
@@ -60,7 +61,7 @@ macro_rules! families {
             }
         }
 
-        /// One family, as it was just read. Each takes the room of the largest, so a large one is boxed.
+        /// A new reading of one family. Large variants are boxed to keep the enum small.
         #[derive(Debug, Clone, PartialEq)]
 
         pub enum Fact {
@@ -83,29 +84,29 @@ macro_rules! families {
                 }
             }
 
-            /// So often an agent reads it anew, in seconds, even if nothing woke its source. How old a reading may be is counted
-            /// from it.
+            /// The interval in seconds at which an agent rereads the family without a trigger. The
+            /// maximum age of a reading is derived from it.
             pub const fn read_every_s(self) -> u64 {
                 match self {
                     $(Self::$family => $seconds,)+
                 }
             }
 
-            /// What is to be said of a family that nobody has told of.
+            /// Returns the fact for a family that was never reported.
             pub fn never_heard(self) -> Fact {
                 match self {
                     $(Self::$family => Fact::$family(Reading::NeverHeard),)+
                 }
             }
 
-            /// What is to be said of a family that is not there.
+            /// Returns the fact for a family that is absent.
             pub fn absent(self) -> Fact {
                 match self {
                     $(Self::$family => Fact::$family(Reading::Absent),)+
                 }
             }
 
-            /// The family as it was read, its value as JSON. The error says where in the JSON it is wrong.
+            /// Parses a known fact from its JSON value. The error includes the path in the JSON.
             pub fn known(
                 self,
                 json: &str,
@@ -121,7 +122,7 @@ macro_rules! families {
                 }
             }
 
-            /// What is to be said of a family that could not be read at all.
+            /// Returns the fact for a family that could not be read at all.
             pub fn failed(self, error: ReadError) -> Fact {
                 match self {
                     $(Self::$family => Fact::$family(Reading::Failed(error)),)+
@@ -150,9 +151,9 @@ macro_rules! families {
             }
         }
 
-        /// Whoever holds facts hands out the values that are known, by the names of their families.
+        /// Typed access to known fact values, with one method per family.
         pub trait Facts {
-            /// The fact of a family, if the holder vouches for it.
+            /// Returns the fact of a family, if the implementor considers it valid.
             fn fact(&self, family: Family) -> Option<&Fact>;
 
             $(fn $key(&self) -> Option<&$value> {
@@ -164,12 +165,12 @@ macro_rules! families {
         }
 
         impl NodeReport {
-            /// What is known of a node before it has said anything.
+            /// Returns the report of a node that has not reported yet.
             pub fn never_heard() -> Self {
                 Self { $($key: Reading::NeverHeard,)+ }
             }
 
-            /// Puts a fact in its place and hands out what stood there.
+            /// Stores a fact and returns the previous one.
             pub fn replace(&mut self, fact: Fact) -> Fact {
                 match fact {
                     $(Fact::$family(reading) => {
@@ -178,14 +179,14 @@ macro_rules! families {
                 }
             }
 
-            /// One family, as it stands here.
+            /// Returns a copy of one family's fact.
             pub fn fact(&self, family: Family) -> Fact {
                 match family {
                     $(Family::$family => Fact::$family(self.$key.clone()),)+
                 }
             }
 
-            /// How every family stands, in the order of the table.
+            /// Returns the state of every family, in table order.
             pub fn standings(&self) -> Vec<(Family, ReadingState<'_>)> {
                 vec![$((Family::$family, ReadingState::from_reading(&self.$key)),)+]
             }
@@ -210,13 +211,13 @@ impl<'de> Deserialize<'de> for Family {
 }
 
 fn as_json<T: Serialize>(reading: &Reading<T>) -> Reading<Value> {
-    // What cannot be written as JSON (a map with keys that are no text) does not stand in any fact.
+    // This fails only for maps with non-string keys, which no fact contains.
     let value = |value| serde_json::to_value(value).unwrap_or(Value::Null);
     reading.as_ref().map(value)
 }
 
 families! {
-    // The kernel announces a bond's ports, but not what LACP hears from the other side.
+    // The kernel sends notifications for a bond's ports, but not for the LACP partner's state.
     bonds: Bonds(Vec<Bond>) every 2 s,
     links: Links(Vec<Link>) every 30 s,
     bridges: Bridges(Vec<Bridge>) every 60 s,
@@ -245,8 +246,9 @@ families! {
 }
 
 impl Fact {
-    /// What of it leaves the node: of the journal only the events that say how it is now, for the rules. The others go one by
-    /// one. The tests of rules take this, too, so that none reads what never arrives.
+    /// Returns the part of the fact that is sent to the collector. The journal keeps only its
+    /// standing events, for the rules; other events are sent individually. Rule tests use this too,
+    /// so that no rule depends on data that never arrives.
     #[must_use]
     pub fn to_send(self) -> Self {
         match self {
@@ -261,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fact_takes_the_place_of_the_one_before() {
+    fn replace_returns_the_previous_fact() {
         let mut report = NodeReport::never_heard();
         let before = report.replace(Fact::Members(Reading::Absent));
         assert_eq!(before, Fact::Members(Reading::NeverHeard));

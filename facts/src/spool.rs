@@ -1,29 +1,29 @@
-//! The spool: what the agent keeps on disk until a collector has it, and what it had to let go.
+//! The state of the spool, where the agent stores events until a collector has them.
 
 use serde::{Deserialize, Serialize};
 
 /// The state of one agent's spool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpoolState {
-    /// Made when the spool was made, in hexadecimal. Numbers of two spools have nothing to do with each other.
+    /// A hexadecimal id generated with the spool. Record numbers of different spools are unrelated.
     pub id: String,
     /// The oldest and the newest record kept; `None` while there is none.
     pub first: Option<u64>,
     pub last: Option<u64>,
     pub bytes: u64,
     pub max_bytes: u64,
-    /// Records dropped because the spool was full, before anybody had them.
+    /// Records dropped before delivery because the spool was full.
     pub records_dropped: u64,
     /// How often records were dropped.
     pub overflows: u64,
     /// Records found damaged when the spool was opened.
     pub records_damaged: u64,
-    /// Bytes of an unfinished write that were cut off when the spool was opened: the agent was killed, or the power
-    /// went. What they held was nobody's yet, and of the journal it is read again.
+    /// Bytes of an unfinished write, after a kill or a power loss, that were removed when the spool
+    /// was opened. They had not been delivered yet, and journal entries are read again.
     pub bytes_cut: u64,
-    /// Records whose text was larger than a record may be; that they were is in the record's place.
+    /// Oversized records that were replaced with a placeholder.
     pub records_left_out: u64,
-    /// Why it cannot be written just now.
+    /// The reason why the spool currently cannot be written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_written: Option<String>,
 }

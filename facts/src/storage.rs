@@ -1,5 +1,5 @@
-//! The cluster's storages as they are configured, where each was seen active, and replication between nodes that share
-//! none.
+//! The cluster's storage configuration, where each storage is active, and replication between nodes
+//! without shared storage.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ pub struct Storage {
     /// `storage.cfg`; `None` where it is not there or could not be read. Without the file Proxmox VE has the one storage
     /// `local`.
     pub configured: Option<Vec<StorageConfig>>,
-    /// What the nodes told of their storages in the last minutes. `None`: pmxcfs could not be asked.
+    /// The storages that nodes reported in the last minutes. `None` if pmxcfs could not be queried.
     pub seen: Option<Vec<StorageSeen>>,
     /// Jobs that copy a guest's disks to another node. `None`: they could not be read.
     pub replication: Option<Vec<ReplicationJob>>,
@@ -27,13 +27,14 @@ pub struct StorageConfig {
     pub disabled: bool,
     /// As written; see [`Self::is_shared`].
     pub shared: Option<bool>,
-    /// Where it is, if it is not on the node: it can be out of reach.
+    /// The server of a remote storage, which can become unreachable.
     pub server: Option<String>,
     pub path: Option<String>,
 }
 
 impl StorageConfig {
-    /// Do all nodes that have it see the same? `None`: of a kind that is not known here, it is not said.
+    /// Whether all nodes with this storage see the same data. `None` for an unknown kind without a
+    /// `shared` option.
     pub fn is_shared(&self) -> Option<bool> {
         match &self.kind {
             StorageKind::Other(_) => self.shared,
@@ -47,8 +48,9 @@ impl StorageConfig {
     }
 }
 
-/// One line of pmxcfs' `.rrd`: a node tells this of each storage that is active there, every 10 s or so, and pmxcfs
-/// forgets it after five minutes. A storage that is missing here is not active there, or nobody there could tell.
+/// One line of pmxcfs' `.rrd`. A node reports each active storage about every 10 s, and pmxcfs
+/// forgets it after five minutes. A missing storage is inactive on that node, or the node could not
+/// report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageSeen {
     pub node: NodeName,
@@ -65,7 +67,7 @@ pub struct ReplicationJob {
     pub target: Option<NodeName>,
     pub source: Option<NodeName>,
     pub disabled: bool,
-    /// It is being taken away.
+    /// Whether the job is being removed.
     pub removed: bool,
 }
 
@@ -90,7 +92,7 @@ words! {
 }
 
 impl StorageKind {
-    /// Of its nature the same for all nodes, whatever the file says.
+    /// Whether this kind is always shared, regardless of the configuration.
     fn is_remote(&self) -> bool {
         !matches!(
             self,

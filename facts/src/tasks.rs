@@ -1,7 +1,7 @@
-//! What Proxmox VE is doing on this node, and what it did: the lists of its tasks below `/var/log/pve/tasks`.
+//! Proxmox VE's running and finished tasks on this node, from `/var/log/pve/tasks`.
 //!
-//! A migration is a task of the node that the guest leaves; the node that it comes to has no task, and sees only the
-//! guest's lock there. Replication is no task at all (see [`crate::storage`]).
+//! A migration is a task on the source node. The target node has no task and sees only the guest's
+//! lock. Replication is not a task (see [`crate::storage`]).
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,14 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tasks {
-    /// Those that have no end in the list, the newest first. Whether such a one still runs, only its process tells.
+    /// The tasks listed without an end, newest first. Only its process shows whether a task still
+    /// runs.
     pub running: Vec<RunningTask>,
-    /// The newest that have ended, the newest first.
+    /// The most recently ended tasks, newest first.
     pub ended: Vec<EndedTask>,
-    /// How many more the lists held than are kept here.
+    /// The number of tasks omitted because of the limit.
     pub left_out: usize,
-    /// `None`: the list of those that ended could not be read.
+    /// `None` if the list of ended tasks could not be read.
     pub backups: Option<Backups>,
 }
 
@@ -27,10 +28,10 @@ pub struct Tasks {
 pub struct RunningTask {
     #[serde(flatten)]
     pub task: Task,
-    /// Is its process there, with the start time that the list names? A task that was killed stays in the list as if
-    /// it ran. `None`: not known, as in a captured tree.
+    /// Whether the task's process exists with the listed start time. A killed task stays listed as
+    /// running. `None` if unknown, as in a captured tree.
     pub alive: Option<bool>,
-    /// Of a migration, where the guest goes, by the task's log. `None`: not known, or it is no migration.
+    /// The target of a migration, from the task's log. `None` if unknown or not a migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeName>,
 }
@@ -40,11 +41,11 @@ pub struct EndedTask {
     #[serde(flatten)]
     pub task: Task,
     pub ended: Option<Timestamp>,
-    /// `None`: the list says nothing of it.
+    /// `None` if the list has no status for the task.
     pub outcome: Option<TaskOutcome>,
 }
 
-/// What a UPID says, by which Proxmox VE names a task: `UPID:node:pid:pstart:starttime:type:id:user:`.
+/// The fields of a UPID, Proxmox VE's task id: `UPID:node:pid:pstart:starttime:type:id:user:`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
     pub node: String,
@@ -53,13 +54,13 @@ pub struct Task {
     pub pid_start: u64,
     pub started: Timestamp,
     pub kind: TaskKind,
-    /// The guest, storage or service that it is about; `None` where it is about none, or about several.
+    /// The guest, storage or service concerned. `None` if there is none, or several.
     pub id: Option<String>,
     pub user: String,
 }
 
 impl Task {
-    /// Where its log is, below `/var/log/pve/tasks`.
+    /// Returns the path of the task's log, relative to `/var/log/pve/tasks`.
     pub fn log(&self) -> String {
         let started = format!("{:08X}", self.started.as_second());
         let dir = started.chars().next_back().unwrap_or('0');
@@ -74,7 +75,7 @@ impl Task {
         )
     }
 
-    /// The guest that it is about, if it is about one.
+    /// Returns the guest id, if the task concerns one guest.
     pub fn guest(&self) -> Option<u32> {
         self.id.as_deref()?.parse().ok()
     }
@@ -85,28 +86,28 @@ impl Task {
 #[serde(rename_all = "snake_case")]
 pub enum TaskOutcome {
     Ok,
-    /// It ended well, with so many warnings.
+    /// The task succeeded with this many warnings.
     Warnings(u32),
-    /// It failed, with what it said last.
+    /// The task failed with this final message.
     Failed(String),
 }
 
-/// The backups that the index of tasks tells of. One that was made from elsewhere (of the storage, inside of the guest,
-/// on another node) is not in it: what is missing here is "no backup seen", and never "no backup".
+/// The backups found in the task index. Backups made at storage level, inside the guest or on
+/// another node are not included. A missing entry means "no backup seen", never "no backup".
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backups {
-    /// The end of the oldest task in the lists: nothing is known of what was before. `None`: there is none at all.
+    /// The end of the oldest listed task; nothing earlier is known. `None` if there are no tasks.
     pub seen_since: Option<Timestamp>,
     /// When each guest's newest successful backup ended. Only where the task was for one guest.
     pub newest_of_guest: BTreeMap<u32, Timestamp>,
-    /// The newest successful job for several guests; which ones, only the log of that task says.
+    /// The newest successful job for several guests. Only the task's log lists the guests.
     pub newest_of_several: Option<Timestamp>,
     /// The newest backup that failed.
     pub newest_failed: Option<EndedTask>,
 }
 
 impl Backups {
-    /// Takes in what an older or a newer list tells.
+    /// Merges the data from an older or newer list.
     pub fn merge(&mut self, other: Self) {
         self.seen_since = match (self.seen_since, other.seen_since) {
             (Some(one), Some(other)) => Some(one.min(other)),
@@ -125,7 +126,7 @@ impl Backups {
 }
 
 words! {
-    /// What a task does.
+    /// The type of a task.
     pub enum TaskKind {
         Backup = "vzdump",
         MigrateVm = "qmigrate",
@@ -175,8 +176,8 @@ impl TaskKind {
         )
     }
 
-    /// Does a reboot of the node, while it runs, break something that somebody waits for? Someone's open console does
-    /// not count, nor does fetching lists of packages. Whatever is not known does.
+    /// Whether a reboot would break this task's work. True for all kinds, including unknown ones,
+    /// except consoles and package list updates.
     pub fn minds_a_reboot(&self) -> bool {
         !matches!(
             self,

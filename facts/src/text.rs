@@ -1,8 +1,8 @@
-//! What every parser of text shares: numbered lines, lines that could not be read, and texts that are no answer.
+//! Types shared by all text parsers: numbered lines, bad lines and errors.
 //!
-//! A parser skips lines that it does not know. A line that it knows but cannot read becomes a [`BadLine`] with
-//! its number and text, and the value that stood there stays unknown; everything else in the text is kept. So one
-//! bad line never loses the rest, and never passes for a good value.
+//! A parser skips lines that it does not recognise. A recognised but unreadable line becomes a
+//! [`BadLine`] with its number and text, and its value stays unknown. So a bad line never affects
+//! the rest of the text, and never passes for a good value.
 
 use std::fmt::Display;
 
@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 pub const MAX_BAD_LINES: usize = 50;
 /// How many characters of a bad line are kept.
 pub const MAX_BAD_LINE_CHARS: usize = 200;
-/// How many characters of a reason are kept: it may quote what it is about.
+/// The maximum length of a reason, which may quote the input.
 const MAX_WHY_CHARS: usize = 400;
 
-/// Stands in a fact where a text holds a secret: a report travels, and a key must not.
+/// The placeholder for a secret in a fact. Reports leave the node, and keys must not.
 pub const SECRET: &str = "(secret)";
 
 /// A number with a noun whose plural ends in s: `1 port`, `2 ports`.
@@ -24,12 +24,12 @@ pub fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> Strin
     format!("{count} {noun}{s}")
 }
 
-/// An error with its causes in one line, each said once.
+/// Formats an error and its causes on one line, without repetitions.
 pub fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     for cause in std::iter::successors(error.source(), |cause| cause.source()) {
         let cause = cause.to_string();
-        // Some libraries print their cause themselves, and tonic's own words say nothing.
+        // Some libraries print their cause themselves, and tonic's "transport error" adds nothing.
         if !text.ends_with(&cause) && cause != "transport error" {
             text = format!("{text}: {cause}");
         }
@@ -37,8 +37,8 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// Whether a letter makes a screen do things, or shows the text around it in another way than it is written: control characters,
-/// and what turns the direction of writing or cannot be seen. What others wrote is shown without them.
+/// Whether a character can control a terminal or disguise text: control characters, direction
+/// overrides and invisible characters. They are removed from untrusted text before display.
 pub fn is_unprintable(letter: char) -> bool {
     letter.is_control()
         || matches!(
@@ -58,9 +58,9 @@ pub fn is_unprintable(letter: char) -> bool {
 pub struct BadLine {
     /// Counted from 1.
     pub line_number: usize,
-    /// The line as it stood there, cut at [`MAX_BAD_LINE_CHARS`].
+    /// The original line, truncated to [`MAX_BAD_LINE_CHARS`].
     pub line: String,
-    /// What was expected: "votes are not a whole number".
+    /// The reason, such as "votes are not a whole number".
     pub why: String,
 }
 
@@ -82,7 +82,7 @@ fn cut(mut why: String) -> String {
     why
 }
 
-/// A text as a whole that is no answer.
+/// A text that cannot be parsed at all.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
     #[error("it is empty")]
@@ -107,25 +107,27 @@ impl Unreadable {
         }
     }
 
-    /// The tool said this instead of an answer.
+    /// Creates the error for a tool that printed this line instead of a result.
     pub fn tool_failed(line: &str) -> Self {
         Self::ToolFailed {
             message: line.trim().chars().take(MAX_BAD_LINE_CHARS).collect(),
         }
     }
 
-    /// The first line that is a complaint as what the tool said, or that the text is foreign.
+    /// Returns `ToolFailed` with the first line that matches `is_complaint`, or else treats the
+    /// text as foreign.
     pub fn complaint_in(text: &str, is_complaint: impl Fn(&str) -> bool) -> Self {
         let complaint = text.lines().map(str::trim).find(|line| is_complaint(line));
         complaint.map_or_else(|| Self::foreign(text), Self::tool_failed)
     }
 
-    /// What a tool said instead of JSON, whatever that is.
+    /// Treats the first non-empty line as the tool's error message.
     pub fn complaint(text: &str) -> Self {
         Self::complaint_in(text, |line| !line.is_empty())
     }
 
-    /// What the JSON says; a text that is none is the tool's complaint.
+    /// Parses the text as JSON. Text that does not start like JSON is treated as the tool's error
+    /// message.
     pub fn unless_json<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Self> {
         serde_json::from_str(text).map_err(|error| {
             if text.trim_start().starts_with(['[', '{']) {
@@ -136,14 +138,14 @@ impl Unreadable {
         })
     }
 
-    /// A JSON text that serde_json could not read, with the line it stumbled over.
+    /// Converts a serde_json error, quoting the line where it occurred.
     pub fn from_json(text: &str, error: &serde_json::Error) -> Self {
         if text.trim().is_empty() {
             return Self::Empty;
         }
         let at = error.line().max(1);
         let line = text.lines().nth(at - 1).unwrap_or_default();
-        // Tools print one long line: quote what stands around the column, not the first characters.
+        // Tools print one long line, so quote the text around the column.
         let from = error.column().saturating_sub(MAX_BAD_LINE_CHARS / 2);
         let around: String = line.chars().skip(from).take(MAX_BAD_LINE_CHARS).collect();
         Self::BadLine(BadLine {
@@ -163,7 +165,7 @@ pub struct Parsed<T> {
 }
 
 impl<T> Parsed<T> {
-    /// All of the text could be read.
+    /// Wraps a value that was parsed without bad lines.
     pub fn whole(value: T) -> Self {
         Self {
             value,
@@ -260,8 +262,8 @@ pub fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     })
 }
 
-/// The number of the last line, where nothing ends it. The text may have been cut there: what would look the same if
-/// its end were missing (a number, an address) is not to be believed.
+/// Returns the number of the last line if it has no newline. The text may be truncated there, so a
+/// value that still parses when truncated (a number, an address) cannot be trusted.
 pub fn unended_line(text: &str) -> Option<usize> {
     let is_ended = text.is_empty() || text.ends_with('\n');
     (!is_ended).then(|| text.lines().count())
@@ -274,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_turns_a_text_or_moves_the_cursor_is_unprintable() {
+    fn control_and_bidi_characters_are_unprintable() {
         let hostile = "sw\u{202e}1-a\u{7}\u{1b}[2J\u{2066}\u{200b}\u{e0041}";
         assert_eq!(hostile.replace(is_unprintable, ""), "sw1-a[2J");
         assert_eq!(
@@ -284,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_last_line_without_an_end_is_found() {
+    fn finds_unterminated_last_line() {
         assert_eq!(unended_line(""), None);
         assert_eq!(unended_line("a\nb\n"), None);
         assert_eq!(unended_line("a\nb"), Some(2));
@@ -292,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn crlf_and_a_missing_final_newline_make_no_difference() {
+    fn line_endings_do_not_matter() {
         let texts: Vec<_> = lines("a: 1\r\n b  \r\nc").map(|line| line.text).collect();
         assert_eq!(texts, ["a: 1", " b", "c"]);
     }
@@ -327,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_says_number_text_and_reason() {
+    fn bad_line_shows_number_text_and_reason() {
         let line = Line {
             number: 7,
             text: "Total votes:      many",

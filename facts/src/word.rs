@@ -1,7 +1,8 @@
-//! Words of the kernel, corosync and Proxmox VE, as enums that never refuse a newer version's word.
+//! Enums for keywords of the kernel, corosync and Proxmox VE. They accept unknown keywords from
+//! newer versions.
 
-/// Declares an enum of known words with `Other(String)` for all that is not known, read from and written as text.
-/// Reading ignores the case of letters; writing uses the spelling given here.
+/// Declares an enum of known keywords, with `Other(String)` for the rest, that converts from and to
+/// text. Parsing is case-insensitive. Output uses the spelling given here.
 macro_rules! words {
     ($(#[$about:meta])* pub enum $name:ident { $($(#[$doc:meta])* $variant:ident = $word:literal $(| $also:literal)*),+ $(,)? }) => {
         $(#[$about])*
@@ -14,7 +15,7 @@ macro_rules! words {
         }
 
         impl $name {
-            /// Every word is taken; one that is not known becomes `Other`.
+            /// Parses a keyword. An unknown one becomes `Other`.
             pub fn from_word(word: &str) -> Self {
                 $(
                     if word.eq_ignore_ascii_case($word) $(|| word.eq_ignore_ascii_case($also))* {
@@ -61,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_word_is_kept_as_it_was_written() {
+    fn unknown_word_is_preserved() {
         assert_eq!(Light::from_word("RED"), Light::Red);
         assert_eq!(Light::from_word("verde"), Light::Green);
         assert_eq!(

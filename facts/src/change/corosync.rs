@@ -1,5 +1,5 @@
-//! Membership, votes and links of corosync. One thing that happened is one line: who left, which links went, and what
-//! that means for quorum.
+//! Describes changes of corosync's membership, votes and links. Each event gives one line: which
+//! nodes left, which links were lost, and the effect on quorum.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::change::{Change, differences};
 use crate::corosync::{Corosync, LinkStatus, Member};
 use crate::report::Family;
 
-/// Wavering by themselves, or told by another value here.
+/// Fields to ignore, because they fluctuate or repeat another field.
 const LEFT_OUT: &[&str] = &["not_members"];
 
 pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {
@@ -79,7 +79,7 @@ fn membership(before: &Corosync, after: &Corosync) -> Vec<String> {
     clauses
 }
 
-/// All nodes that corosync has links to, and this one.
+/// Counts the nodes that corosync has links to, including this one.
 fn known_nodes(corosync: &Corosync) -> usize {
     names(corosync).len()
 }
@@ -139,7 +139,7 @@ fn quorum(before: &Corosync, after: &Corosync) -> Vec<String> {
     clauses
 }
 
-/// Per link: which peers it lost, and which it reaches again.
+/// Describes, per link, which peers were lost or reconnected.
 fn links(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
     let (Some(was), Some(is)) = (&before.links, &after.links) else {
         return BTreeMap::new();
@@ -218,7 +218,7 @@ fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec
     clauses
 }
 
-/// What the nodes are called, as far as anybody says it.
+/// Returns the display name of each known node.
 fn names(corosync: &Corosync) -> BTreeMap<u32, String> {
     let mut names = BTreeMap::new();
     for peer in corosync

@@ -1,4 +1,4 @@
-//! Network interfaces. What the bonding driver says of itself is told by the family of the bonds.
+//! Describes changes of network interfaces. The `bonds` family covers the bonding driver's state.
 
 use crate::change::pair::{ItemChange, pairs};
 use crate::change::sentence::{became, sentence};
@@ -7,7 +7,7 @@ use crate::link::{Address, Link, Statistics};
 use crate::report::Family;
 use crate::text::counted;
 
-/// Told elsewhere.
+/// Fields to ignore, because the `bonds` family reports them.
 const LEFT_OUT: &[&str] = &["bond", "bond_port"];
 
 pub(super) fn changes(before: &[Link], after: &[Link]) -> Vec<Change> {
@@ -51,7 +51,7 @@ fn changed(was: &Link, is: &Link) -> Option<Change> {
     Some(Change::new(Family::Links, name, sentence).with(found))
 }
 
-/// Counters grow all the time; only how often the carrier came and went is a fact.
+/// Clears the counters, which grow all the time. Only the number of carrier changes is kept.
 fn without_measures(link: &Link) -> Link {
     let mut link = link.clone();
     link.statistics = link.statistics.map(|counters| Statistics {
@@ -107,7 +107,8 @@ fn clauses(was: &Link, is: &Link) -> Vec<String> {
     clauses
 }
 
-/// Without a link a port has no speed and no duplex; that it lost them says no more than that it lost its carrier.
+/// Describes a change of speed or duplex. A value that disappears is not reported, because that
+/// only repeats the loss of carrier.
 fn pace<T: PartialEq + std::fmt::Display>(
     what: &str,
     unit: &str,
@@ -121,7 +122,7 @@ fn pace<T: PartialEq + std::fmt::Display>(
     }
 }
 
-/// The carrier is as it was, but it was away, or there, in between.
+/// Describes a carrier that changed and changed back between two readings.
 fn blinked(was: &Link, is: &Link) -> Option<String> {
     is.carrier?;
     let count = |link: &Link| link.statistics.as_ref()?.carrier_changes;

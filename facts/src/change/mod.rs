@@ -1,7 +1,7 @@
-//! What changed between two readings of one family: a finished sentence for a person, and every value that differs for
-//! a program. The sentences stand here once, for `watch`, the page and the chat.
+//! Computes the changes between two readings of one family: a sentence for people, and the
+//! differing values for programs. `watch`, the page and alerts share these sentences.
 //!
-//! Facts are compared, not measures: what grows or wavers all the time (counters, loads, latencies) is left out.
+//! Measures that grow or fluctuate all the time (counters, loads, latencies) are ignored.
 
 mod bond;
 mod bridge;
@@ -24,18 +24,19 @@ use crate::report::{Fact, Family};
 
 pub use value::Difference;
 
-/// How many changes one comparison tells; of more, it says how many there are.
+/// The maximum number of changes that one comparison reports. The rest are only counted.
 pub const MAX_CHANGES: usize = 200;
 
-/// Something that is not as it was before.
+/// A difference between two readings.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Change {
     pub family: Family,
-    /// Whom it is about: `eno1`, `bond0`, `node 3`; the family's own name where it is about all of it.
+    /// The thing that changed: `eno1`, `bond0`, `node 3`, or the family's name if it affects the
+    /// whole family.
     pub subject: String,
     /// `eno1 lost its carrier`
     pub sentence: String,
-    /// Every value that differs. Empty for an entry of the journal.
+    /// Every value that differs. Empty for a journal entry.
     pub changes: Vec<Difference>,
 }
 
@@ -49,12 +50,12 @@ impl Change {
         }
     }
 
-    /// Something that the agent has to say of itself.
+    /// Creates a message from the agent about itself.
     pub fn of_the_agent(sentence: impl Into<String>) -> Self {
         Self::new(Family::Agent, Family::Agent.key(), sentence)
     }
 
-    /// Something of a family that could not be read.
+    /// Reports a part of a family that could not be read.
     pub fn problem(family: Family, problem: &Problem) -> Self {
         let Problem { source, why, .. } = problem;
         let line = problem.line_number.map(|number| format!(", line {number}"));
@@ -62,7 +63,7 @@ impl Change {
         Self::new(family, family.key(), sentence)
     }
 
-    /// A family that cannot be read.
+    /// Reports a family that cannot be read.
     pub fn failed(family: Family, error: &ReadError) -> Self {
         let sentence = format!("{} cannot be read: {error}", family.key());
         Self::new(family, family.key(), sentence)
@@ -74,7 +75,7 @@ impl Change {
     }
 }
 
-/// All that changed from one reading of a family to the next. What was never heard before is not a change.
+/// Returns all changes between two readings of a family. The first reading is not a change.
 pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
     let mut changes = match (before, after) {
@@ -98,7 +99,7 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
         }
         (Fact::Tasks(before), Fact::Tasks(after)) => compare(family, before, after, task::changes),
         (Fact::Power(before), Fact::Power(after)) => compare(family, before, after, power::changes),
-        // The entries of a journal are told one by one; the map and the tool repeat what corosync's fact says.
+        // Journal entries are reported one by one. Cmap and quorumtool repeat the corosync fact.
         (Fact::Journal(before), Fact::Journal(after)) => {
             compare(family, before, after, |_, _| Vec::new())
         }
@@ -119,14 +120,14 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
     changes
 }
 
-/// A new entry of the journal.
+/// Reports a new journal entry.
 pub fn of_journal(event: &JournalEvent) -> Change {
     let program = event.identifier.as_deref().unwrap_or("journal");
     let sentence = format!("{program}: {}", event.message);
     Change::new(Family::Journal, program, sentence)
 }
 
-/// How the reading as a whole changed; if it is known both times, `known` tells what changed in it.
+/// Compares the states of two readings. If both are known, `known` compares their values.
 fn compare<T: PartialEq>(
     family: Family,
     before: &Reading<T>,
@@ -147,10 +148,10 @@ fn compare<T: PartialEq>(
     }
 }
 
-/// For a family without sentences of its own: that it changed, if that is news to a person.
+/// Compares a family that has no sentences of its own, using the generic one from `news`.
 fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
-    // Left out before comparing: a list that must be compared as one value must not differ by a measure in it.
+    // Remove measures first, so that they cannot affect a list that is compared as one value.
     let facts = |fact: &Fact| fact.to_json().map(|value| measure::without(family, &value));
     compare(family, &facts(before), &facts(after), |before, after| {
         let found = value::differences(before, after);
@@ -160,7 +161,8 @@ fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
     })
 }
 
-/// What a person learns of a family that changed. Of the others corosync, tasks and the journal tell, in better words.
+/// Returns the generic sentence for a changed family. For the other families, corosync, tasks and
+/// the journal describe changes better.
 fn news(family: Family) -> Option<&'static str> {
     Some(match family {
         Family::Interfaces => "/etc/network/interfaces was changed",
@@ -173,7 +175,7 @@ fn news(family: Family) -> Option<&'static str> {
     })
 }
 
-/// What differs between two values of one thing, with what says nothing new left out.
+/// Returns the differences between two values, except those under the `left_out` paths.
 fn differences<T: Serialize>(before: &T, after: &T, left_out: &[&str]) -> Vec<Difference> {
     let json = |value: &T| serde_json::to_value(value).unwrap_or(Value::Null);
     let mut differences = value::differences(&json(before), &json(after));

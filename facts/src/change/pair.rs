@@ -1,9 +1,9 @@
-//! Two lists of the same things at two moments, laid beside each other.
+//! Matches the items of two versions of a list.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 
-/// One thing at two moments.
+/// An item that was added, removed or kept.
 #[derive(Debug)]
 pub(super) enum ItemChange<'a, T> {
     Came(&'a T),
@@ -11,7 +11,7 @@ pub(super) enum ItemChange<'a, T> {
     Stayed(&'a T, &'a T),
 }
 
-/// In the order of `before`, with what came behind it.
+/// Pairs items by key, in the order of `before`, followed by the new items.
 pub(super) fn pairs<'a, T, K: Eq + Hash>(
     before: &'a [T],
     after: &'a [T],
@@ -25,7 +25,7 @@ pub(super) fn pairs<'a, T, K: Eq + Hash>(
             None => ItemChange::Went(was),
         })
         .collect();
-    // What is left has come, in the order of the list.
+    // The remaining items are new. Keep their order.
     let came = after.iter().filter(|thing| there.contains_key(&key(thing)));
     pairs.extend(came.map(ItemChange::Came));
     pairs

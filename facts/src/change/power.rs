@@ -1,4 +1,4 @@
-//! A node on its way up or down, and a shutdown that systemd-logind announces or takes back.
+//! Describes changes of the power state, and shutdowns that systemd-logind announces or cancels.
 
 use crate::change::{Change, differences};
 use crate::power::{AnnouncedShutdown, Power, ShutdownKind};
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn an_announcement_is_told_in_words_and_so_is_that_it_was_taken_back() {
+    fn describes_announced_and_cancelled_shutdown() {
         let running = Power {
             state: PowerState::Running,
             ..Power::default()

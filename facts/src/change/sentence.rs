@@ -1,8 +1,9 @@
-//! Clauses that several families say alike.
+//! Clauses shared by several families.
 
 use std::fmt::Display;
 
-/// `MTU is 9000 bytes, was 1500 bytes`; nothing if it is the same. Unknown is called so.
+/// Formats `MTU is 9000 bytes, was 1500 bytes`, with `unknown` for a missing value. Returns `None`
+/// if the values are equal.
 pub(super) fn became<T: PartialEq + Display>(
     what: &str,
     unit: &str,
@@ -19,7 +20,7 @@ pub(super) fn became<T: PartialEq + Display>(
     Some(format!("{what} is {}, was {}", said(after), said(before)))
 }
 
-/// The clauses of one subject as one sentence; `None` where nothing changed that a person would ask for.
+/// Joins the clauses about one subject into a sentence. Returns `None` if there are none.
 pub(super) fn sentence(subject: &str, clauses: &[String]) -> Option<String> {
     (!clauses.is_empty()).then(|| format!("{subject}: {}", clauses.join("; ")))
 }

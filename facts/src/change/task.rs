@@ -1,4 +1,4 @@
-//! Tasks of Proxmox VE: they begin and they end, and the list of those that ended only grows.
+//! Describes the Proxmox VE tasks that start and end. The list of ended tasks only grows.
 
 use crate::change::Change;
 use crate::change::pair::{ItemChange, pairs};

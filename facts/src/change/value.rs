@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use crate::counterparts::both_named;
 
-/// How much of a value is said in a sentence.
+/// The maximum length of a value in a sentence.
 const MAX_VALUE_CHARS: usize = 80;
 
-/// One value that differs. `null` stands for unknown as well as for a thing that is not there.
+/// One value that differs. `null` means unknown or absent.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Difference {
     /// `eno1.mtu_bytes`, `members[3].votes`
@@ -20,7 +20,7 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// Is it this value, or one within it?
+    /// Whether the difference is at `path` or nested under it.
     pub(super) fn is_below(&self, path: &str) -> bool {
         self.path
             .strip_prefix(path)
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_names_is_one_value() {
+    fn unnamed_list_is_compared_as_one_value() {
         check(
             &json!({"flags": ["UP"]}),
             &json!({"flags": []}),
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_below_another_by_whole_names() {
+    fn is_below_matches_whole_segments() {
         let difference = difference("statistics.rx_bytes", &json!(1), &json!(2));
         assert!(difference.is_below("statistics") && !difference.is_below("stat"));
     }

@@ -1,33 +1,33 @@
 use crate::word::words;
 
 words! {
-    /// What a line of the journal means to a rule, the worst first. All else that it says is in its text.
+    /// The meaning of a journal entry for the rules, worst first. Details are in the entry's text.
     pub enum Meaning {
-        /// The reset follows.
+        /// The watchdog expired, and the node is about to reset.
         WatchdogRanOut = "watchdog_ran_out",
         /// The node gives up its lock, so that the others may fence it.
         FencesItself = "fences_itself",
-        /// It is another node that is fenced.
+        /// Another node is being fenced.
         Fencing = "fencing",
         QuorumLost = "quorum_lost",
-        /// Of a bond.
+        /// A bond has no active port.
         NoActivePort = "no_active_port",
-        /// A kernel.
+        /// A kernel started.
         Started = "started",
         WatchdogNear = "watchdog_near",
         HaLockLost = "ha_lock_lost",
         TokenLost = "token_lost",
         CorosyncPaused = "corosync_paused",
-        /// Over no link of corosync.
+        /// No corosync link reaches a peer.
         PeerUnreachable = "peer_unreachable",
-        /// The link stays up while nothing leaves.
+        /// A network card stopped transmitting, but its link stays up.
         CardHung = "card_hung",
-        /// Of a bond.
+        /// A bond lost a port.
         PortLost = "port_lost",
         CarrierLost = "carrier_lost",
         QdeviceLost = "qdevice_lost",
 
-        /// Its link came up, or it was reset.
+        /// A card's link came up, or the card was reset.
         CardIsBack = "card_is_back",
         WatchdogIsFed = "watchdog_is_fed",
     }

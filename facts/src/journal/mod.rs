@@ -1,5 +1,5 @@
-//! What the journal tells: entries of the programs that decide about quorum, each with its time, its text as
-//! evidence, and what it means.
+//! Journal entries from the programs that affect quorum, each with its time, its meaning and its
+//! text as evidence.
 
 mod meaning;
 mod standing;
@@ -11,26 +11,26 @@ use crate::name::IfaceName;
 
 pub use meaning::Meaning;
 
-/// How many events of one journal are kept; of more, the newest are.
+/// The maximum number of events per journal. The newest are kept.
 pub const MAX_EVENTS: usize = 5_000;
 /// How many characters of a message are kept as evidence.
 pub const MAX_MESSAGE_CHARS: usize = 500;
 
-/// The relevant part of one node's journal. That an event is missing means something only between `first` and
-/// `last`, and only if nothing was dropped.
+/// The relevant part of one node's journal. The absence of an event is meaningful only between
+/// `first` and `last`, and only if nothing was dropped.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Journal {
-    /// Every entry, of whatever program.
+    /// The number of entries from all programs.
     pub entries_read: u64,
-    /// Entries of programs that say nothing about quorum: counted, not kept.
+    /// Entries unrelated to quorum, which are only counted.
     pub entries_of_others: u64,
     /// Entries, or lines where an entry should be, that could not be read.
     pub entries_unreadable: u64,
-    /// Lines beyond the limit of length, skipped.
+    /// Lines skipped because they exceed the length limit.
     pub lines_too_long: u64,
-    /// Events beyond [`MAX_EVENTS`], the oldest.
+    /// The number of old events dropped to stay within [`MAX_EVENTS`].
     pub events_dropped: u64,
-    /// The oldest and the newest entry read, of whatever program.
+    /// The times of the oldest and newest entry from any program.
     pub first: Option<Timestamp>,
     pub last: Option<Timestamp>,
     /// Oldest first.
@@ -38,7 +38,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// An entry was read.
+    /// Counts an entry that was read.
     pub fn count(&mut self, time: Option<Timestamp>, is_event: bool) {
         self.entries_read += 1;
         self.entries_of_others += u64::from(!is_event);
@@ -57,20 +57,20 @@ pub struct JournalEvent {
     pub time: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot_id: Option<String>,
-    /// The journal's own name for the entry: what makes two copies of it one.
+    /// The journal's unique id for the entry, used to detect duplicates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// `kernel`, `corosync`, …: what the program calls itself.
+    /// The program's syslog identifier, such as `kernel` or `corosync`.
     pub identifier: Option<String>,
     /// syslog's level: 0 emergency … 7 debug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
     /// The evidence, cut at [`MAX_MESSAGE_CHARS`].
     pub message: String,
-    /// `None`: no rule looks for it.
+    /// `None` if no rule uses the entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<Meaning>,
-    /// The network card that it is about.
+    /// The network card that the entry refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub card: Option<IfaceName>,
 }

@@ -1,12 +1,12 @@
-//! Events that say how it is now, until another one takes them back. A rule finds these in the report; all events reach the
-//! collector one by one besides.
+//! Standing events, which describe the current state until another event cancels them. Rules read
+//! them from the report. All events are also sent to the collector individually.
 
 use std::collections::BTreeSet;
 
 use super::{Journal, JournalEvent, Meaning};
 use crate::name::IfaceName;
 
-/// Of one node; of more, the newest.
+/// The maximum number of standing events per node. The newest are kept.
 const MOST: usize = 100;
 
 impl Journal {
@@ -15,7 +15,8 @@ impl Journal {
         self
     }
 
-    /// Oldest first: the alarm of a watchdog that nothing has ended, and all that happened to a card that hung.
+    /// Returns the unresolved watchdog alarm, and all hangs and recoveries of cards that hung,
+    /// oldest first.
     pub fn standing(&self) -> Vec<&JournalEvent> {
         let mut of_watchdog = self
             .events
@@ -40,7 +41,7 @@ impl Journal {
 }
 
 impl JournalEvent {
-    /// The node resets itself, or is about to.
+    /// Whether the node is resetting itself, or is about to.
     pub fn is_alarm(&self) -> bool {
         let meaning = self.meaning.as_ref();
         matches!(
@@ -49,7 +50,7 @@ impl JournalEvent {
         )
     }
 
-    /// The card that hung, or came back.
+    /// Returns the card if this event is a hang or a recovery.
     pub fn of_hanging_card(&self) -> Option<&IfaceName> {
         let is_it = matches!(self.meaning, Some(Meaning::CardHung | Meaning::CardIsBack));
         self.card.as_ref().filter(|_| is_it)
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_stands_until_the_watchdog_says_something_else() {
+    fn alarm_stands_until_the_next_watchdog_event() {
         let (late, ok) = (
             r#""meaning": "watchdog_near""#,
             r#""meaning": "watchdog_is_fed""#,
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_card_that_hung_all_stands_and_of_others_nothing() {
+    fn only_events_of_hung_cards_stand() {
         let hang = r#""meaning": "card_hung", "card": "eno1""#;
         let up = r#""meaning": "card_is_back", "card": "eno1""#;
         let other = r#""meaning": "card_is_back", "card": "eno2""#;

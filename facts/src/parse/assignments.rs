@@ -1,9 +1,9 @@
-//! `KEY=VALUE` a line, as systemd's state files, its tools and the shell's files of `/etc/default` have it. Nothing is
-//! expanded: a value with `$` in it is kept as it stands.
+//! Parses `KEY=VALUE` lines, as in systemd's state files and tool output, and in `/etc/default`.
+//! Variables (`$`) are not expanded.
 
 use crate::text::{Line, lines};
 
-/// One line that assigns.
+/// One `KEY=VALUE` line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Assignment<'a> {
     pub(super) line: Line<'a>,
@@ -13,7 +13,7 @@ pub(super) struct Assignment<'a> {
 }
 
 impl Assignment<'_> {
-    /// `yes`, `no` and the other words that systemd and the shell have for them.
+    /// Parses the value as a boolean, in any spelling that systemd and the shell use.
     pub(super) fn yes_or_no(&self) -> Option<bool> {
         match self.value.to_ascii_lowercase().as_str() {
             "1" | "yes" | "true" | "on" => Some(true),
@@ -23,7 +23,7 @@ impl Assignment<'_> {
     }
 }
 
-/// All lines that assign; comments and whatever else stands there are left out.
+/// Returns all assignments, skipping comments and other lines.
 pub(super) fn assignments(text: &str) -> impl Iterator<Item = Assignment<'_>> {
     lines(text).filter_map(assignment)
 }
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comments_and_quotes_are_taken_off() {
+    fn strips_comments_and_quotes() {
         let text = "# A=1\nB=\"x > y\" # why\n export C='1'\nnonsense\nD=\n=E\n$(F)=1\n";
         let read: Vec<_> = assignments(text)
             .map(|found| (found.line.number, found.key, found.value))

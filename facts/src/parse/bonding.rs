@@ -1,15 +1,15 @@
 //! `/proc/net/bonding/<bond>`, as kernels 3.x to 6.x print it (drivers/net/bonding/bond_procfs.c).
 //!
-//! The file is a header, in mode 802.3ad an LACP part, and then one block a port. The LACP addresses, the active
-//! aggregator and the ports' PDUs are printed only to a reader with CAP_NET_ADMIN; without it those fields stay
-//! unknown, which is not "no partner".
+//! The file has a header, an LACP section in mode 802.3ad, and one block per port. The LACP
+//! addresses, the active aggregator and the ports' PDUs are shown only with CAP_NET_ADMIN. Without
+//! it those fields are unknown, which does not mean "no partner".
 
 use crate::bond::{Bond, BondMode, BondPort, Churn, Duplex, LacpRate, MiiStatus};
 use crate::hardware_address::HardwareAddress;
 use crate::name::IfaceName;
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
-/// Reads one bond. Only a text without a single line that belongs into such a file is unreadable as a whole.
+/// Parses one bond. Fails only if no line is recognised.
 pub fn parse(name: IfaceName, text: &str) -> Result<Parsed<Bond>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut reader = BondParser::read(name.clone(), lines(text), &mut bad_lines);
@@ -33,7 +33,7 @@ enum BondSection {
     Port,
     ActorPdu,
     PartnerPdu,
-    /// Behind a `Slave Interface:` line whose name could not be read: its lines belong to nobody.
+    /// After a `Slave Interface:` line with an unreadable name. The port's lines are ignored.
     NamelessPort,
 }
 
@@ -46,7 +46,7 @@ struct BondParser<'a> {
     end_of_first_port: Option<&'a str>,
 }
 
-/// What a port's lines end with, from kernel 2.6 to 6.x.
+/// The keys that can end a port's block, from kernel 2.6 to 6.x.
 const PORT_ENDS: [&str; 6] = [
     "Link Failure Count",
     "Permanent HW addr",
@@ -56,7 +56,7 @@ const PORT_ENDS: [&str; 6] = [
     "port state",
 ];
 
-/// What the head ends with, in any mode.
+/// The keys that can end the header, in any mode.
 const HEAD_ENDS: [&str; 6] = [
     "Down Delay",
     "Peer Notification Delay",
@@ -89,14 +89,14 @@ impl<'a> BondParser<'a> {
         reader
     }
 
-    /// The last line, if the text ends within it: it has no line end, and no head or port ends with such a line. Half a
-    /// number or name is a number or name, and must not pass for the whole one.
+    /// Returns the last line if it looks truncated: it has no newline, and no header or port block
+    /// ends with such a line. A truncated number or name would otherwise parse as a valid one.
     fn cut_line(&self, text: &str) -> Option<Line<'a>> {
         let last = self.last_known.filter(|_| !text.ends_with('\n'))?;
         let (key, value) = last.key_value().unwrap_or((last.text.trim(), ""));
         let no_ports = self.bond.slaves.is_empty();
         let is_whole = match self.end_of_first_port {
-            // One line alone is a quotation, not the beginning of a file.
+            // A single line is an excerpt, not the start of a file.
             None if no_ports => {
                 let is_end = HEAD_ENDS.iter().any(|end| key.starts_with(end));
                 is_end || self.known_lines < 2 || key.ends_with("has no active aggregator")
@@ -128,7 +128,7 @@ impl<'a> BondParser<'a> {
         known.map(|_| ())
     }
 
-    /// Lines that begin a new part of the file.
+    /// Handles a line that starts a new section. Returns false for other lines.
     fn section(&mut self, line: Line<'a>) -> Result<bool, BadLine> {
         let text = line.text.trim();
         if let Some(name) = text.strip_prefix("Slave Interface:") {
@@ -195,7 +195,8 @@ impl<'a> BondParser<'a> {
             | "ARP Missed Max" => {}
             _ if key.starts_with("ARP IP target/s") || key.starts_with("NS IPv6 target/s") => {}
             _ if is_port_key(key) => {
-                // Without a mode the head of the file is missing, and the status before this was a port's as well.
+                // Without a mode the header is missing, so the status read earlier belonged to a
+                // port.
                 if bond.mode.is_none() {
                     bond.mii_status = None;
                 }
@@ -283,11 +284,11 @@ impl<'a> BondParser<'a> {
     }
 }
 
-/// More than any machine has; a text with more is none of the kernel's.
+/// More ports than any real machine has.
 const MAX_PORTS: usize = 256;
 const ORPHAN: &str = "it belongs to a port, but no `Slave Interface:` line comes before it";
 
-/// Keys that only a port has: seen before any port, the head of the file is missing.
+/// Whether only ports have this key. If it comes before any port, the header is missing.
 fn is_port_key(key: &str) -> bool {
     let keys = [
         "Speed",
@@ -315,7 +316,8 @@ fn port_name(line: Line<'_>, value: &str) -> Result<Option<IfaceName>, BadLine> 
     }
 }
 
-/// `None`: the driver knows none. It then says -1, and kernels before 3.x printed that in 16 or 32 bits.
+/// Returns `None` for an unknown speed. The driver reports -1, which kernels before 3.x printed as
+/// an unsigned 16-bit or 32-bit number.
 fn speed(line: Line<'_>, value: &str) -> Result<Option<u32>, BadLine> {
     if value.eq_ignore_ascii_case("unknown") {
         return Ok(None);
@@ -329,7 +331,7 @@ fn speed(line: Line<'_>, value: &str) -> Result<Option<u32>, BadLine> {
     line.number(mbps, "the speed").map(Some)
 }
 
-/// LACP is spoken over Ethernet: an address of another length is a part of one.
+/// Parses a 6-byte address. LACP runs over Ethernet, so any other length is a fragment.
 fn address(line: Line<'_>, value: &str) -> Result<HardwareAddress, BadLine> {
     let address = value.parse().ok();
     let address = address.filter(|_| value.split(':').count() == 6);
@@ -384,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_costs_its_own_value_and_nothing_else() {
+    fn bad_line_loses_only_its_value() {
         let text = "Bonding Mode: fault-tolerance (active-backup)\nSlave Interface: eno1\n\
                     MII Status: up\nLink Failure Count: many\nSlave Interface: eno2\nMII Status: down\n";
         let parsed = parse(name(), text).unwrap();
@@ -397,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_a_port_whose_name_is_unreadable_are_given_to_nobody() {
+    fn port_with_invalid_name_is_ignored() {
         let text = "Slave Interface: eno1\nMII Status: up\nSlave Interface: not a name at all\nMII Status: down\n";
         let parsed = parse(name(), text).unwrap();
         assert_eq!(parsed.value.slaves.len(), 1);
@@ -406,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mode_of_a_newer_kernel_is_kept_as_it_was_written() {
+    fn unknown_mode_is_preserved() {
         let mode = bond("Bonding Mode: reverse proximity hash\n").mode;
         assert_eq!(mode, Some(BondMode::Other("reverse proximity hash".into())));
     }
@@ -421,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn minus_one_in_any_width_is_no_speed() {
+    fn minus_one_in_any_width_is_unknown_speed() {
         check_speed("Unknown", None, true, 0);
         check_speed("-1 Mbps", None, true, 0);
         check_speed("65535 Mbps", None, true, 0);
@@ -433,14 +435,14 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_an_address_is_none() {
+    fn partial_address_is_rejected() {
         let text = "802.3ad info\nActive Aggregator Info:\nPartner Mac Address: 0a:1b:2c:3d:4e\n";
         let parsed = parse(name(), text).unwrap();
         assert_eq!(parsed.value.partner_mac, None);
         assert_eq!(parsed.bad_lines[0].line_number, 3);
     }
 
-    /// A bond of two ports, the second cut off behind `tail`.
+    /// Parses a bond of two ports, with the second truncated after `tail`.
     fn cut(tail: &str) -> Parsed<Bond> {
         let text = format!(
             "Bonding Mode: load balancing (xor)\n\nSlave Interface: ens5\nMII Status: up\n\
@@ -450,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_line_at_the_end_is_no_value() {
+    fn truncated_last_line_is_discarded() {
         let parsed = cut("MII Status: up\nLink Failure Count: 3");
         assert_eq!(parsed.value.slaves[1].mii_status, Some(MiiStatus::Up));
         assert_eq!(parsed.value.slaves[1].failures, None);
@@ -470,14 +472,14 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_file_whose_last_line_end_is_missing_is_whole() {
+    fn complete_file_needs_no_final_newline() {
         let parsed = cut("MII Status: up\nLink Failure Count: 3\nSlave queue ID: 9");
         assert_eq!(parsed.value.slaves[1].failures, Some(3));
         assert_eq!(parsed.bad_lines, []);
     }
 
     #[test]
-    fn options_in_brackets_are_taken_off_the_mode() {
+    fn strips_options_from_the_mode() {
         let text = "Bonding Mode: fault-tolerance (active-backup) (fail_over_mac active)\n\
                     Primary Slave: eth2 (primary_reselect always)\nCurrently Active Slave: None\n\
                     NS IPv6 target/s (xx::xx form): fe80::1, fe80::2\n";
@@ -487,28 +489,28 @@ mod tests {
     }
 
     #[test]
-    fn the_tail_of_a_file_says_that_its_head_is_missing() {
+    fn missing_header_is_reported() {
         let parsed = parse(name(), "Link Failure Count: 0\nAggregator ID:\n").unwrap();
         assert!(parsed.value.slaves.is_empty());
         assert_eq!(parsed.bad_lines.len(), 2);
     }
 
     #[test]
-    fn a_port_without_its_head_does_not_pass_for_the_bond() {
+    fn orphan_port_status_is_not_the_bonds() {
         let parsed = parse(name(), "MII Status: up\nSpeed: 1000 Mbps\n").unwrap();
         assert_eq!(parsed.value.mii_status, None);
         assert_eq!(parsed.bad_lines.len(), 1);
     }
 
     #[test]
-    fn ports_without_end_are_cut_and_said() {
+    fn excess_ports_are_dropped_and_reported() {
         let parsed = parse(name(), &"Slave Interface: a\n".repeat(10_000)).unwrap();
         assert_eq!(parsed.value.slaves.len(), MAX_PORTS);
         expect!["a bond has at most 256 ports here"].assert_eq(&parsed.bad_lines[0].why);
     }
 
     #[test]
-    fn an_empty_file_is_no_bond() {
+    fn empty_file_is_an_error() {
         assert_eq!(parse(name(), "\r\n"), Err(Unreadable::Empty));
     }
 }

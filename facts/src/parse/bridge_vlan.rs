@@ -7,7 +7,7 @@ use crate::bridge::{PortVlans, VlanRange};
 use crate::name::{IfaceName, VlanId};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
 
-/// How many ports are kept; garbage cannot grow a report beyond.
+/// The maximum number of ports, so that garbage input cannot inflate a report.
 pub const MAX_PORTS: usize = 16_384;
 
 #[derive(Deserialize)]
@@ -37,13 +37,13 @@ impl VlanEntry {
     }
 }
 
-/// A port whose VLANs are not in order costs only itself.
+/// Parses the VLAN table. A port with unsorted VLANs is skipped and reported.
 pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
     let ports: Vec<VlanPort> = Unreadable::unless_json(text)?;
     let (mut value, mut bad_lines) = (Vec::new(), BadLines::default());
     for port in ports.into_iter().take(MAX_PORTS) {
         let mut vlans = Vec::new();
-        // Unasked, iproute2 prints each of 4094 VLANs by itself.
+        // By default, iproute2 prints each of the 4094 VLANs separately.
         for entry in &port.vlans {
             entry.range().join(&mut vlans);
         }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compressed_or_not_a_node_is_the_same() {
+    fn compressed_and_plain_output_are_equal() {
         let say = |text: &str| -> Vec<String> {
             let ports = parse(text).unwrap().value.into_iter();
             let range = |it: &VlanRange| {
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn vlans_out_of_order_cost_their_port() {
+    fn port_with_unsorted_vlans_is_skipped() {
         let table = r#"[{"ifname":"a","vlans":[{"vlan":9},{"vlan":3}]},{"ifname":"b","vlans":[{"vlan":5,"vlanEnd":4}]},
             {"ifname":"c","vlans":[{"vlan":3},{"vlan":9}]}]"#;
         let parsed = parse(table).unwrap();
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_complaint_of_the_tool_is_told() {
+    fn tool_error_is_reported() {
         let said = parse("RTNETLINK answers: Operation not supported\n");
         let expect = Unreadable::tool_failed("RTNETLINK answers: Operation not supported");
         assert_eq!(said, Err(expect));

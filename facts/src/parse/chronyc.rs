@@ -1,14 +1,14 @@
-//! `chronyc -c tracking` (chrony, client.c): one line of fourteen values. The order has been the same since `-c` was
-//! there (chrony 3.0); more may follow behind.
+//! `chronyc -c tracking` (chrony, client.c): one line of fourteen values. Their order has not
+//! changed since chrony 3.0 added `-c`. More values may follow.
 
 use crate::clock::{Chrony, Clock};
 use crate::text::{BadLines, Line, Parsed, Unreadable, lines};
 
-/// The places of two values.
+/// The column indices of the values used.
 const SERVER: usize = 1;
 const LEAP: usize = 13;
 
-/// Reads the line. What chronyc says when its daemon does not answer is `Unreadable`.
+/// Parses the line. Returns `Unreadable` if chronyc cannot reach its daemon.
 pub fn tracking(text: &str) -> Result<Parsed<Clock>, Unreadable> {
     let Some(line) = lines(text).find(is_tracking) else {
         return Err(Unreadable::complaint_in(text, |line| {
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn who_follows_a_server_is_synchronised() {
+    fn parses_sync_state_and_server() {
         let following = include_str!("../../fixtures/chronyc/written-following-a-server");
         check(following, Some(true), Some("192.0.2.1"));
         let nobody = include_str!("../../fixtures/chronyc/chrony-4.3-hears-nobody");
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_that_does_not_answer_is_no_clock() {
+    fn unreachable_daemon_is_an_error() {
         let error = tracking("506 Cannot talk to daemon\n").unwrap_err();
         assert_eq!(
             error.to_string(),

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use crate::cmap::{Cmap, CmapValue};
 use crate::text::{BadLine, BadLines, Line, Parsed, SECRET, Unreadable, lines};
 
-/// How many keys are kept. 32 nodes with 8 links have some 10,000; what is over the limit is counted.
+/// The maximum number of keys; the rest are only counted. 32 nodes with 8 links have about 10,000.
 pub const MAX_KEYS: usize = 100_000;
 /// corosync refuses longer key names (CMAP_KEYNAME_MAXLEN).
 const MAX_KEY_BYTES: usize = 255;
 
-/// Reads one dump. A text without a single key is none.
+/// Parses one dump. Fails if it has no keys.
 pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
     let mut map = BTreeMap::<Box<str>, _>::new();
     let mut bad_lines = BadLines::default();
@@ -51,15 +51,15 @@ pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
     }
 }
 
-/// A line that is a key with its type, whatever follows.
+/// A line split into key, type and the rest.
 struct CmapLine<'a> {
     key: &'a str,
     kind: &'a str,
     rest: &'a str,
 }
 
-/// `None` for a line that has not the shape of a key. A string may hold anything, brackets and ` = ` too, but a key
-/// may not, so that the first bracket is the one of the type.
+/// Returns `None` if the line is not a key. A string value may contain brackets and ` = `, but a
+/// key may not, so the first bracket starts the type.
 fn split(line: Line<'_>) -> Option<CmapLine<'_>> {
     let (key, rest) = line.text.trim_start().split_once(" (")?;
     let (kind, rest) = rest.split_once(')')?;
@@ -73,7 +73,7 @@ fn split(line: Line<'_>) -> Option<CmapLine<'_>> {
 }
 
 fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), BadLine> {
-    // The line has lost its trailing blanks: an empty string ends in ` =`.
+    // Trailing blanks were trimmed, so a line with an empty string ends in ` =`.
     let shown = entry
         .rest
         .strip_prefix(" = ")
@@ -108,7 +108,7 @@ fn finite(line: Line<'_>, number: &str) -> Result<f64, BadLine> {
     }
 }
 
-/// The tool's own words for a failure, or those of a shell that did not find it.
+/// Whether the line is an error from the tool, or from a shell that did not find it.
 fn is_complaint(line: &str) -> bool {
     let line = line.trim_start();
     let begins = [
@@ -168,13 +168,13 @@ mod tests {
     }
 
     #[test]
-    fn the_key_of_the_cluster_is_no_fact() {
+    fn cluster_key_is_redacted() {
         let map = parse("totem.key (str) = abcdef\n").unwrap().value;
         assert_eq!(map.text("totem.key"), Some("(secret)"));
     }
 
     #[test]
-    fn a_dump_is_read_whole_with_its_types() {
+    fn parses_a_full_dump_with_types() {
         let parsed = parse(ICMAP).unwrap();
         assert_eq!(parsed.bad_lines, []);
         let map = parsed.value;
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_statistics_map_is_read_too() {
+    fn parses_the_statistics_map() {
         let parsed = parse(STATS).unwrap();
         assert_eq!(parsed.bad_lines, []);
         assert_eq!(
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn crlf_indentation_and_a_missing_final_newline_change_nothing() {
+    fn ignores_line_endings_and_indentation() {
         let plain = parse(ICMAP);
         assert_eq!(parse(&ICMAP.replace('\n', "\r\n")), plain);
         assert_eq!(parse(ICMAP.trim_end()), plain);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_string_may_hold_anything_or_nothing() {
+    fn strings_can_be_empty_or_arbitrary() {
         check("k (str) = ", "k", &CmapValue::Str(String::new().into()));
         check("k (str) =", "k", &CmapValue::Str(String::new().into()));
         check(
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_its_type_cannot_hold_is_a_bad_line() {
+    fn value_invalid_for_its_type_is_a_bad_line() {
         check_bad("k (u8) = 256", &expect!["the value is not a number"]);
         check_bad("k (u32) = -1", &expect!["the value is not a number"]);
         check_bad("k (u64) = ", &expect!["the value is not a number"]);
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_costs_its_own_key_and_nothing_else() {
+    fn bad_line_loses_only_its_key() {
         let parsed =
             parse("a.b (u64)17\na.c (u32) = 4\nCan't get value of a.d. Error CS_ERR_ACCESS\n");
         let parsed = parsed.unwrap();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tool_that_failed_is_never_an_empty_map() {
+    fn tool_failure_is_not_an_empty_map() {
         let failed = include_str!("../../fixtures/cmapctl/corosync-3.1.7-not-running.txt");
         check_failed(
             failed,
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_or_foreign_text_is_no_map() {
+    fn rejects_empty_or_foreign_text() {
         assert_eq!(parse("\r\n"), Err(Unreadable::Empty));
         let foreign = parse("hello (world) = 1 2");
         assert!(foreign.is_ok(), "a key of a type that nobody knows yet");

@@ -1,6 +1,7 @@
-//! corosync.conf, read the way corosync reads it (man corosync.conf(5), exec/coroparse.c): sections in braces,
-//! `key: value` lines, `#` only at the start of a line, and of two settings of one key the later holds.
-//! What corosync would refuse to start with (a number that is none, a brace too many) is a bad line here.
+//! Parses corosync.conf like corosync does (corosync.conf(5), exec/coroparse.c): sections in
+//! braces, `key: value` lines, and `#` only at the start of a line. If a key repeats, the last
+//! value wins. Anything that corosync rejects, such as an invalid number or an extra brace, is a
+//! bad line.
 
 use std::str::FromStr;
 
@@ -10,7 +11,7 @@ use crate::corosync_conf::{
 use crate::name::LinkNumber;
 use crate::text::{BadLine, BadLines, Line, Parsed, SECRET, Unreadable, lines, unended_line};
 
-/// The sections that stand in no other one; a text without any of them is no corosync.conf.
+/// The top-level sections. A corosync.conf has at least one of them.
 const SECTIONS: [&str; 11] = [
     "totem",
     "nodelist",
@@ -24,7 +25,7 @@ const SECTIONS: [&str; 11] = [
     "aisexec",
     "amf",
 ];
-/// How deep sections are followed; corosync knows three levels.
+/// The maximum nesting depth. Corosync uses three levels.
 const MAX_DEPTH: usize = 16;
 
 /// Reads one corosync.conf.
@@ -43,7 +44,8 @@ pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
     let unended = unended_line(text);
     for line in lines(text) {
         last = line;
-        // A value at the very end of a file in an open section may be a part of one; below it is said that it was cut.
+        // An unterminated last value in an open section may be truncated. The unclosed section is
+        // reported below.
         let is_cut = unended == Some(line.number) && !reader.path.is_empty();
         if is_cut && line.key_value().is_some() {
             continue;
@@ -66,7 +68,7 @@ struct ConfParser {
     conf: CorosyncConf,
     /// The sections that are open, outermost first.
     path: Vec<String>,
-    /// How many more are open, which are passed over.
+    /// The number of open sections beyond `MAX_DEPTH`, which are skipped.
     too_deep: usize,
     has_section: bool,
 }
@@ -264,7 +266,7 @@ fn quorum(
     Ok(true)
 }
 
-/// corosync takes a number from 0 to 255 here, and neither `yes` nor `on`.
+/// Parses a flag. Corosync accepts a number from 0 to 255, but not `yes` or `on`.
 fn switch(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
     match value.parse::<u8>() {
         Ok(number) => Ok(number != 0),
@@ -308,7 +310,7 @@ fn device_model(device: &mut DeviceSection, path: &str, key: &str, value: &str) 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn braces_without_end_cost_no_more_than_their_lines() {
+    fn deep_nesting_is_bounded() {
         let text = format!("totem {{\n{}version: 2\n", "a {\n".repeat(200_000));
         let parsed = super::parse(&text).unwrap();
         assert_eq!(parsed.value.totem.version, None);
@@ -321,14 +323,14 @@ mod tests {
     }
 
     #[test]
-    fn the_key_of_the_cluster_is_no_fact() {
+    fn cluster_key_is_redacted() {
         let parsed = super::parse("totem {\n  key: abcdef\n  keyfile: /etc/k\n}\n").unwrap();
         assert_eq!(parsed.value.other["totem.key"], ["(secret)"]);
         assert_eq!(parsed.value.other["totem.keyfile"], ["/etc/k"]);
     }
 
     #[test]
-    fn what_only_has_colons_and_braces_is_foreign() {
+    fn text_without_known_sections_is_foreign() {
         for text in ["a: b\n", "{\"a\": 1}\n", "other {\n  a: b\n}\n"] {
             assert!(super::parse(text).is_err(), "{text}");
         }
@@ -355,7 +357,7 @@ mod tests {
     const PVE: &str = include_str!("../../fixtures/corosync_conf/pve-8-nodes-2-links.conf");
 
     #[test]
-    fn a_proxmox_file_is_read_whole() {
+    fn parses_a_proxmox_file() {
         let conf = conf(PVE);
         assert_eq!(conf.totem.cluster_name.as_deref(), Some("lab"));
         assert_eq!(conf.totem.config_version, Some(8));
@@ -368,13 +370,13 @@ mod tests {
     }
 
     #[test]
-    fn crlf_and_a_missing_final_newline_change_nothing() {
+    fn line_endings_do_not_matter() {
         assert_eq!(conf(&PVE.replace('\n', "\r\n")), conf(PVE));
         assert_eq!(conf(PVE.trim_end()), conf(PVE));
     }
 
     #[test]
-    fn a_qdevice_is_read_with_its_host_and_algorithm() {
+    fn parses_qdevice_host_and_algorithm() {
         let text = "quorum {\n device {\n  model: net\n  votes: 1\n  net {\n   host: 10.0.0.9\n   \
                     algorithm: ffsplit\n   tls: on\n  }\n }\n}\n";
         let device = conf(text).quorum.device.unwrap();
@@ -385,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_corosync_would_refuse_is_a_bad_line_with_its_number() {
+    fn invalid_lines_are_reported_with_numbers() {
         check_bad(
             "quorum {\n two_node: yes\n}\n",
             2,
@@ -420,13 +422,13 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_or_foreign_text_is_no_configuration() {
+    fn rejects_empty_or_foreign_text() {
         assert_eq!(parse(" \n"), Err(Unreadable::Empty));
         assert!(matches!(parse("hello"), Err(Unreadable::Foreign { .. })));
     }
 
     #[test]
-    fn a_value_that_a_cut_file_ends_with_is_not_believed() {
+    fn truncated_last_value_is_discarded() {
         let cut = "totem {\n  version: 2\n  config_version: 1";
         let parsed = parse(cut).unwrap();
         assert_eq!(parsed.value.totem.version, Some(2));

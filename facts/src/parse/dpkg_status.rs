@@ -1,18 +1,18 @@
-//! `/var/lib/dpkg/status` (dpkg(1), deb822(5)): a paragraph a package, with a blank line behind each. It is a megabyte
-//! or more, so it is read line by line, and of a package that is well only the version is kept, and only if it is one
-//! of those that matter.
+//! `/var/lib/dpkg/status` (dpkg(1), deb822(5)): one paragraph per package, each followed by a blank
+//! line. The file is a megabyte or more, so it is read line by line. For cleanly installed packages
+//! only the version is kept, and only for the relevant ones.
 
 use crate::packages::{DpkgState, Packages, UnsettledPackage};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
 
-/// How long a line may be that is taken into memory; nothing that is wanted stands on such a one.
+/// The longest line that is read into memory. All needed fields are shorter.
 pub const MAX_LINE_BYTES: usize = 4 << 10;
 /// How many unsettled packages are kept: in the middle of an upgrade there can be hundreds.
 const MAX_UNSETTLED: usize = 100;
-/// How many packages that matter are kept.
+/// The maximum number of relevant packages.
 const MAX_VERSIONS: usize = 1000;
 
-/// The packages whose versions matter for quorum, the network and a reboot; `*` stands for any end of a name.
+/// The packages that are relevant to quorum, the network and reboots. `*` matches any suffix.
 pub const MATTERS: &[&str] = &[
     "proxmox-ve",
     "pve-manager",
@@ -61,7 +61,7 @@ pub const MATTERS: &[&str] = &[
     "quorate*",
 ];
 
-/// Takes the file line by line.
+/// A line-by-line parser for the file.
 #[derive(Debug, Default)]
 pub struct DpkgParser {
     paragraph: Paragraph,
@@ -80,7 +80,7 @@ struct Paragraph {
     version: Option<String>,
 }
 
-/// Reads a text as a whole.
+/// Parses a complete text.
 pub fn parse(text: &str) -> Result<Parsed<Packages>, Unreadable> {
     let mut reader = DpkgParser::default();
     for line in text.lines() {
@@ -119,12 +119,12 @@ impl DpkgParser {
         }
     }
 
-    /// For a line that is longer than [`MAX_LINE_BYTES`].
+    /// Counts a line that is longer than [`MAX_LINE_BYTES`].
     pub fn skip_long_line(&mut self) {
         self.line_number += 1;
     }
 
-    /// A text without one package is none.
+    /// Returns the result. Fails if the text had no package.
     pub fn finish(mut self) -> Result<Parsed<Packages>, Unreadable> {
         self.end_paragraph();
         if !self.is_known {
@@ -205,7 +205,8 @@ impl DpkgParser {
     }
 }
 
-/// Told by the first two bytes, as nine of ten lines are: other fields, and what goes on from the line before.
+/// Detects other fields and continuation lines by their first two bytes. This covers nine of ten
+/// lines.
 fn is_of_no_interest(line: &str) -> bool {
     match line.as_bytes() {
         [b' ' | b'\t', second, ..] => !second.is_ascii_whitespace(),
@@ -231,7 +232,7 @@ mod tests {
     const LAB: &str = include_str!("../../fixtures/dpkg_status/lab-some-packages");
 
     #[test]
-    fn of_a_node_that_is_well_the_versions_that_matter_are_kept() {
+    fn keeps_versions_of_relevant_packages() {
         let parsed = parse(LAB).unwrap();
         assert_eq!(parsed.bad_lines, []);
         let packages = parsed.value;
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn every_package_that_dpkg_did_not_finish_is_named() {
+    fn lists_every_unfinished_package() {
         let packages = parse(EVERY_STATE).unwrap().value;
         let said: Vec<_> = packages
             .unsettled
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_a_report_holds_are_counted() {
+    fn excess_packages_are_counted() {
         let text: String = (0..MAX_UNSETTLED + 7)
             .map(|number| format!("Package: p{number}\nStatus: install ok unpacked\n\n"))
             .collect();
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_of_a_newer_dpkg_is_unsettled_and_a_broken_one_is_said() {
+    fn handles_unknown_and_malformed_status() {
         let text =
             "Package: a\nStatus: install ok half\n\nPackage: b\nStatus: install\n\nPackage: c\n";
         let parsed = parse(text).unwrap();
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_without_a_package_is_none() {
+    fn text_without_packages_is_an_error() {
         assert_eq!(parse(""), Err(Unreadable::Empty));
         assert!(matches!(parse("<html>\n"), Err(Unreadable::Foreign { .. })));
     }

@@ -1,6 +1,6 @@
-//! How HA is configured: `/etc/pve/ha/resources.cfg`, `groups.cfg` and `rules.cfg` (pve-ha-manager, PVE/HA/Config.pm and
-//! PVE/HA/Rules), and of `/etc/pve/datacenter.cfg` what decides about shutdowns and migrations (pve-cluster,
-//! PVE/DataCenterConfig.pm).
+//! Parses the HA configuration: `/etc/pve/ha/resources.cfg`, `groups.cfg` and `rules.cfg`
+//! (pve-ha-manager, PVE/HA/Config.pm and PVE/HA/Rules), and the shutdown and migration settings in
+//! `/etc/pve/datacenter.cfg` (pve-cluster, PVE/DataCenterConfig.pm).
 
 use crate::ha_config::{
     Affinity, Datacenter, HaGroup, HaResource, HaRule, HaRuleKind, RequestedState, ShutdownPolicy,
@@ -82,7 +82,7 @@ pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
 
 #[cfg(test)]
 mod tests {
-    //! The fixtures are written after what Proxmox VE's sources read; none is a capture.
+    //! The fixtures are hand-written from Proxmox VE's source code, not captured.
 
     use super::*;
     use crate::name::NodeName;
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_datacenters_options_only_those_that_decide_are_kept() {
+    fn keeps_only_relevant_datacenter_options() {
         let datacenter = whole(parse_datacenter(DATACENTER));
         assert_eq!(datacenter.shutdown_policy, Some(ShutdownPolicy::Migrate));
         assert_eq!(

@@ -12,7 +12,7 @@ use crate::link::{
 use crate::name::{IfaceName, VlanId};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
 
-/// How many interfaces are kept; garbage cannot grow a report beyond.
+/// The maximum number of interfaces, so that garbage input cannot inflate a report.
 pub const MAX_LINKS: usize = 16_384;
 /// How many addresses or altnames of one interface are kept.
 pub const MAX_PER_LINK: usize = 1024;
@@ -21,7 +21,7 @@ pub const MAX_PER_LINK: usize = 1024;
 struct ListedLink {
     ifname: IfaceName,
     ifindex: Option<u32>,
-    /// In another network namespace it is a number, under another key.
+    /// A parent in another network namespace is given as a number, under another key.
     link: Option<IfaceName>,
     #[serde(default)]
     flags: Vec<String>,
@@ -48,7 +48,7 @@ struct Info {
     info_slave_data: PortData,
 }
 
-/// Of all kinds together; an `id` is a VLAN's, or a tunnel's.
+/// The fields of all link kinds together. `id` is a VLAN id or a tunnel id.
 #[derive(Default, Deserialize)]
 struct Data {
     id: Option<u64>,
@@ -68,7 +68,7 @@ struct PortData {
 #[derive(Deserialize)]
 struct AddressInfo {
     local: Option<IpAddr>,
-    /// The peer, where it is another than the own one.
+    /// The peer's address, if it differs from the local one.
     address: Option<IpAddr>,
     prefixlen: Option<u8>,
     scope: Option<String>,
@@ -87,7 +87,7 @@ struct Counters {
     carrier_changes: Option<u64>,
 }
 
-/// An interface that cannot be read costs only itself.
+/// Parses all interfaces. An unreadable one is skipped and reported.
 pub fn parse(text: &str) -> Result<Parsed<Vec<Link>>, Unreadable> {
     let elements: Vec<Value> = Unreadable::unless_json(text)?;
     let (mut links, mut bad_lines) = (Vec::new(), BadLines::default());
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bond_its_port_and_what_stands_on_them_are_read() {
+    fn parses_bond_port_and_upper_devices() {
         let bond = link("bond0");
         assert_eq!(bond.kind.as_deref(), Some("bond"));
         assert_eq!(bond.master.unwrap().as_str(), "vmbr0");
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interface_of_another_shape_costs_itself_and_a_complaint_is_told() {
+    fn reports_bad_interfaces_and_tool_errors() {
         let parsed = parse(
             r#"[{"ifname":"a","ifindex":1,"flags":7},{"ifname":"b","ifindex":2,"flags":[]}]"#,
         );

@@ -12,7 +12,7 @@ struct LldpAnswer {
     lldp: Vec<LldpInterfaces>,
 }
 
-/// Without `interface` lldpd runs and hears nobody.
+/// `interface` is missing if lldpd runs but has no neighbours.
 #[derive(Deserialize)]
 struct LldpInterfaces {
     #[serde(default)]
@@ -57,7 +57,7 @@ struct Vlan {
     id: String,
 }
 
-/// Reads all neighbours of a node. An empty list is an answer: nobody is heard.
+/// Parses all neighbours of a node. An empty list is a valid result.
 pub fn parse(text: &str) -> Result<Vec<Neighbour>, Unreadable> {
     let answer: LldpAnswer = Unreadable::unless_json(text)?;
     let heard = answer.lldp.into_iter().flat_map(|heard| heard.interface);
@@ -111,13 +111,13 @@ mod tests {
         assert_eq!(first.port.as_deref(), Some("Ethernet1/1"));
         let vlans: Vec<u16> = first.vlans.iter().map(|id| id.get()).collect();
         assert_eq!(vlans, [30, 31, 1]);
-        // A port can hear two, and one of them sent no name.
+        // A port can have two neighbours, and one of them sent no name.
         assert_eq!(neighbours[1].interface, neighbours[2].interface);
         assert_eq!(neighbours[2].chassis.name, None);
     }
 
     #[test]
-    fn nobody_is_an_answer_and_a_complaint_is_none() {
+    fn empty_list_is_valid_but_errors_are_not() {
         assert_eq!(parse(fixture!("nobody.json0")), Ok(Vec::new()));
         let silent = fixture!("not-running.txt");
         assert_eq!(parse(silent), Err(Unreadable::tool_failed(silent)));

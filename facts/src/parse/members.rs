@@ -12,7 +12,7 @@ use crate::name::NodeId;
 use crate::parse::json::{Fields, object_of};
 use crate::text::{BadLines, Parsed, Unreadable};
 
-/// Reads the list. An object without any of its keys is none.
+/// Parses the member list. Fails if the object has none of the expected keys.
 pub fn parse(text: &str) -> Result<Parsed<Members>, Unreadable> {
     let object = object_of(text)?;
     if !["nodename", "cluster", "nodelist"]
@@ -91,7 +91,7 @@ fn ip(fields: &mut Fields<'_>) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
-    //! The fixtures are written after what pmxcfs' source prints; none is a capture.
+    //! The fixtures are hand-written from the source code of pmxcfs, not captured.
 
     use expect_test::{Expect, expect};
 
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_read_whole() {
+    fn parses_a_full_cluster() {
         let members = read(FOUR);
         assert_eq!(members.node_name.unwrap().as_str(), "pve-01");
         assert_eq!(members.version, Some(23));
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_alone_has_no_cluster_and_that_is_known() {
+    fn standalone_node_has_no_cluster() {
         let members = read(ALONE);
         assert_eq!(members.node_name.unwrap().as_str(), "pve");
         assert_eq!((members.cluster, members.nodes.len()), (None, 0));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_value_is_unknown_and_said() {
+    fn bad_value_is_unknown_and_reported() {
         let nodes = check_bad(
             r#"{"nodelist":{"a":{"id":0,"online":1}}}"#,
             &expect!["a.id: 0"],
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_may_be_texts() {
+    fn numbers_may_be_strings() {
         let text = r#"{"nodename":"a","version":"7","cluster":{"nodes":"2","quorate":"0"},"nodelist":{"a":{"id":"1","online":true}}}"#;
         let members = read(text);
         assert_eq!(members.version, Some(7));
@@ -206,14 +206,14 @@ mod tests {
     }
 
     #[test]
-    fn blanks_and_line_ends_change_nothing() {
+    fn whitespace_does_not_matter() {
         assert_eq!(read(&FOUR.replace('\n', "\r\n")), read(FOUR));
         assert_eq!(read(&FOUR.replace(' ', "\t")), read(FOUR));
         assert_eq!(read(FOUR.trim_end()), read(FOUR));
     }
 
     #[test]
-    fn what_is_broken_or_something_else_is_no_member_list() {
+    fn rejects_broken_or_foreign_text() {
         assert_eq!(parse(""), Err(Unreadable::Empty));
         let half: String = FOUR.chars().take(120).collect();
         assert!(matches!(parse(&half), Err(Unreadable::BadLine(_))));

@@ -1,5 +1,5 @@
-//! Text to facts, one format a file. `&str` in; no parser opens anything. The formats and their traps are known
-//! from the programs' sources, from their manual pages, and from the captures in `facts/fixtures/`.
+//! Parsers from text to facts, one module per format. They take a `&str` and open no files. They
+//! are based on the programs' sources and manual pages, and on the captures in `facts/fixtures/`.
 
 mod assignments;
 pub mod bonding;

@@ -1,9 +1,9 @@
-//! `/proc/mounts` (proc(5)): what is mounted where. Of several mounts on one point the last is the one that is seen.
+//! Parses `/proc/mounts` (proc(5)). If a mount point has several mounts, the last one is visible.
 
 use crate::boot::FileSystem;
 use crate::text::{Parsed, Unreadable, lines};
 
-/// Reads the file systems that stand at these places, in their order. A text that mounts nothing at `/` is none.
+/// Returns the file systems at `mount_points`, in that order. Fails if nothing is mounted at `/`.
 pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>>, Unreadable> {
     let mut found: Vec<Option<FileSystem>> = vec![None; mount_points.len()];
     let mut has_root = false;
@@ -16,7 +16,7 @@ pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>
         };
         has_root |= place == "/";
         let wanted = mount_points.iter().position(|wanted| *wanted == place);
-        // Until somebody looks into it, nothing is mounted there; and then a further line says what.
+        // These are placeholders. The real file system has its own line once it is mounted.
         if kind == "autofs" || kind == "rootfs" {
             continue;
         }
@@ -45,7 +45,7 @@ mod tests {
     const LAB: &str = include_str!("../../fixtures/mounts/lab-6.12");
 
     #[test]
-    fn the_root_and_the_boot_partition_are_found() {
+    fn finds_root_and_boot_partition() {
         let read = parse(PVE, &["/", "/boot", "/boot/efi"]).unwrap().value;
         let said: Vec<_> = read
             .iter()
@@ -56,13 +56,13 @@ mod tests {
     }
 
     #[test]
-    fn a_root_that_the_kernel_made_read_only_shows() {
+    fn detects_read_only_root() {
         let text = "/dev/mapper/pve-root / ext4 ro,relatime,errors=remount-ro 0 0\n";
         assert!(parse(text, &["/"]).unwrap().value[0].read_only);
     }
 
     #[test]
-    fn of_two_mounts_on_one_place_the_last_is_seen() {
+    fn last_mount_on_a_point_wins() {
         let text = "rootfs / rootfs rw 0 0\n/dev/a / ext4 ro 0 0\nsystemd-1 /boot/efi autofs rw 0 0\n\
                     /dev/b / xfs rw,errors=ro 0 0\n";
         let read = parse(text, &["/", "/boot/efi"]).unwrap().value;
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_a_root_is_none() {
+    fn missing_root_is_an_error() {
         assert!(parse("<html>\n", &["/"]).is_err());
         assert!(parse("", &["/"]).is_err());
     }

@@ -1,4 +1,4 @@
-//! What `/sys/class/net/<interface>` says in one line each: `speed`, `duplex`, and the driver in `device/uevent`.
+//! Parses the files `speed`, `duplex` and `device/uevent` in `/sys/class/net/<interface>`.
 //!
 //! The kernel answers `speed` with an error (EINVAL) while the interface is down or its driver knows no speed, and some
 //! drivers with -1 or, before kernel 4.19, with 4294967295. All of these mean "unknown now", and are no error.
@@ -6,7 +6,7 @@
 use crate::bond::Duplex;
 use crate::text::{BadLine, Line, Parsed, Unreadable};
 
-/// Speeds from here on are -1 in the kernel's eyes (SPEED_UNKNOWN), whatever number it was written as.
+/// Speeds from this value up are negative in the kernel, which uses -1 for SPEED_UNKNOWN.
 const UNKNOWN_FROM: u32 = 0x8000_0000;
 
 /// `speed`, in Mb/s.
@@ -29,7 +29,8 @@ pub fn duplex(text: &str) -> Result<Parsed<Option<Duplex>>, Unreadable> {
     Ok(Parsed::whole((duplex != Duplex::Unknown).then_some(duplex)))
 }
 
-/// `device/uevent`: one `KEY=value` a line, of which `DRIVER` is kept. A device without a driver has no such line.
+/// Parses `DRIVER` from the `KEY=value` lines of `device/uevent`. A device without a driver has no
+/// such line.
 pub fn driver(text: &str) -> Result<Parsed<Option<String>>, Unreadable> {
     if !text.trim().is_empty() && !text.contains('=') {
         return Err(Unreadable::foreign(text));
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_speed_is_a_number_and_what_means_unknown_is_none() {
+    fn parses_known_and_unknown_speeds() {
         for (text, expect) in [
             ("10000\n", Some(10_000)),
             ("10", Some(10)),
@@ -85,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duplex_is_a_word_and_unknown_is_none() {
+    fn parses_known_and_unknown_duplex() {
         assert_eq!(duplex("full\n").unwrap().value, Some(Duplex::Full));
         assert_eq!(duplex("half\n").unwrap().value, Some(Duplex::Half));
         assert_eq!(duplex("unknown\n").unwrap().value, None);
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_driver_is_named_in_the_devices_uevent() {
+    fn parses_driver_from_uevent() {
         let text = "DRIVER=ixgbe\nPCI_CLASS=20000\nPCI_ID=8086:10FB\nPCI_SLOT_NAME=0000:01:00.0\n";
         assert_eq!(driver(text).unwrap().value.as_deref(), Some("ixgbe"));
         for text in ["", "MODALIAS=virtio:d00000001v00001AF4\n", "DRIVER=\n"] {

@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use crate::certificate::Certificate;
 use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 
-/// Reads what was printed of the certificate in a file of this name.
+/// Parses the output for the certificate file `name`.
 pub fn parse(name: &str, text: &str) -> Result<Parsed<Certificate>, Unreadable> {
     let mut certificate = Certificate {
         name: name.to_owned(),
@@ -39,7 +39,7 @@ pub fn parse(name: &str, text: &str) -> Result<Parsed<Certificate>, Unreadable> 
     }
 }
 
-/// The value of OU; a comma within it is written behind a backslash, and an identity has none.
+/// Returns the OU value. Escaped commas are not handled, because a cluster id has none.
 fn unit(subject: &str) -> Option<String> {
     let parts = subject.split([',', '+']).map(str::trim);
     let mut units = parts.filter_map(|part| part.strip_prefix("OU="));
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clusters_identity_and_the_end_are_read() {
+    fn parses_cluster_id_and_expiry() {
         let text = "subject=O=PVE Cluster Manager CA,OU=7fd2cb5c-4a12-4b8f-9f26-5d2b6a5c33d1,CN=Proxmox Virtual Environment\n\
                     notAfter=Nov  8 09:33:52 2036 GMT\n";
         let read = parse("pve-root-ca.pem", text).unwrap();
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_date_that_cannot_be_read_costs_only_itself_and_an_error_is_no_certificate() {
+    fn reports_bad_dates_and_tool_errors() {
         let read = parse("x", "subject=CN=pve\nnotAfter=soon\n").unwrap();
         assert_eq!((read.value.expires, read.bad_lines.len()), (None, 1));
         assert_eq!(read.value.unit, None);

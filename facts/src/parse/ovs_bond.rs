@@ -1,16 +1,19 @@
-//! `ovs-appctl bond/show` (Open vSwitch: ofproto/bond.c `bond_print_details`): what ovs-vswitchd knows of its bonds.
+//! `ovs-appctl bond/show` (Open vSwitch: ofproto/bond.c `bond_print_details`): the state of the
+//! bonds in ovs-vswitchd.
 //!
-//! A line `---- bond0 ----` begins a bond, `member eno1: enabled` a member of it; before version 2.15 members were
-//! called slaves. What only counts down (`next rebalance`) or says how hashing works is skipped.
+//! A line `---- bond0 ----` starts a bond, and `member eno1: enabled` starts a member. Before
+//! version 2.15, members were called slaves. Countdowns (`next rebalance`) and hash details are
+//! skipped.
 
 use crate::ovs::{OvsBond, OvsBondMember, OvsBondMode, OvsLacpStatus};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
-/// Nobody has so many; what comes behind is a bad line.
+/// Limits above any real setup. Further entries become bad lines.
 const MAX_BONDS: usize = 256;
 const MAX_MEMBERS: usize = 256;
 
-/// Reads one answer. An empty one is none: without a bond ovs-vswitchd says nothing, as does a capture that failed.
+/// Parses the output. Empty output is an error, because a failed capture looks the same as a node
+/// without bonds.
 pub fn parse(text: &str) -> Result<Parsed<Vec<OvsBond>>, Unreadable> {
     let mut bonds: Vec<OvsBond> = Vec::new();
     let mut bad_lines = BadLines::default();
@@ -36,7 +39,7 @@ fn take(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
         bonds.push(OvsBond::new(name));
         return Ok(());
     }
-    // Before the first bond stands nothing that is ours.
+    // Ignore everything before the first bond.
     let Some(bond) = bonds.last_mut() else {
         return Ok(());
     };
@@ -106,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bond_says_its_mode_its_lacp_and_which_member_is_active() {
+    fn parses_mode_lacp_and_active_member() {
         let bond0 = bond(NEGOTIATED, "bond0");
         assert_eq!(bond0.mode, Some(OvsBondMode::BalanceTcp));
         assert_eq!(bond0.lacp_status, Some(OvsLacpStatus::Negotiated));
@@ -128,13 +131,13 @@ mod tests {
     }
 
     #[test]
-    fn members_were_called_slaves_before() {
+    fn accepts_slave_as_member() {
         let old = NEGOTIATED.replace("member", "slave");
         assert_eq!(bond(&old, "bond0"), bond(NEGOTIATED, "bond0"));
     }
 
     #[test]
-    fn no_answer_is_not_no_bond() {
+    fn missing_or_truncated_output_is_reported() {
         assert_eq!(parse(""), Err(Unreadable::Empty));
         let said = "ovs-appctl: cannot read pidfile \"/run/openvswitch/ovs-vswitchd.pid\"";
         assert_eq!(parse(said), Err(Unreadable::tool_failed(said)));

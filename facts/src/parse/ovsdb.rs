@@ -1,5 +1,6 @@
-//! Open vSwitch's configuration database, asked over its socket (RFC 7047, ovs-vswitchd.conf.db(5)). A value is an atom, `["set", […]]`, `["map", [[key, value], …]]` or
-//! `["uuid", …]`; an optional column that is not set is the empty set.
+//! Queries Open vSwitch's configuration database over its socket (RFC 7047,
+//! ovs-vswitchd.conf.db(5)). A value is an atom, `["set", […]]`, `["map", [[key, value], …]]` or
+//! `["uuid", …]`. An unset optional column is the empty set.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::text::Unreadable;
 
 pub const DATABASE: &str = "Open_vSwitch";
 
-/// What is asked for, in this order.
+/// The tables and columns to query, in order.
 pub const TABLES: &[(&str, &[&str])] = &[
     ("Open_vSwitch", &["bridges"]),
     ("Bridge", &["name", "ports"]),
@@ -38,7 +39,7 @@ struct OvsdbAnswer {
     error: Option<Value>,
 }
 
-/// By uuid, or why there is none.
+/// The rows of one table, or an error.
 #[derive(Deserialize)]
 struct OvsdbTable {
     #[serde(default)]
@@ -95,7 +96,8 @@ pub fn parse(text: &str) -> Result<Ovs, Unreadable> {
 
 type Columns = Map<String, Value>;
 
-/// The rows that a column refers to, in its order. Each is taken out of its table: no text can make it stand in two places.
+/// Returns the rows that a column refers to, in order. Each row is removed from its table, so no
+/// input can make it appear twice.
 fn referred(
     table: &mut BTreeMap<String, Columns>,
     row: &Columns,
@@ -107,7 +109,7 @@ fn referred(
         .filter_map(|uuid| table.remove(uuid.get(1)?.as_str()?))
 }
 
-/// A text; the empty one is as good as none.
+/// Returns a string column, or `None` if it is empty.
 fn word(row: &Columns, column: &str) -> Option<String> {
     let word = first(row, column)?.as_str()?;
     (!word.is_empty()).then(|| word.to_owned())
@@ -117,7 +119,7 @@ fn first<'a>(row: &'a Columns, column: &str) -> Option<&'a Value> {
     atoms(row.get(column)?).into_iter().next()
 }
 
-/// What a value holds: of a set each element, of an atom itself.
+/// Returns the elements of a set, or the atom itself.
 fn atoms(value: &Value) -> Vec<&Value> {
     match value.as_array().map(Vec::as_slice) {
         Some([Value::String(kind), Value::Array(set)]) if kind == "set" => set.iter().collect(),
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_no_empty_database() {
+    fn error_is_not_an_empty_database() {
         let refused = r#"{"id":0,"result":null,"error":"unknown database"}"#;
         assert!(parse(refused).is_err());
         let old =

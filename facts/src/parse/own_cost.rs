@@ -1,4 +1,4 @@
-//! What a process costs: `/proc/PID/smaps_rollup` and `/proc/PID/stat` (proc(5)).
+//! Parses a process's resource usage from `/proc/PID/smaps_rollup` and `/proc/PID/stat` (proc(5)).
 
 /// The line `Pss:` of `smaps_rollup`, in KiB.
 pub fn proportional_memory_kib(smaps_rollup: &str) -> Option<u64> {
@@ -13,7 +13,7 @@ pub fn cpu_ticks(stat: &str) -> Option<u64> {
     // The program's name is in parentheses and may hold anything, parentheses too.
     let (_, behind_name) = stat.rsplit_once(')')?;
     let mut fields = behind_name.split_ascii_whitespace();
-    // utime, stime, cutime, cstime: fields 14 to 17, and field 3 is the first behind the name.
+    // utime, stime, cutime and cstime are fields 14 to 17. Field 3 is the first after the name.
     let times: Vec<u64> = fields
         .by_ref()
         .skip(11)
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_and_time_are_read_from_the_kernels_lines() {
+    fn parses_memory_and_cpu_time() {
         let rollup = "55d0-7ffc ---p 00000000 00:00 0 [rollup]\nRss:     9688 kB\nPss:     8340 kB\nPss_Dirty: 928 kB\n";
         assert_eq!(proportional_memory_kib(rollup), Some(8340));
         assert_eq!(proportional_memory_kib("Pss: many kB"), None);

@@ -1,4 +1,4 @@
-//! For how long a node has run (proc(5)).
+//! Parses a node's uptime (proc(5)).
 
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
@@ -10,9 +10,10 @@ pub fn uptime(text: &str) -> Result<Parsed<f64>, Unreadable> {
     Ok(BadLines::default().with(seconds))
 }
 
-/// `/proc/1/stat`: `1 (systemd) S 0 1 1 …`. When the process was started, in seconds since the kernel was.
+/// Parses `/proc/1/stat` (`1 (systemd) S 0 1 1 …`) and returns the process's start time in seconds
+/// since the kernel started.
 pub fn started_s(text: &str) -> Result<Parsed<f64>, Unreadable> {
-    /// Of a second, for every Linux (`USER_HZ`).
+    /// Clock ticks per second on every Linux (`USER_HZ`).
     const TICKS: f64 = 100.0;
     let line = first_line(text)?;
     // The name may hold anything, brackets too.
@@ -27,7 +28,7 @@ fn first_line(text: &str) -> Result<Line<'_>, Unreadable> {
     first.ok_or(Unreadable::Empty)
 }
 
-/// A number that JSON can hold, and that makes sense: neither negative nor without end.
+/// Parses a finite, non-negative number. JSON cannot represent infinity.
 fn share(line: Line<'_>, word: &str, what: &str) -> Result<f64, BadLine> {
     let number: f64 = line.number(word, what)?;
     if number.is_finite() && number >= 0.0 {
@@ -50,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn the_start_of_a_process_is_read_behind_whatever_its_name_is() {
+    fn parses_start_time_after_any_process_name() {
         let text =
             "1 (a ) R 1) S 0 1 1 0 -1 4194560 21 40 0 0 7 9 3 1 20 0 1 0 1673900831 24 9 18\n";
         assert_eq!(started_s(text).unwrap().value, 16_739_008.31);

@@ -12,7 +12,7 @@ use crate::text::{BadLines, Parsed, Unreadable};
 /// How many counters are kept; pmxcfs has about fifty.
 const MAX_COUNTERS: usize = 500;
 
-/// Reads the counters. An object without `starttime` is none.
+/// Parses the counters. Fails if the object has no `starttime`.
 pub fn parse(text: &str) -> Result<Parsed<PveVersion>, Unreadable> {
     let object = object_of(text)?;
     if !object.contains_key("starttime") {
@@ -44,7 +44,7 @@ pub fn parse(text: &str) -> Result<Parsed<PveVersion>, Unreadable> {
 
 #[cfg(test)]
 mod tests {
-    //! The fixture is written after what pmxcfs' source prints; it is no capture.
+    //! The fixture is hand-written from the source code of pmxcfs, not captured.
 
     use super::*;
 
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn the_counters_are_read_and_those_of_load_are_left_out() {
+    fn parses_counters_except_kvstore() {
         let version = read(FOUR);
         assert_eq!(version.start_time, Some(1_700_000_000));
         assert_eq!(version.counters["clinfo"], 23);
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_counted_up_is_named() {
+    fn lists_changed_counters() {
         let before = read(FOUR);
         assert!(before.changed_since(&before).is_empty());
         let after = read(&FOUR.replace("\"vmlist\": 117", "\"vmlist\": 118"));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_counter_is_unknown_and_said() {
+    fn bad_counter_is_unknown_and_reported() {
         let parsed = parse(r#"{"starttime":1,"vmlist":-1,"clinfo":"x","a":2}"#).unwrap();
         assert_eq!(parsed.bad_lines.len(), 2);
         assert_eq!(parsed.value.counters.len(), 1);

@@ -1,7 +1,7 @@
 //! Proxmox VE's section files (pve-common, PVE/SectionConfig.pm): `storage.cfg`, `replication.cfg`, and those of HA.
 //!
-//! A section begins with `type: id` at the beginning of a line; its options stand indented below it, each as a word and
-//! perhaps a value; a blank line ends it. An option without a value is a flag that is set.
+//! A section starts with an unindented `type: id` line and ends at a blank line. Its options are
+//! indented, each a key with an optional value. An option without a value sets a flag.
 
 use crate::name::NodeName;
 use crate::text::{BadLine, BadLines, Line, Unreadable, lines};
@@ -18,8 +18,8 @@ pub(super) struct Section<'a> {
     options: Vec<(&'a str, &'a str, Line<'a>)>,
 }
 
-/// The sections of a file. A file without one is empty, which Proxmox VE takes as well; a text of which no line is a
-/// section is foreign.
+/// Parses the sections of a file. An empty file is valid, as in Proxmox VE. A text with other
+/// content before its first section is foreign.
 pub(super) fn sections<'a>(
     text: &'a str,
     bad_lines: &mut BadLines,
@@ -102,7 +102,7 @@ impl<'a> Section<'a> {
         read
     }
 
-    /// Words with commas, semicolons or blanks between them; empty if nothing is said.
+    /// Parses a list separated by commas, semicolons or blanks. Empty if the option is missing.
     pub(super) fn list(&self, key: &str) -> Vec<String> {
         let value = self.find(key).map_or("", |(value, _)| value);
         words(value).map(str::to_owned).collect()
@@ -113,7 +113,7 @@ impl<'a> Section<'a> {
         node(value, line, bad_lines)
     }
 
-    /// The names of nodes, each with what stands behind a colon; `None` if nothing is said.
+    /// Parses a list of `node[:priority]`. Returns `None` if the option is missing.
     pub(super) fn nodes(
         &self,
         key: &str,
@@ -145,7 +145,7 @@ fn words(value: &str) -> impl Iterator<Item = &str> {
         .filter(|word| !word.is_empty())
 }
 
-/// A flag as Proxmox VE takes it; nothing behind the option's name sets it.
+/// Parses a flag like Proxmox VE does. An empty value means true.
 pub(super) fn flag(value: &str) -> Option<bool> {
     match value.to_ascii_lowercase().as_str() {
         "" | "1" | "on" | "yes" | "true" => Some(true),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn one_bad_line_ends_its_section_and_no_other() {
+    fn bad_line_ends_only_its_section() {
         let mut bad_lines = BadLines::default();
         let text = "dir: a\nwhat is this\n\tpath /x\ndir: b\n\tpath /y\n";
         let sections = sections(text, &mut bad_lines).unwrap();
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_file_has_no_sections_and_a_foreign_one_is_refused() {
+    fn accepts_empty_file_and_rejects_foreign_text() {
         let mut bad_lines = BadLines::default();
         assert!(sections("\n# x\n", &mut bad_lines).unwrap().is_empty());
         assert!(sections("cat: no such file\n", &mut bad_lines).is_err());

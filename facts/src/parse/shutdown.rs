@@ -9,7 +9,7 @@ use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 /// How much of the message is kept.
 const MAX_MESSAGE_CHARS: usize = 200;
 
-/// Reads the file. One with neither a time nor a mode is none.
+/// Parses the file. Fails if it has neither a time nor a mode.
 pub fn parse(text: &str) -> Result<Parsed<ScheduledShutdown>, Unreadable> {
     let mut scheduled = ScheduledShutdown::default();
     let mut bad_lines = BadLines::default();
@@ -50,7 +50,8 @@ pub fn parse(text: &str) -> Result<Parsed<ScheduledShutdown>, Unreadable> {
     }
 }
 
-/// systemd writes what is no letter or digit as `\x20`. Control characters stay as they are written.
+/// Decodes the `\x20` escapes that systemd uses for non-alphanumeric characters. Control characters
+/// stay escaped.
 fn unescaped(text: &str) -> String {
     let mut message = String::new();
     let mut rest = text;
@@ -79,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_reboot_says_when_and_why() {
+    fn parses_scheduled_reboot() {
         let scheduled = read(include_str!("../../fixtures/shutdown/lab-257-reboot"));
         assert_eq!(scheduled.mode, Some(ShutdownMode::Reboot));
         assert_eq!(
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_poweroff_and_the_form_of_older_systemd_are_read() {
+    fn parses_poweroff_and_older_format() {
         let scheduled = read(include_str!("../../fixtures/shutdown/lab-257-poweroff"));
         assert_eq!(scheduled.mode, Some(ShutdownMode::PowerOff));
         assert_eq!(scheduled.message, None);
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_is_none_costs_itself() {
+    fn invalid_time_loses_only_the_time() {
         for time in ["soon", "99999999999999999999", "9223372036854775807"] {
             let parsed = parse(&format!("USEC={time}\nMODE=halt\n")).unwrap();
             assert_eq!(

@@ -1,6 +1,7 @@
-//! What says which storages there are and how they are: `/etc/pve/storage.cfg` (pve-storage), the lines of
-//! `/etc/pve/.rrd` that tell of them (pve-cluster, src/pmxcfs/status.c: cfs_rrd_dump; pve-manager,
-//! PVE/Service/pvestatd.pm), and `/etc/pve/replication.cfg` (pve-guest-common, PVE/ReplicationConfig.pm).
+//! Parses the storage configuration and status: `/etc/pve/storage.cfg` (pve-storage), the storage
+//! lines of `/etc/pve/.rrd` (pve-cluster, src/pmxcfs/status.c: cfs_rrd_dump; pve-manager,
+//! PVE/Service/pvestatd.pm), and `/etc/pve/replication.cfg` (pve-guest-common,
+//! PVE/ReplicationConfig.pm).
 
 use jiff::Timestamp;
 
@@ -41,13 +42,14 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
     Ok(bad_lines.with(storages))
 }
 
-/// Does this line of `.rrd` tell of a storage? `pve-storage-9.0/` since Proxmox VE 9, `pve2-storage/` before.
+/// Whether this `.rrd` line is about a storage: `pve-storage-9.0/` since Proxmox VE 9,
+/// `pve2-storage/` before.
 pub fn is_of_storage(line: &str) -> bool {
     let kind = line.split('/').next().unwrap_or_default();
     kind == "pve2-storage" || kind.starts_with("pve-storage-")
 }
 
-/// Reads `.rrd`, of which only the storages are taken: `pve-storage-9.0/NODE/ID:time:total:used`.
+/// Parses the storage lines of `.rrd`: `pve-storage-9.0/NODE/ID:time:total:used`.
 pub fn parse_rrd(text: &str) -> Result<Parsed<Vec<StorageSeen>>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut seen = Vec::new();
@@ -115,7 +117,7 @@ pub fn parse_replication(text: &str) -> Result<Parsed<Vec<ReplicationJob>>, Unre
 
 #[cfg(test)]
 mod tests {
-    //! The fixtures are written after what Proxmox VE's sources read and write; none is a capture.
+    //! The fixtures are hand-written from Proxmox VE's source code, not captured.
 
     use super::*;
 
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn storages_are_read_with_who_has_them() {
+    fn parses_storages_and_their_nodes() {
         let storages = whole(parse(CONFIG));
         let told: Vec<_> = storages
             .iter()
@@ -164,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn no_name_and_no_key_is_kept() {
+    fn credentials_are_not_kept() {
         assert!(CONFIG.contains("hunter2"));
         let kept = serde_json::to_string(&whole(parse(CONFIG))).unwrap();
         assert!(!kept.contains("hunter2"), "{kept}");
     }
 
     #[test]
-    fn the_statistics_of_both_versions_tell_which_storage_is_active_where() {
+    fn parses_active_storages_of_both_versions() {
         for text in [RRD_8, RRD_9] {
             let seen = whole(parse_rrd(text));
             let told: Vec<_> = seen
@@ -187,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn one_bad_line_of_the_statistics_does_not_lose_the_others() {
+    fn bad_rrd_line_loses_only_itself() {
         let text = format!("pve2-storage/local:1:2:3\npve2-storage/a/b:x:1:2\n{RRD_8}");
         let parsed = parse_rrd(&text).unwrap();
         assert_eq!((parsed.bad_lines.len(), parsed.value.len()), (2, 3));
@@ -196,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn replication_is_read_with_what_is_off() {
+    fn parses_disabled_and_removed_replication_jobs() {
         let jobs = whole(parse_replication(JOBS));
         assert_eq!((jobs[0].id.as_str(), jobs[0].guest), ("100-0", Some(100)));
         assert_eq!(jobs[0].target, Some(node("pve-02")));

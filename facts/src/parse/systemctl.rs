@@ -1,5 +1,5 @@
-//! What `systemctl` says of systemd itself: `systemctl show` without a unit, and `systemctl list-jobs`
-//! (systemd, src/systemctl).
+//! Parses systemd's own state: `systemctl show` without a unit, and `systemctl list-jobs` (systemd,
+//! src/systemctl).
 
 use super::assignments::assignments;
 use crate::power::{JobState, JobVerb, Jobs, SystemState, SystemdJob, SystemdState};
@@ -7,7 +7,7 @@ use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 
 /// How many jobs are kept: at boot a big node queues some hundred.
 const MAX_JOBS: usize = 500;
-/// What it answers where another program is the init: that is no error of the node.
+/// The output of `systemctl` under another init system. This is not an error.
 const NOT_HERE: &str = "System has not been booted with systemd as init system";
 
 /// Reads the manager's properties. `None`: systemd is not this node's init.
@@ -56,7 +56,7 @@ pub fn list_jobs(text: &str) -> Result<Parsed<Option<Jobs>>, Unreadable> {
             known = true;
             continue;
         }
-        // Its children in a list with --after or --before, and the count below the list.
+        // Skip a job's children (with --after or --before) and the final count.
         if first.parse::<u32>().is_err() || line.text.trim().ends_with("jobs listed.") {
             continue;
         }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_comes_up_is_booting() {
+    fn starting_system_is_booting() {
         let systemd = read(STARTING, JOBS_STARTING);
         assert_eq!(
             PowerState::combine(None, Some(&systemd)),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_is_up_is_running_and_has_no_jobs() {
+    fn running_system_has_no_jobs() {
         let systemd = read(RUNNING, JOBS_NONE);
         assert_eq!(
             PowerState::combine(None, Some(&systemd)),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_reboots_says_so_and_what_it_waits_for() {
+    fn rebooting_system_lists_stopping_units() {
         let systemd = read(STOPPING, JOBS_REBOOTING);
         assert_eq!(
             PowerState::combine(None, Some(&systemd)),
@@ -155,13 +155,13 @@ mod tests {
     }
 
     #[test]
-    fn another_init_is_no_error() {
+    fn other_init_is_not_an_error() {
         assert_eq!(show(NO_SYSTEMD).unwrap().value, None);
         assert_eq!(list_jobs(NO_SYSTEMD).unwrap().value, None);
     }
 
     #[test]
-    fn a_bus_that_does_not_answer_is_one() {
+    fn unreachable_bus_is_an_error() {
         let said = "Failed to connect to bus: Connection refused\n";
         for error in [show(said).unwrap_err(), list_jobs(said).unwrap_err()] {
             assert!(matches!(error, Unreadable::ToolFailed { .. }), "{error}");
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_costs_itself_and_more_jobs_than_a_report_holds_are_counted() {
+    fn skips_bad_lines_and_counts_excess_jobs() {
         let mut text = "JOB UNIT TYPE STATE\n1 a.service start\n".to_owned();
         for number in 0..MAX_JOBS + 7 {
             text.push_str(&format!("{number} a@{number}.service start waiting\n"));

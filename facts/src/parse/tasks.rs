@@ -1,6 +1,6 @@
-//! The lists of Proxmox VE's tasks: `/var/log/pve/tasks/active` (pve-common, PVE/INotify.pm) and `index`
-//! (PVE/RESTEnvironment.pm), a UPID at the beginning of each line (PVE/Tools.pm: upid_decode); and the start time of a
-//! process, by which a task that was killed is known from one that runs.
+//! Parses Proxmox VE's task lists: `/var/log/pve/tasks/active` (pve-common, PVE/INotify.pm) and
+//! `index` (PVE/RESTEnvironment.pm). Each line starts with a UPID (PVE/Tools.pm: upid_decode). Also
+//! parses a process's start time, which distinguishes a killed task from a running one.
 //!
 //! In `active` a line is `UPID saved`, and once the task has ended `UPID saved endtime status`; in `index` it is
 //! `UPID endtime status`. Times and process ids are hexadecimal.
@@ -18,11 +18,11 @@ use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 pub const MAX_TASKS: usize = 100;
 /// How many guests' newest backups are kept.
 const MAX_GUESTS: usize = 10_000;
-/// How much of what a failed task said is kept.
+/// The maximum length of a failed task's status message.
 const MAX_STATUS_CHARS: usize = 200;
 
-/// Reads `active`. Whether a task without an end still runs is not said there: `alive` stays unknown. An empty list is
-/// a list of none.
+/// Parses `active`, which may be empty. The file does not show whether an unfinished task still
+/// runs, so `alive` stays unknown.
 pub fn parse_active(text: &str) -> Result<Parsed<Tasks>, Unreadable> {
     let mut tasks = Tasks::default();
     let mut bad_lines = BadLines::default();
@@ -80,8 +80,8 @@ fn active(line: Line<'_>) -> Result<ListedTask, BadLine> {
     ended(line, task, rest).map(ListedTask::Ended)
 }
 
-/// Reads what `index` tells of backups. Its newest tasks stand last; `cut` says that the text begins within a line,
-/// because only the end of the file was read.
+/// Parses the backups from `index`, which lists the newest tasks last. Set `cut` if only the end of
+/// the file was read, so that the partial first line is skipped.
 pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Backups>, Unreadable> {
     let mut backups = Backups::default();
     let mut bad_lines = BadLines::default();
@@ -105,7 +105,7 @@ pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Backups>, Unreadable>
     Ok(bad_lines.with(backups))
 }
 
-/// What one ended task, of either list, tells of backups.
+/// Updates the backup summary with one ended task from either list.
 pub fn count(backups: &mut Backups, task: EndedTask) {
     let one = Backups {
         seen_since: task.ended,
@@ -147,8 +147,8 @@ fn ended(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask, BadLine> {
     })
 }
 
-/// The words of pve-common (PVE/Tools.pm: upid_read_status). `unexpected status` is what is said where the log has no
-/// end: the task was killed.
+/// Parses a status from pve-common (PVE/Tools.pm: upid_read_status). `unexpected status` means that
+/// the log is incomplete because the task was killed.
 fn outcome(status: &str) -> Option<TaskOutcome> {
     let status = status.trim();
     if status.is_empty() {
@@ -184,7 +184,7 @@ fn upid_of(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
 }
 
 fn hex(line: Line<'_>, digits: &str, what: &str) -> Result<u64, BadLine> {
-    // `from_str_radix` takes a sign too.
+    // `from_str_radix` also accepts a sign.
     let all_digits = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     let read = u64::from_str_radix(digits, 16).ok().filter(|_| all_digits);
     read.ok_or_else(|| BadLine::new(line, format!("{what} is not a hexadecimal number")))
@@ -196,14 +196,15 @@ fn time(line: Line<'_>, seconds: u64) -> Result<Timestamp, BadLine> {
     read.ok_or_else(|| BadLine::new(line, "its time is invalid"))
 }
 
-/// The first word, and what stands behind it.
+/// Splits off the first word.
 fn split(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     let (word, rest) = text.split_once(' ').unwrap_or((text, ""));
     (word, rest.trim_start())
 }
 
-/// Where a migration goes, by its log: `… starting migration of VM 102 to node 'pve-04' (10.20.0.14)`.
+/// Finds a migration's target in its log:
+/// `… starting migration of VM 102 to node 'pve-04' (10.20.0.14)`.
 pub fn migrates_to(log: &str) -> Option<NodeName> {
     let line = log
         .lines()
@@ -212,8 +213,8 @@ pub fn migrates_to(log: &str) -> Option<NodeName> {
     NodeName::new(behind.split('\'').next()?).ok()
 }
 
-/// The start time in `/proc/PID/stat`, in clock ticks since boot: the 22nd field, counted behind the process's name,
-/// which stands in brackets and can hold blanks and brackets itself.
+/// Returns the start time in `/proc/PID/stat` (field 22), in clock ticks since boot. Counting
+/// starts after the process name, which can contain blanks and brackets.
 pub fn start_ticks(stat: &str) -> Option<u64> {
     let (_, behind) = stat.rsplit_once(')')?;
     behind.split_ascii_whitespace().nth(19)?.parse().ok()

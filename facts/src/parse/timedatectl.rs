@@ -1,10 +1,11 @@
-//! `timedatectl show` (systemd, src/timedate/timedatectl.c): does systemd-timedated hold the clock for synchronised?
+//! Parses the clock synchronisation state from `timedatectl show` (systemd,
+//! src/timedate/timedatectl.c).
 
 use super::assignments::assignments;
 use crate::clock::Clock;
 use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
-/// `None`: there is no systemd that could be asked.
+/// Returns `None` if systemd is not this node's init.
 pub fn parse(text: &str) -> Result<Parsed<Option<Clock>>, Unreadable> {
     if text.lines().any(is_no_systemd) {
         return Ok(BadLines::default().with(None));
@@ -33,14 +34,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_nobody_keeps_is_not_synchronised() {
+    fn parses_unsynchronised_clock() {
         let text = include_str!("../../fixtures/timedatectl/lab-257");
         let clock = parse(text).unwrap().value.unwrap();
         assert_eq!(clock.synchronised, Some(false));
     }
 
     #[test]
-    fn another_init_is_no_error_and_a_dead_bus_is_one() {
+    fn accepts_other_init_but_not_a_dead_bus() {
         let text = include_str!("../../fixtures/timedatectl/systemd-252-not-the-init");
         assert_eq!(parse(text).unwrap().value, None);
         assert!(parse("Failed to query server: Connection timed out\n").is_err());
@@ -48,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_neither_yes_nor_no_stays_unknown() {
+    fn invalid_boolean_stays_unknown() {
         let parsed = parse("NTPSynchronized=maybe\nNTP=yes\n").unwrap();
         assert_eq!(parsed.bad_lines.len(), 1);
         assert_eq!(parsed.value.unwrap().synchronised, None);

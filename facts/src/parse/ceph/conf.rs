@@ -1,15 +1,15 @@
-//! The networks that ceph.conf names. Everything else in it is left alone: it can hold keys.
+//! Parses the networks in ceph.conf. Everything else is ignored, because it can contain keys.
 
 use ipnet::IpNet;
 
 use crate::ceph::CephNetworks;
 use crate::text::{BadLine, BadLines, Parsed, lines};
 
-/// Networks of a kind that are kept.
+/// The maximum number of networks of each kind.
 const MAX_NETWORKS: usize = 64;
 
-/// `public_network = 10.30.0.0/24, 10.31.0.0/24`. Ceph takes blanks and `-` in a name for `_`, and a section of one daemon
-/// can name another network than `[global]`: all of them are kept.
+/// Parses lines like `public_network = 10.30.0.0/24, 10.31.0.0/24`. Ceph treats blanks and `-` in a
+/// key as `_`. A daemon's section can name other networks than `[global]`; all are collected.
 pub fn parse(text: &str) -> Parsed<CephNetworks> {
     let mut bad_lines = BadLines::default();
     let mut networks = CephNetworks::default();
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_are_read_however_ceph_may_write_their_names() {
+    fn accepts_every_spelling_of_network_keys() {
         let text = "[global]\n\tpublic_network = 10.30.0.11/24\n\tcluster network = 10.31.0.0/24,fd00:31::/64 ; fast\n\
                     \t# public_network = 10.99.0.0/24\n[osd.3]\n\tcluster-network = 10.32.0.0/24\n[client]\n\tkey = secret\n";
         let parsed = parse(text);

@@ -1,4 +1,5 @@
-//! Ceph's answers in JSON: `quorum_status`, `health detail`, `status` and `node ls`, and what may be stopped.
+//! Parses Ceph's JSON output: `quorum_status`, `health detail`, `status`, `node ls` and
+//! `ok-to-stop`.
 
 pub mod conf;
 pub mod ok_to_stop;
@@ -14,7 +15,7 @@ use serde_json::{Map, Value};
 use crate::ceph::{Ceph, Daemon, DaemonKind};
 use crate::text::Unreadable;
 
-/// Reads one answer; which question it answers is seen by its keys. What it does not speak of stays `None`.
+/// Parses one response, detecting the command from its keys. Missing parts are `None`.
 pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
     if !text.trim_start().starts_with('{') {
         return Err(Unreadable::complaint(text));

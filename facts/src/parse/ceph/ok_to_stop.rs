@@ -1,7 +1,7 @@
 //! `ceph osd|mon|mds ok-to-stop …` (src/mgr/DaemonServer.cc, src/mon/MonmapMonitor.cc, src/mon/FSCommands.cc).
 //!
-//! An answer is "yes" only in ceph's own words for yes, with nothing beside them that speaks against it. `Error EBUSY` is a
-//! no, `Error EAGAIN` "cannot say"; every other error is no answer.
+//! The result is yes only if Ceph explicitly says so and nothing else in the output contradicts it.
+//! `Error EBUSY` means no, and `Error EAGAIN` means undecided. Any other error is a failure.
 
 use serde::Deserialize;
 use serde_json::Deserializer;
@@ -10,7 +10,7 @@ use super::DaemonId;
 use crate::ceph::{DaemonKind, OkToStop};
 use crate::text::{MAX_BAD_LINE_CHARS, Unreadable};
 
-/// Reads the answer to a question about daemons of this kind.
+/// Parses the answer for daemons of this kind.
 pub fn parse(what: DaemonKind, text: &str) -> Result<OkToStop, Unreadable> {
     let mut lines = text.lines().map(str::trim);
     let error = lines.find(|line| line.starts_with("Error "));
@@ -36,7 +36,8 @@ pub fn parse(what: DaemonKind, text: &str) -> Result<OkToStop, Unreadable> {
     })
 }
 
-/// Of OSDs it is said in JSON (src/mgr/DaemonServer.cc); of others, the daemons and nothing against them.
+/// The JSON answer for OSDs (src/mgr/DaemonServer.cc). For other daemons, `named` fills in only the
+/// verdict and the ids.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct OkToStopJson {
@@ -50,7 +51,7 @@ struct OkToStopJson {
 }
 
 impl OkToStopJson {
-    /// The object in the text; a line with an error may follow it.
+    /// Parses the JSON object in the text. An error line may follow it.
     fn read(text: &str) -> Result<Option<Self>, Unreadable> {
         let json = text.find('{').and_then(|at| text.get(at..));
         let said = json.and_then(|json| Deserializer::from_str(json).into_iter().next());
@@ -69,8 +70,9 @@ impl OkToStopJson {
     }
 }
 
-/// The yes to monitors, `quorum should be preserved (a,b) after stopping [c]`, and to MDS, `should be safe to stop [pve-01]`,
-/// or `mds.pve-01` there.
+/// Parses a positive answer. For monitors it is
+/// `quorum should be preserved (a,b) after stopping [c]`. For MDS it is
+/// `should be safe to stop [pve-01]`, where the id may also be `mds.pve-01`.
 fn named(what: &DaemonKind, text: &str) -> Option<OkToStopJson> {
     let (begin, before_ids) = match what {
         DaemonKind::Mon => ("quorum should be preserved (", "after stopping "),

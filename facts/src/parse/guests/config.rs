@@ -1,30 +1,31 @@
 //! A guest's file: `/etc/pve/nodes/NODE/qemu-server/ID.conf` (qemu-server, PVE/QemuServer.pm: parse_vm_config) and
 //! `…/lxc/ID.conf` (pve-container, PVE/LXC/Config.pm: parse_pct_config).
 //!
-//! `key: value` a line, comments are the guest's description, and `[…]` begins a snapshot or what waits for the next
-//! start. Only the keys below are read: others can hold a password, a key, or whatever somebody wrote down.
+//! The file has one `key: value` per line. Comments are the guest's description, and `[…]` starts a
+//! snapshot or pending changes. Only the keys below are read, because others can contain passwords,
+//! keys or private notes.
 
 use crate::guests::{GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, Passthrough};
 use crate::name::VlanId;
 use crate::parse::section_config::{flag, properties, property};
 use crate::text::{BadLine, BadLines, Line, Parsed, lines};
 
-/// How many disks, network cards and devices, each, are kept.
+/// The limit for each of disks, network cards and devices.
 const MAX_DEVICES: usize = 300;
 
-/// The keys whose values are read as they stand.
+/// The keys with simple values.
 const PLAIN: &[&str] = &["name", "hostname", "memory", "lock", "template"];
 const DISKS: &[&str] = &[
     "ide", "sata", "scsi", "virtio", "efidisk", "tpmstate", "unused", "mp",
 ];
 const DEVICES: &[&str] = &["hostpci", "usb", "serial", "parallel", "dev"];
 
-/// Is the value of this key read? The rest of a guest's file is nobody's business.
+/// Whether this key is read. The rest of a guest's file is private.
 pub fn is_read(key: &str) -> bool {
     PLAIN.contains(&key) || key == "rootfs" || numbered(key).is_some()
 }
 
-/// `scsi` of `scsi0`, if it is a disk, a network card or a device.
+/// Returns the prefix of a disk, network card or device key: `scsi` for `scsi0`.
 fn numbered(key: &str) -> Option<&str> {
     let word = key.trim_end_matches(|sign: char| sign.is_ascii_digit());
     let known = word == "net" || DISKS.contains(&word) || DEVICES.contains(&word);
@@ -36,7 +37,8 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
     let mut config = GuestConfig::default();
     let mut bad_lines = BadLines::default();
     for line in lines(text) {
-        // `[snap1]`, `[PENDING]`, `[special:cloudinit]`: what follows is not the guest.
+        // Sections like `[snap1]`, `[PENDING]` and `[special:cloudinit]` are not the current
+        // configuration.
         if line.text.starts_with('[') {
             break;
         }
@@ -59,7 +61,7 @@ fn take(
     let kept = || (!value.is_empty()).then(|| value.to_owned());
     match key {
         "name" | "hostname" => config.name = kept(),
-        // `current=2048` beside the plain number.
+        // Either a plain number or `current=2048`.
         "memory" => {
             let plain = property(value, "current").unwrap_or(value);
             config.memory_mib = bad_lines.keep(line.number(plain, "the memory"));
@@ -129,7 +131,8 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
         }
         read
     });
-    // A container's; a machine's stands behind the model of its card, which is the first property: `virtio=02:…`.
+    // A container uses `hwaddr`. A VM has the address in the first property, after the card model:
+    // `virtio=02:…`.
     let own = property(value, "hwaddr");
     let mut of_card = properties(value).filter_map(|(_, word)| word.parse().ok());
     GuestNet {
@@ -140,7 +143,8 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
     }
 }
 
-/// `mapping=gpu,pcie=1`, `0000:01:00,pcie=1`, `host=1234:5678`, `spice` and `socket` are none of the host's.
+/// Parses `mapping=gpu,pcie=1`, `0000:01:00,pcie=1` or `host=1234:5678`. Returns `None` for `spice`
+/// and `socket`, which are not host devices.
 fn device(slot: &str, value: &str) -> Option<Passthrough> {
     let mapping = property(value, "mapping");
     let plain = ["host", "path"]
@@ -151,7 +155,7 @@ fn device(slot: &str, value: &str) -> Option<Passthrough> {
     if mapping.is_none() && device.is_none_or(|device| virtual_one.contains(&device)) {
         return None;
     }
-    // `host=spice` stands first, whatever follows it.
+    // `host=spice` takes precedence over the other properties.
     let spice = properties(value).any(|(key, word)| key == "host" && word == "spice");
     (!spice).then(|| Passthrough {
         slot: slot.to_owned(),

@@ -1,5 +1,6 @@
-//! What says which guests there are: `/etc/pve/.vmlist` (pve-cluster, src/pmxcfs/status.c: cfs_create_vmlist_msg), the
-//! files of machines and containers ([`config`]), and the sockets of running containers.
+//! Parses the sources that list guests: `/etc/pve/.vmlist` (pve-cluster, src/pmxcfs/status.c:
+//! cfs_create_vmlist_msg), the files of VMs and containers ([`config`]), and the sockets of running
+//! containers.
 
 pub mod config;
 #[cfg(test)]
@@ -52,8 +53,8 @@ pub fn parse_list(text: &str) -> Result<Parsed<GuestList>, Unreadable> {
     Ok(bad_lines.with(list))
 }
 
-/// The containers that run, by the sockets in `/proc/net/unix` on which LXC takes commands, as Proxmox VE itself knows
-/// them (pve-container, PVE/LXC.pm: list_active_containers).
+/// Finds the running containers by their LXC command sockets in `/proc/net/unix`, like Proxmox VE
+/// does (pve-container, PVE/LXC.pm: list_active_containers).
 pub fn running_containers(proc_net_unix: &str) -> BTreeSet<u32> {
     let socket = |line: &str| {
         let path = line.split_ascii_whitespace().nth(7)?;
@@ -65,8 +66,9 @@ pub fn running_containers(proc_net_unix: &str) -> BTreeSet<u32> {
     proc_net_unix.lines().filter_map(socket).collect()
 }
 
-/// Is this the command line of the machine with this id, and not of a process that came by its number later?
-/// Its arguments end with NUL bytes, and it names its own pid file (qemu-server, PVE/QemuServer/Helpers.pm).
+/// Whether this is the command line of the VM with this id, and not of a process that reused its
+/// pid. The arguments are NUL-terminated and name the VM's pid file (qemu-server,
+/// PVE/QemuServer/Helpers.pm).
 pub fn is_machine(cmdline: &str, id: u32) -> bool {
     let mut args = cmdline.split('\0');
     let program = args.next().unwrap_or_default();

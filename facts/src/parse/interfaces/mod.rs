@@ -1,10 +1,12 @@
-//! `/etc/network/interfaces`, read the way ifupdown2 reads it (its ifupdown/networkinterfaces.py), with what only
-//! ifupdown knows (interfaces(5): `mapping`, `source-directory`, `inherits`) and what Proxmox VE writes
-//! (pve-common, its reader and writer of this file).
+//! Parses `/etc/network/interfaces` like ifupdown2 does (ifupdown/networkinterfaces.py). Also
+//! handles ifupdown's own syntax (interfaces(5): `mapping`, `source-directory`, `inherits`) and the
+//! files that Proxmox VE writes (pve-common).
 //!
-//! Traps: a blank line does not end a stanza; a backslash at the end continues a line, a comment's too, which then
-//! swallows the line below it; `_` and `-` are the same in the key of an option; of two values for one option the
-//! first holds, and ports are added up.
+//! Pitfalls:
+//! - A blank line does not end a stanza.
+//! - A trailing backslash continues a line. In a comment, it swallows the next line.
+//! - `_` and `-` are equivalent in option names.
+//! - If an option repeats, the first value wins, but port lists accumulate.
 
 mod options;
 #[cfg(test)]
@@ -24,8 +26,8 @@ pub fn parse(file: &str, text: &str) -> Result<Parsed<Configuration>, Unreadable
     Ok(parsed.map(|()| configuration))
 }
 
-/// Reads a further file of the same configuration: what it says about an interface is added to what is known.
-/// A text without a line that belongs into such a file changes nothing.
+/// Parses another file and merges it into the configuration. A text without any recognised line
+/// changes nothing.
 pub fn parse_onto(
     configuration: &mut Configuration,
     file: &str,
@@ -57,7 +59,8 @@ pub fn parse_onto(
     Ok(bad_lines.with(()))
 }
 
-/// A file of comments alone is one too: Proxmox VE writes `interfaces.d/sdn` even when it is empty.
+/// Whether the text looks like an interfaces file. A file with only comments counts, because
+/// Proxmox VE writes `interfaces.d/sdn` even when it is empty.
 fn belongs_here(text: &str) -> bool {
     let mut only_comments = true;
     for line in lines(text) {
@@ -71,7 +74,7 @@ fn belongs_here(text: &str) -> bool {
     only_comments && !text.trim().is_empty()
 }
 
-/// Lines with their continuations joined by a blank, under the number of the first.
+/// Joins continued lines with a blank. Each result has the number of its first line.
 fn logical_lines(text: &str) -> impl Iterator<Item = (usize, Cow<'_, str>)> {
     let mut physical = lines(text);
     std::iter::from_fn(move || {
@@ -99,8 +102,9 @@ enum Keyword {
     Source {
         directory: bool,
     },
-    /// A line of ifupdown that stands for itself, its `mapping`, or the head of ifupdown2's `vlan BRIDGE.VID` stanza, which sets a
-    /// VLAN of a bridge and makes no interface. The options below it are no interface's.
+    /// A standalone ifupdown line, a `mapping`, or ifupdown2's `vlan BRIDGE.VID` stanza, which
+    /// configures a bridge VLAN without creating an interface. The options after it belong to no
+    /// interface.
     Other,
 }
 
@@ -130,7 +134,7 @@ impl InterfacesParser<'_> {
             return;
         }
         if text.starts_with('%') {
-            // What the lines between such lines become is unknown here.
+            // The output of the template is unknown here.
             bad_lines.push(BadLine::new(
                 line,
                 "it is for a template engine, which only ifupdown2 runs",
@@ -150,7 +154,7 @@ impl InterfacesParser<'_> {
         }
     }
 
-    /// A line that ends the stanza above it.
+    /// Handles a keyword line, which ends the previous stanza.
     fn head(&mut self, line: Line<'_>, keyword: &Keyword, rest: &str) -> Result<(), BadLine> {
         if rest.is_empty() && !matches!(keyword, Keyword::Other) {
             return Err(BadLine::new(line, "the keyword has no argument"));
@@ -185,7 +189,7 @@ impl InterfacesParser<'_> {
     fn iface(&mut self, line: Line<'_>, rest: &str) -> Result<(), BadLine> {
         let (name, _) = split_word(rest);
         if name.contains('/') {
-            // ifupdown alone knows patterns with '/'; the kernel takes no such name.
+            // Only ifupdown supports patterns with '/'. The kernel rejects such names.
             return Err(BadLine::new(line, "an interface name cannot contain '/'"));
         }
         let (at, interface) = self.interface(name);
@@ -202,7 +206,7 @@ impl InterfacesParser<'_> {
         Ok(())
     }
 
-    /// The interface of this name and where it stands, new if it was not mentioned before.
+    /// Returns the index and the interface with this name, adding it if it is new.
     fn interface(&mut self, name: &str) -> (usize, &mut Interface) {
         let interfaces = &mut self.configuration.interfaces;
         let at = match self.by_name.get(name) {
@@ -233,7 +237,7 @@ fn split_word(text: &str) -> (&str, &str) {
     }
 }
 
-/// `bond0.30` is VLAN 30 on `bond0`; `bond0.30:1` is only a second name of it.
+/// Derives the VLAN from the name: `bond0.30` is VLAN 30 on `bond0`. `bond0.30:1` is only an alias.
 fn vlan_by_name(name: &str) -> Option<ConfVlan> {
     let (device, id) = name.rsplit_once('.')?;
     let is_number = !id.is_empty() && id.bytes().all(|digit| digit.is_ascii_digit());

@@ -7,7 +7,7 @@ use crate::interfaces::{Interface, VlanSpan};
 use crate::name::VlanId;
 use crate::text::{BadLine, BadLines, Line};
 
-/// Reads one option into the interface; its key is written with `-`.
+/// Applies one option to the interface. `key` must use `-`, not `_`.
 pub(super) fn read(
     interface: &mut Interface,
     line: Line<'_>,
@@ -15,7 +15,7 @@ pub(super) fn read(
     value: &str,
     bad_lines: &mut BadLines,
 ) {
-    // The shell knows comments itself.
+    // These are shell commands, in which comments are valid.
     const COMMANDS: [&str; 6] = ["pre-up", "up", "post-up", "pre-down", "down", "post-down"];
     if COMMANDS.contains(&key) {
         return;
@@ -36,7 +36,8 @@ pub(super) fn read(
         }
         "gateway" => ip(line, value).map(|gateway| interface.gateways.push(gateway)),
         "bond-master" => {
-            // A port that names its bond may repeat the bond's own options (ifenslave); it is no bond for that.
+            // A port that names its bond may repeat the bond's options (ifenslave), but is not a
+            // bond.
             interface.bond = None;
             first(&mut interface.bond_master, Ok(value.to_owned()))
         }
@@ -53,11 +54,11 @@ pub(super) fn read(
     bad_lines.keep(done);
 }
 
-/// What makes it a bond, a bridge, or one of Open vSwitch.
+/// Applies the options that make the interface a bond, a bridge or an Open vSwitch interface.
 fn made_by(interface: &mut Interface, key: &str, value: &str) {
     if key.starts_with("ovs-") {
         interface.is_ovs = true;
-        // A dot in the name of an interface that Open vSwitch makes says nothing about VLANs.
+        // A dot in the name of an Open vSwitch interface does not indicate a VLAN.
         interface.vlan = None;
     } else if key.starts_with("bridge-") {
         let is_port = matches!(key, "bridge-pvid" | "bridge-access");
@@ -75,7 +76,7 @@ fn made_by(interface: &mut Interface, key: &str, value: &str) {
     }
 }
 
-/// Of two values for one option the first holds, as in ifupdown2.
+/// Keeps the first value of a repeated option, as ifupdown2 does.
 fn first<T>(slot: &mut Option<T>, value: Result<T, BadLine>) -> Result<(), BadLine> {
     let value = value?;
     slot.get_or_insert(value);
@@ -88,8 +89,9 @@ fn ip(line: Line<'_>, value: &str) -> Result<IpAddr, BadLine> {
         .map_err(|_| BadLine::new(line, "it is not an IP address"))
 }
 
-/// Adds the ports of a list, and says whether it holds a pattern. In bridge-utils `regex` holds for all words behind it, in
-/// ifupdown2 only for the next: what looks like a pattern is one in both.
+/// Adds the listed ports and returns whether the list has a pattern. `regex` applies to all
+/// following words in bridge-utils, but only to the next in ifupdown2. So a later word counts as a
+/// pattern only if it looks like one.
 fn ports(list: &str, ports: &mut Vec<String>) -> bool {
     let (mut has_patterns, mut are_patterns, mut next_is_one) = (false, false, false);
     for word in list.split_whitespace() {
@@ -107,7 +109,7 @@ fn ports(list: &str, ports: &mut Vec<String>) -> bool {
     has_patterns
 }
 
-/// No interface that Proxmox VE makes has one of these in its name.
+/// Characters that Proxmox VE never uses in interface names.
 const PATTERN_SIGNS: [char; 11] = ['*', '?', '+', '[', ']', '(', ')', '|', '^', '$', '\\'];
 
 fn vlan_id(line: Line<'_>, value: &str) -> Result<VlanId, BadLine> {
@@ -132,7 +134,7 @@ fn vlan_ranges(ranges: &mut Vec<VlanSpan>, line: Line<'_>, value: &str, bad_line
     }
 }
 
-/// What is said in words goes before what the name says.
+/// Applies a `vlan-` option. An explicit id overrides the one in the name.
 fn vlan(interface: &mut Interface, line: Line<'_>, key: &str, value: &str) -> Result<(), BadLine> {
     match key {
         "vlan-raw-device" => {

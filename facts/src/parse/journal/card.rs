@@ -1,12 +1,12 @@
-//! The drivers' lines about network cards. Their prefix is the kernel's own (`netdev_info`: `driver bus-id name: `);
-//! before 3.x, and in some drivers still, it is `driver: name `. What follows is each driver's own: tg3, igb, igc,
-//! ixgbe, i40e, ice, e1000, e1000e, bnx2, bnx2x, bnxt_en, r8169 and all of phylib, mlx4_en, mlx5_core, be2net, qede,
-//! cxgb4, atlantic.
+//! Parses driver messages about network cards. They start with the kernel's prefix (`netdev_info`:
+//! `driver bus-id name: `), or with `driver: name ` before 3.x and in some drivers. The rest is
+//! specific to the driver: tg3, igb, igc, ixgbe, i40e, ice, e1000, e1000e, bnx2, bnx2x, bnxt_en,
+//! r8169 and all of phylib, mlx4_en, mlx5_core, be2net, qede, cxgb4, atlantic.
 
 use crate::journal::Meaning;
 use crate::name::IfaceName;
 
-/// Words of which one stands in every line that is read here, so that other kernel lines cost one look.
+/// A quick filter: every relevant message contains one of these fragments.
 const WORDS: [&str; 6] = [
     "ink",
     "ang",
@@ -16,13 +16,14 @@ const WORDS: [&str; 6] = [
     "imeout",
 ];
 
-/// Drivers that name themselves instead of the kernel. Without the list `ata1: SATA link up` would be a card.
+/// Drivers that print their own prefix. Without this list, `ata1: SATA link up` would match as a
+/// card.
 const DRIVERS_BY_NAME: [&str; 14] = [
     "e1000", "e1000e", "igb", "igc", "ixgbe", "i40e", "tg3", "bnx2", "bnx2x", "bnxt_en", "be2net",
     "mlx4_en", "r8169", "sky2",
 ];
 
-/// What happened to which card.
+/// Returns the meaning of the message and the card that it refers to.
 pub(super) fn meaning(message: &str) -> Option<(Meaning, IfaceName)> {
     if !WORDS.iter().any(|word| message.contains(word)) {
         return None;
@@ -32,7 +33,7 @@ pub(super) fn meaning(message: &str) -> Option<(Meaning, IfaceName)> {
     Some((meaning, IfaceName::new(card.iface.trim()).ok()?))
 }
 
-/// Who speaks, and what it says.
+/// A message split into the interface name and the driver's text.
 struct Card<'a> {
     iface: &'a str,
     what: &'a str,
@@ -51,7 +52,7 @@ impl<'a> Card<'a> {
         let (head, what) = message.split_once(": ")?;
         let mut words = head.split(' ');
         let (driver, bus_id) = (words.next()?, words.next()?);
-        // Before 3.10 the name stood behind the colon: `tg3 0000:02:00.0: eth0: Link is down`.
+        // Before 3.10 the name came after the colon: `tg3 0000:02:00.0: eth0: Link is down`.
         let (iface, what) = match words.next() {
             Some(iface) => (iface, what),
             None => what.split_once(": ")?,
@@ -61,7 +62,7 @@ impl<'a> Card<'a> {
         {
             return None;
         }
-        // Some drivers repeat themselves behind the kernel's prefix.
+        // Some drivers repeat their name and the interface after the kernel's prefix.
         let what = what
             .strip_prefix(driver)
             .and_then(|rest| rest.strip_prefix(": "))
@@ -116,7 +117,8 @@ impl<'a> Card<'a> {
         is_reset.then_some(Meaning::CardIsBack)
     }
 
-    /// `NIC Link is Up 1000 Mbps …`, `Link is down`, `link up, 10Gbps, …`, and of atlantic `link change old 0 new 10000`.
+    /// Parses `NIC Link is Up 1000 Mbps …`, `Link is down`, `link up, 10Gbps, …`, and atlantic's
+    /// `link change old 0 new 10000`.
     fn link(&self) -> Option<Meaning> {
         let lower = self.what.to_ascii_lowercase();
         if let Some(speeds) = lower.strip_prefix("link change old ") {
@@ -134,7 +136,7 @@ impl<'a> Card<'a> {
         });
         let what = what.strip_prefix("link ")?;
         let what = what.strip_prefix("is ").unwrap_or(what);
-        // A line like "Link down for VF 3" is about somebody else.
+        // A line like "Link down for VF 3" is about another device.
         let ends = |rest: &str| {
             !rest.starts_with(" for ") && !rest.starts_with(|next: char| next.is_alphanumeric())
         };

@@ -1,4 +1,4 @@
-//! One entry: who wrote it, and what it means.
+//! Identifies the sender and the meaning of one journal entry.
 
 use jiff::Timestamp;
 
@@ -17,7 +17,7 @@ pub(super) struct JournalFields {
     pub(super) comm: Option<String>,
     pub(super) pid: Option<String>,
     pub(super) priority: Option<String>,
-    /// `None` where the journal left a text out because it is too large.
+    /// `None` if the journal omitted the text because it is too large.
     pub(super) message: Option<String>,
 }
 
@@ -33,7 +33,7 @@ pub(super) enum LogProgram {
     Systemd,
 }
 
-/// What each calls itself.
+/// The syslog identifiers of each program.
 const PROGRAMS: [(&str, LogProgram); 11] = [
     ("kernel", LogProgram::Kernel),
     ("corosync", LogProgram::Corosync),
@@ -48,7 +48,7 @@ const PROGRAMS: [(&str, LogProgram); 11] = [
     ("systemd-pstore", LogProgram::Systemd),
 ];
 
-/// The programs whose entries matter, by what they call themselves; entries of all others are only counted.
+/// Returns the identifiers of the relevant programs. Entries from all others are only counted.
 pub fn programs() -> impl Iterator<Item = &'static str> {
     PROGRAMS.into_iter().map(|(name, _)| name)
 }
@@ -61,7 +61,7 @@ impl LogProgram {
 }
 
 impl JournalFields {
-    /// `None`: another program's, or nothing that is kept.
+    /// Returns `None` if the entry is from another program or is not worth keeping.
     pub(super) fn into_event(self) -> Option<JournalEvent> {
         let program = self.program()?;
         let message = self.message.as_deref().unwrap_or_default();
@@ -90,19 +90,19 @@ impl JournalFields {
         })
     }
 
-    /// By what the journal itself knows of the sender first; the name that the sender gives itself must agree.
-    /// `logger -t kernel`, or corosync's text quoted by a shell, is not that program.
+    /// Identifies the sender by the journal's trusted fields, which must agree with the name that
+    /// the sender claims. This rejects `logger -t kernel`, or corosync's text quoted by a shell.
     fn program(&self) -> Option<LogProgram> {
         // Old journals may lack the identifier.
         let name = self.identifier.as_deref().or(self.comm.as_deref())?;
         let program = LogProgram::named(name)?;
         let is_it = match program {
-            // Where no transport is shown, a process id gives away a sender that is none.
+            // Without a transport, a process id shows that the sender is not the kernel.
             LogProgram::Kernel => match self.transport.as_deref() {
                 Some(transport) => transport == "kernel",
                 None => self.pid.is_none(),
             },
-            // Each user has a manager too; the one of the node is process 1.
+            // Each user also runs a systemd instance. The system's instance is process 1.
             LogProgram::Systemd if name == "systemd" => {
                 self.pid.as_deref().is_none_or(|pid| pid == "1")
             }

@@ -1,6 +1,6 @@
-//! `journalctl -o json`: one object a line, every value a string. A field that is longer than 4 kB is null, one that
-//! is no text is an array of byte numbers, and one that is there several times an array of its values
-//! (systemd: src/shared/logs-show.c; man journalctl).
+//! `journalctl -o json`: one object per line, with string values. A field longer than 4 kB is null,
+//! a binary field is an array of bytes, and a repeated field is an array of its values (systemd:
+//! src/shared/logs-show.c; man journalctl).
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};
@@ -20,14 +20,15 @@ pub(super) fn read(text: &str) -> Result<JournalFields, serde_json::Error> {
         identifier: take("SYSLOG_IDENTIFIER"),
         unit: take("_SYSTEMD_UNIT"),
         comm: take("_COMM"),
-        // What the sender says of its process id is a claim; what the journal says is known.
+        // `_PID` comes from the journal and is trusted. `SYSLOG_PID` is only the sender's claim.
         pid: take("_PID").or_else(|| take("SYSLOG_PID")),
         priority: take("PRIORITY"),
         message: take("MESSAGE"),
     })
 }
 
-/// What is no text and cannot be one is missing, and never loses the entry. Of several values the first counts.
+/// Converts a field to text, or treats it as missing without failing the entry. A repeated field
+/// gives its first value.
 fn text_of(value: Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text),

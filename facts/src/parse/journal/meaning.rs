@@ -1,4 +1,5 @@
-//! What the programs' lines mean, by words that stand in them since corosync 2.4, ha-manager 1 and Linux 3.16.
+//! Classifies log messages by phrases that have been stable since corosync 2.4, ha-manager 1 and
+//! Linux 3.16.
 
 use crate::journal::Meaning;
 
@@ -57,11 +58,11 @@ const KERNEL: &[Row] = &[
         Meaning::NoActivePort,
     ),
     ("link status definitely down", Meaning::PortLost),
-    // A bond that asks by ARP.
+    // A bond with ARP monitoring.
     ("interface is now down", Meaning::PortLost),
 ];
 
-/// Of the kernel and of systemd only these lines are kept, and those that mean something.
+/// Kernel and systemd messages are kept only if they match these lists or have a meaning.
 const KEPT_OF_KERNEL: &[&str] = &[
     ": (slave ",
     "active interface",
@@ -87,9 +88,9 @@ const KEPT_OF_SYSTEMD: &[&str] = &[
     "will power off now",
     "will halt now",
     "Startup finished in ",
-    // The last words of a kernel that crashed, found at the next boot.
+    // The last messages of a crashed kernel, found at the next boot.
     "PStore dmesg",
-    // The units that quorum stands on.
+    // The units that quorum depends on.
     "corosync.service",
     "corosync-qdevice.service",
     "pve-cluster.service",
@@ -114,7 +115,7 @@ pub(super) fn classify(program: LogProgram, message: &str) -> Option<Meaning> {
     row.map(|(_, meaning)| meaning.clone())
 }
 
-/// Whether a line that means nothing to a rule is kept.
+/// Whether to keep a message that has no meaning for the rules.
 pub(super) fn is_kept(program: LogProgram, message: &str) -> bool {
     let kept = match program {
         LogProgram::Kernel => KEPT_OF_KERNEL,

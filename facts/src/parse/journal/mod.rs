@@ -1,5 +1,5 @@
-//! What `journalctl -o json` prints, one entry a line, and what an entry means. An entry belongs to a program by what the
-//! journal knows of its sender; only then its text is looked at.
+//! Parses and classifies the output of `journalctl -o json`, one entry per line. The journal's
+//! fields identify the sender first, and only then is the text examined.
 
 mod card;
 mod entry;
@@ -17,16 +17,16 @@ pub use entry::programs;
 
 /// The longest line that is read. `journalctl` itself leaves out fields of more than 4 kB unless told otherwise.
 pub const MAX_LINE_BYTES: usize = 256 << 10;
-/// What `journalctl` says where no entry is what it was asked for.
+/// The output of `journalctl` when no entry matches.
 const NO_ENTRIES: &str = "-- No entries --";
 
-/// One entry, of whatever program.
+/// One entry from any program.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OneOrMany {
-    /// The journal's own name for the entry, and its place.
+    /// The journal's unique id and position of the entry.
     pub cursor: Option<String>,
     pub time: Option<Timestamp>,
-    /// `None`: another program's, or nothing that is kept.
+    /// `None` if the entry is from another program or is not worth keeping.
     pub event: Option<JournalEvent>,
 }
 
@@ -46,7 +46,7 @@ pub fn one(line: &str) -> Result<OneOrMany, Unreadable> {
     })
 }
 
-/// Reads a whole answer. Of too many events the newest are kept.
+/// Parses the complete output. If there are too many events, the newest are kept.
 pub fn parse(text: &str) -> Result<Parsed<Journal>, Unreadable> {
     let mut journal = Journal::default();
     let mut bad_lines = BadLines::default();

@@ -1,4 +1,4 @@
-//! Values taken out of a JSON object one by one, as Perl writes them: a number may come as `1`, `"1"` or `true`,
+//! Extracts values from a JSON object written by Perl. A number can be `1`, `"1"` or `true`,
 //! depending on how the program last used it.
 
 use jiff::Timestamp;
@@ -8,10 +8,10 @@ use super::{refused, word_of};
 use crate::name::NodeName;
 use crate::text::{BadLines, MAX_BAD_LINE_CHARS};
 
-/// An object whose values are taken out one by one; what is left at the end is not known here.
+/// An object whose values are removed one by one. Unknown keys are left over and ignored.
 pub(in crate::parse) struct Fields<'a> {
     object: Map<String, Value>,
-    /// Where the object stands: `service_status.vm:100`; empty for the outermost.
+    /// The path of the object, such as `service_status.vm:100`. Empty for the root.
     path: String,
     bad_lines: &'a mut BadLines,
 }
@@ -25,7 +25,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// The fields of a value in an object at this path; `None` and a bad line if the value is no object.
+    /// Returns the fields of a nested object. Records a bad line if the value is not an object.
     pub(in crate::parse) fn inside<'b>(
         &'b mut self,
         key: &str,
@@ -49,12 +49,12 @@ impl<'a> Fields<'a> {
         self.bad_lines.push(refused(&path, value, why));
     }
 
-    /// The value of a key; `null` is the same as nothing.
+    /// Removes and returns a value. `null` counts as missing.
     pub(in crate::parse) fn take(&mut self, key: &str) -> Option<Value> {
         self.object.remove(key).filter(|value| !value.is_null())
     }
 
-    /// The value of a key, turned into something; a bad line if it cannot be.
+    /// Removes and converts a value. Records a bad line if the conversion fails.
     fn read<T>(
         &mut self,
         key: &str,
@@ -102,7 +102,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// The members of an object by key; `None` if there is none, or it is no object.
+    /// Removes and returns a nested object. Returns `None` if it is missing or not an object.
     pub(in crate::parse) fn members(&mut self, key: &str) -> Option<Map<String, Value>> {
         match self.take(key)? {
             Value::Object(members) => Some(members),
@@ -113,7 +113,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A key of an object that has to be a node's name.
+    /// Parses an object key as a node name.
     pub(in crate::parse) fn node_key(&mut self, key: &str, value: &Value) -> Option<NodeName> {
         match NodeName::new(key) {
             Ok(name) => Some(name),
@@ -125,7 +125,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A whole number, however Perl wrote it; what stands behind the point of a time is dropped.
+/// Parses an integer in any of Perl's forms. Drops the fractional part, as in a time.
 fn number_of(value: &Value) -> Option<i64> {
     match value {
         Value::Bool(yes) => Some(i64::from(*yes)),
@@ -142,7 +142,7 @@ fn whole(text: &str) -> Option<i64> {
 }
 
 fn join(path: &str, key: &str) -> String {
-    // A key can be as long as the text: it is quoted, not kept.
+    // A key can be as long as the input, so truncate it.
     let key = key.chars().take(MAX_BAD_LINE_CHARS);
     if path.is_empty() {
         return key.collect();

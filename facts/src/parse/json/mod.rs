@@ -1,6 +1,6 @@
-//! JSON as tools and daemons write it. One element of a wrong kind must not lose the others: a value that cannot be
-//! read becomes a bad line that names it by its path. JSON is mostly written on one line, so the line's number would
-//! say nothing.
+//! Lenient parsing of JSON from tools and daemons. An unreadable value becomes a bad line and does
+//! not affect the others. The bad line gives the value's path, because the JSON is usually on one
+//! line.
 
 mod fields;
 
@@ -10,7 +10,7 @@ use crate::text::{BadLine, Line, Unreadable};
 
 pub(super) use fields::Fields;
 
-/// The object that a text is.
+/// Parses the text as a JSON object.
 pub(super) fn object_of(text: &str) -> Result<Map<String, Value>, Unreadable> {
     let text = text.trim_start_matches('\u{feff}');
     match serde_json::from_str(text) {
@@ -21,9 +21,9 @@ pub(super) fn object_of(text: &str) -> Result<Map<String, Value>, Unreadable> {
     }
 }
 
-/// The value at a path, which is not of the kind that is expected there.
+/// Returns the bad line for a value of an unexpected type.
 pub(super) fn refused(path: &str, value: &Value, why: &str) -> BadLine {
-    // A container is only named: it could hold megabytes.
+    // Do not quote objects and lists: they could hold megabytes.
     let quoted = match value {
         Value::Object(_) => "an object".to_owned(),
         Value::Array(items) => format!("a list of {}", items.len()),
@@ -39,7 +39,7 @@ pub(super) fn refused(path: &str, value: &Value, why: &str) -> BadLine {
     )
 }
 
-/// A text, or a number written as one.
+/// Returns a string, or a number as a string.
 fn word_of(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),

@@ -1,7 +1,8 @@
-//! What the HA daemons write as JSON below `/etc/pve`: each node's `lrm_status` (pve-ha-manager, PVE/HA/LRM.pm) and
-//! the cluster's `ha/manager_status` (PVE/HA/Manager.pm, PVE/HA/NodeStatus.pm).
+//! Parses the JSON status of the HA daemons under `/etc/pve`: each node's `lrm_status`
+//! (pve-ha-manager, PVE/HA/LRM.pm) and the cluster's `ha/manager_status` (PVE/HA/Manager.pm,
+//! PVE/HA/NodeStatus.pm).
 //!
-//! A service or node of the wrong form does not lose the others; a service is never dropped, because a dropped one
+//! A malformed service or node does not affect the others. A service is never dropped, because that
 //! would make its node look idle.
 
 #[cfg(test)]
@@ -20,7 +21,7 @@ use crate::text::{BadLines, Parsed, Unreadable};
 
 use crate::parse::json::{Fields, object_of};
 
-/// Reads one node's `lrm_status`. An object without any of its keys is none.
+/// Parses one node's `lrm_status`. Fails if the object has none of the expected keys.
 pub fn parse(text: &str) -> Result<Parsed<LrmStatus>, Unreadable> {
     let object = object_of(text)?;
     if !["mode", "state", "timestamp"]
@@ -34,7 +35,7 @@ pub fn parse(text: &str) -> Result<Parsed<LrmStatus>, Unreadable> {
     Ok(bad_lines.with(status))
 }
 
-/// Reads `manager_status`. An object without any of its keys is none.
+/// Parses `manager_status`. Fails if the object has none of the expected keys.
 pub fn parse_manager_status(text: &str) -> Result<Parsed<ManagerStatus>, Unreadable> {
     let object = object_of(text)?;
     let keys = ["master_node", "timestamp", "node_status", "service_status"];

@@ -1,9 +1,10 @@
 //! `corosync-quorumtool -s` and `-l` in all their variants and `pvecm status`:
 //! they all print the same lines (corosync's tools/corosync-quorumtool.c, 2 and 3).
 //!
-//! Section titles are not relied upon, because no key means two things; only the membership is a table, in
-//! [`table`]. `pvecm status` prints four lines of corosync.conf and then becomes `corosync-quorumtool -siH`: those
-//! four say nothing of the daemon, so that a text with them and "Cannot initialize" is a failure all the same.
+//! Section titles are ignored, because every key is unique. Only the membership is a table, parsed
+//! in [`table`]. `pvecm status` prints four lines from corosync.conf and then runs
+//! `corosync-quorumtool -siH`. Those lines do not come from the daemon, so output with them and
+//! "Cannot initialize" is still a failure.
 
 mod table;
 
@@ -15,7 +16,7 @@ use table::{MemberRow, MemberTable};
 /// How many nodes are kept, far over what corosync can hold (PROCESSOR_COUNT_MAX, 384).
 pub const MAX_MEMBERS: usize = 1024;
 
-/// Reads one answer. A tool that could not reach corosync has failed, whatever else stands in the text.
+/// Parses the output. Fails if the tool could not reach corosync, whatever else the text contains.
 pub fn parse(text: &str) -> Result<Parsed<Corosync>, Unreadable> {
     let mut reader = QuorumtoolParser {
         unended: unended_line(text),
@@ -35,7 +36,8 @@ pub fn parse(text: &str) -> Result<Parsed<Corosync>, Unreadable> {
     Ok(bad_lines.with(corosync))
 }
 
-/// Does the tool say that corosync does not run (or cannot be reached, which is the same to the tool)?
+/// Whether the message says that corosync is not running or unreachable. The tool does not
+/// distinguish the two.
 pub fn says_not_running(message: &str) -> bool {
     // Both spellings are in the tool: `initialize QUORUM service`, `initialise CFG service`.
     let message = message.trim_start();
@@ -49,13 +51,13 @@ struct QuorumtoolParser {
     known_lines: usize,
     /// The tool's `Nodes:` line, and how many it counts in the membership.
     node_count: Option<(BadLine, usize)>,
-    /// The last line, if the text may have been cut within it.
+    /// The number of the last line, if it may be truncated.
     unended: Option<usize>,
-    /// The node of that line, if the mark of the local node may have stood behind it.
+    /// The node on that line, if its `(local)` mark may have been cut off.
     unmarked: Option<u32>,
 }
 
-/// Why a value is not believed that stands at the very end of a text.
+/// The reason for discarding a value at the very end of a text.
 const CUT: &str = "the text ends within this line, which might be cut off";
 
 impl QuorumtoolParser {
@@ -65,7 +67,7 @@ impl QuorumtoolParser {
         }
         let is_unended = self.unended == Some(line.number);
         if let Some(row) = self.table.line(line, is_unended) {
-            // A title or a header alone is no fact: a table without a row is a text that was cut.
+            // A title or header alone does not count: a table without rows was truncated.
             self.known_lines += usize::from(!matches!(row, Ok(MemberRow::Begin)));
             return self.row(line, row?);
         }
@@ -74,7 +76,7 @@ impl QuorumtoolParser {
         };
         let before = is_unended.then(|| self.corosync.clone());
         let mut known = self.setting(line, key, value);
-        // A `Yes` is whole, but of a number digits may be missing, and of flags the last.
+        // `Yes` is always complete, but a number may lack digits and a list its last flags.
         if let (Some(before), Ok(true)) = (before, &known)
             && key != "Quorate"
         {
@@ -125,7 +127,8 @@ impl QuorumtoolParser {
     fn row(&mut self, line: Line<'_>, row: MemberRow) -> Result<(), BadLine> {
         match row {
             MemberRow::Begin => {
-                // Texts can hold several answers (`corosync-quorumtool -m`): the last one holds.
+                // The text can contain several tables (`corosync-quorumtool -m`). The last one
+                // wins.
                 self.corosync.members = None;
                 self.corosync.qdevice = None;
                 Ok(())
@@ -174,7 +177,7 @@ impl QuorumtoolParser {
                 member.local = Some(member.node_id == id);
             }
         }
-        // With rows still to come, the last one that is there was cut, and its name cannot be told from a part of it.
+        // If rows are missing, the last row was truncated and its name may be incomplete.
         if let Some((line, count)) = self.node_count
             && !members.is_empty()
             && members.len() != count

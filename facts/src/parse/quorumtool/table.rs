@@ -1,7 +1,7 @@
-//! The membership: one row a node, and one of node id 0 for the qdevice.
+//! Parses the membership table: one row per node, and a row with node id 0 for the qdevice.
 //!
-//! Which column a word stands in is told by the header, because a node may be called `NR` or `Qdevice`. Without a
-//! header, a word is taken for qdevice flags if it looks like them and a name follows it.
+//! The header determines the columns, because a node may be named `NR` or `Qdevice`. Without a
+//! header, a word counts as qdevice flags if it looks like them and a name follows.
 
 use core::net::{IpAddr, Ipv6Addr};
 
@@ -23,14 +23,14 @@ enum MemberColumn {
     Unknown,
 }
 
-/// The place in the text that is being read.
+/// The parser's position relative to the table.
 #[derive(Default)]
 enum TableState {
     #[default]
     Outside,
-    /// Behind the title.
+    /// After the title.
     Titled,
-    /// Behind a header; the columns between node id and name.
+    /// After a header, with the columns between node id and name.
     Headed(Vec<MemberColumn>),
 }
 
@@ -69,7 +69,7 @@ impl MemberTable {
         })
     }
 
-    /// Does a row that nothing ends hold at least what each row does? `rest` is what stands behind the node id.
+    /// Whether an unterminated row has all required cells. `rest` is the text after the node id.
     fn is_whole(&self, rest: &str) -> bool {
         let columns = match &self.place {
             TableState::Headed(columns) if !rest.contains("Qdevice") => columns.len(),
@@ -113,7 +113,7 @@ fn columns(header: &str) -> Vec<MemberColumn> {
         })
         .take(16)
         .collect();
-    // The last one is the name's, whatever it is called.
+    // The last column is the name, whatever its title.
     columns.pop();
     columns
 }
@@ -146,7 +146,7 @@ fn member_row(line: Line<'_>, node_id: u32, columns: &[MemberColumn], rest: &str
                 Ok(votes) => member.votes = Some(votes),
                 Err(bad_line) => bad = Some(bad_line),
             },
-            // A name without flags before it: nothing follows that could be the name.
+            // Nothing follows this cell, so it is the name and the flags are missing.
             MemberColumn::Qdevice if after.is_empty() && !looks_like_flags(cell) => break,
             MemberColumn::Qdevice => member.qdevice_flags = Some(cell.to_owned()),
             MemberColumn::Unknown if after.is_empty() => break,
@@ -180,8 +180,8 @@ fn is_address(name: &str) -> bool {
     without_zone.parse::<IpAddr>().is_ok()
 }
 
-/// corosync 3.1.7 prints IPv6 addresses with a zone that it never set, another one in every run:
-/// `fd00:20::12%32586`. Only a link-local address has one.
+/// Removes the random zone that corosync 3.1.7 prints after IPv6 addresses: `fd00:20::12%32586`.
+/// Only link-local addresses have a real zone.
 fn without_stray_zone(name: &str) -> &str {
     match name.split_once('%') {
         Some((address, _))
@@ -214,7 +214,7 @@ fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
         name = before.trim_end();
     }
     let (first, after) = split_word(name);
-    // The tool leaves the column blank here, so that the header does not tell the flags from the name.
+    // The tool leaves this column blank, so the header cannot distinguish flags from the name.
     if looks_like_flags(first) || (first.contains(',') && !after.is_empty()) {
         qdevice.flags = Some(first.to_owned());
     }
@@ -259,7 +259,7 @@ fn is_digits(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// A word that stands where a node id does, and is meant as one.
+/// Whether the word looks like a decimal or hexadecimal node id.
 fn is_id(word: &str) -> bool {
     is_digits(word)
         || word.starts_with("0x")
