@@ -1,5 +1,5 @@
-//! A bond and its ports. The kernel's driver calls ports "slaves"; the JSON keeps that word, because it is the
-//! one in `/proc/net/bonding` and in everybody's scripts.
+//! A bond and its ports. The kernel's driver calls ports "slaves"; the JSON keeps that word,
+//! because it is the one in `/proc/net/bonding` and in everybody's scripts.
 
 use serde::{Deserialize, Serialize};
 

@@ -131,7 +131,8 @@ pub struct MgrMap {
     pub available: Option<bool>,
 }
 
-/// A daemon that the monitors know. Monitors and OSDs are listed once they have run; MDS and managers only while they run.
+/// A daemon that the monitors know. Monitors and OSDs are listed once they have run; MDS and
+/// managers only while they run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Daemon {
     pub kind: DaemonKind,

@@ -8,7 +8,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Every key of the map and of the statistics map, in order: `totem.cluster_name` -> `lab`.
 ///
-/// In JSON one object: numbers as numbers, strings as strings, binary values that were not shown as `null`.
+/// In JSON one object: numbers as numbers, strings as strings, binary values that were not shown as
+/// `null`.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(from = "BTreeMap<Box<str>, CmapValue>")]
 pub struct Cmap {

@@ -12,7 +12,8 @@ pub struct Corosync {
     pub config_version: Option<u64>,
     pub quorate: Option<bool>,
     pub node_id: Option<u32>,
-    /// As printed: `1.19` (node id and sequence in hex), `1/8272` before corosync 3, a plain number before 2.4.
+    /// As printed: `1.19` (node id and sequence in hex), `1/8272` before corosync 3, a plain number
+    /// before 2.4.
     pub ring_id: Option<String>,
     pub expected_votes: Option<u32>,
     pub highest_expected: Option<u32>,
@@ -39,7 +40,8 @@ pub struct Member {
     pub addresses: Option<Vec<String>>,
     /// `None` if the output does not identify the local node.
     pub local: Option<bool>,
-    /// As printed: `A,V,NMW` = alive, voting, not master-wins; `NR` = not registered; `NA` = not alive.
+    /// As printed: `A,V,NMW` = alive, voting, not master-wins; `NR` = not registered; `NA` = not
+    /// alive.
     pub qdevice_flags: Option<String>,
     /// The version of corosync.conf that this member runs with (corosync's map).
     pub config_version: Option<u64>,
@@ -52,7 +54,8 @@ pub struct Qdevice {
     pub votes: Option<u32>,
     /// The votes that the device could cast. Printed only while it casts none: `(votes 1)`.
     pub votes_if_cast: Option<u32>,
-    /// The flags that the tool printed in the device's own row, else those in the row of the local node.
+    /// The flags that the tool printed in the device's own row, else those in the row of the local
+    /// node.
     pub flags: Option<String>,
 }
 

@@ -8,7 +8,8 @@ pub use quorum::conf::{
 
 use crate::name::NodeName;
 
-/// The two copies on a Proxmox VE node: pmxcfs writes the second from the first when the cluster is quorate.
+/// The two copies on a Proxmox VE node: pmxcfs writes the second from the first when the cluster is
+/// quorate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CorosyncConfFiles {
     /// `/etc/pve/corosync.conf`

@@ -13,7 +13,7 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guests {
-    /// The guests of this node, sorted by id.
+    /// The guests of this node, in the order of their ids.
     pub here: Vec<Guest>,
     /// The number of this node's guests that were skipped because of the limit.
     pub left_out: usize,

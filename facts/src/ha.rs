@@ -24,8 +24,8 @@ pub fn is_old(written: Option<Timestamp>, read_at: Timestamp) -> Option<bool> {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ha {
-    /// Each node's `lrm_status`. A node that is missing here could not be read or never had one: its watchdog is
-    /// [`Armed::Unknown`].
+    /// Each node's `lrm_status`. A node that is missing here could not be read or never had one:
+    /// its watchdog is [`Armed::Unknown`].
     pub lrm: BTreeMap<NodeName, LrmStatus>,
     /// `/etc/pve/ha/manager_status`; `None` where HA was never used.
     pub manager: Option<ManagerStatus>,

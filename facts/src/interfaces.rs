@@ -11,7 +11,8 @@ use crate::name::VlanId;
 /// A node's current and pending network configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interfaces {
-    /// `/etc/network/interfaces` and the files that it names; `None` if it is not there or cannot be read.
+    /// `/etc/network/interfaces` and the files that it names; `None` if it is not there or cannot
+    /// be read.
     pub current: Option<Configuration>,
     /// `/etc/network/interfaces.new` and the files that it names. Proxmox VE replaces `interfaces`
     /// with it when it is applied in the GUI, or else *at the next boot*. `None` if nothing is

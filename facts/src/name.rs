@@ -1,4 +1,5 @@
-//! Names of things in a cluster, validated on construction, so that nothing else has to check them again.
+//! Names of things in a cluster, validated on construction, so that nothing else has to check them
+//! again.
 
 use std::fmt;
 use std::sync::Arc;
@@ -55,8 +56,8 @@ impl NodeName {
 pub struct IfaceName(Arc<str>);
 
 impl IfaceName {
-    /// Follows the kernel's `dev_valid_name`: not empty, not "." or "..", no '/', ':' or white space.
-    /// A colon is let through, because `ifupdown` writes alias interfaces as `eth0:1`.
+    /// Follows the kernel's `dev_valid_name`: not empty, not "." or "..", no '/', ':' or white
+    /// space. A colon is let through, because `ifupdown` writes alias interfaces as `eth0:1`.
     pub fn new(name: impl Into<String>) -> Result<Self, BadName> {
         let name = name.into();
         let fits = (1..=15).contains(&name.len())

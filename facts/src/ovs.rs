@@ -1,6 +1,7 @@
 //! Open vSwitch: its configuration database, and the state of its bonds from ovs-vswitchd.
 //!
-//! The database says what is *configured*: only ovs-vswitchd itself knows which members of a bond carry traffic.
+//! The database says what is *configured*: only ovs-vswitchd itself knows which members of a bond
+//! carry traffic.
 
 use serde::{Deserialize, Serialize};
 

@@ -143,7 +143,8 @@ impl PowerState {
     }
 }
 
-/// `/run/systemd/shutdown/scheduled`: it is there from `shutdown -r +10` until the shutdown begins or is cancelled.
+/// `/run/systemd/shutdown/scheduled`: it is there from `shutdown -r +10` until the shutdown begins
+/// or is cancelled.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduledShutdown {
     pub at: Option<Timestamp>,

@@ -17,7 +17,8 @@ pub struct ReadError {
 
 /// The class of a [`ReadError`], set where the error arises.
 ///
-/// A read that failed in several ways has the greatest of their kinds, so no other error hides a timeout.
+/// A read that failed in several ways has the greatest of their kinds, so no other error hides a
+/// timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadErrorKind {
@@ -29,7 +30,8 @@ pub enum ReadErrorKind {
     TooLarge,
     /// The agent lacks a permission.
     Denied,
-    /// The source hangs: it missed its deadline, or was skipped because an earlier read still waits for it.
+    /// The source hangs: it missed its deadline, or was skipped because an earlier read still waits
+    /// for it.
     Timeout,
 }
 
@@ -54,8 +56,8 @@ impl ReadError {
         Self::new(kind, error_chain(error))
     }
 
-    /// Whether this error need not be reported again after `earlier`. Digits are ignored, because tools put times and process ids
-    /// into their messages.
+    /// Whether this error need not be reported again after `earlier`. Digits are ignored, because
+    /// tools put times and process ids into their messages.
     pub fn repeats(&self, earlier: &Self) -> bool {
         let without_digits = |error: &Self| error.detail.replace(|c: char| c.is_ascii_digit(), "");
         self.kind == earlier.kind && without_digits(self) == without_digits(earlier)

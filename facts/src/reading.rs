@@ -12,7 +12,8 @@ use crate::text::BadLine;
 
 /// One fact family of one node, as last read.
 ///
-/// In JSON: `{"known": …, "at": …}`, `{"failed": {"kind": …, "detail": …}}`, `"absent"`, `"never_heard"`.
+/// In JSON: `{"known": …, "at": …}`, `{"failed": {"kind": …, "detail": …}}`, `"absent"`,
+/// `"never_heard"`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reading<T> {
     /// The fact was read. Unreadable values in it are unknown (`null`), and `problems` says why.
@@ -148,7 +149,8 @@ impl<'a> ReadingState<'a> {
     }
 }
 
-/// Written by hand, because a derived conversion would copy the value first: a report can hold megabytes.
+/// Written by hand, because a derived conversion would copy the value first: a report can hold
+/// megabytes.
 impl<T: Serialize> Serialize for Reading<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {

@@ -9,8 +9,8 @@ use crate::word::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
-    /// `storage.cfg`; `None` where it is not there or could not be read. Without the file Proxmox VE has the one storage
-    /// `local`.
+    /// `storage.cfg`; `None` where it is not there or could not be read. Without the file Proxmox
+    /// VE has the one storage `local`.
     pub configured: Option<Vec<StorageConfig>>,
     /// The storages that nodes reported in the last minutes. `None` if pmxcfs could not be queried.
     pub seen: Option<Vec<StorageSeen>>,

@@ -8,7 +8,8 @@ use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
-/// How many bad lines of one text are kept; the rest are only counted, so that garbage cannot grow a report.
+/// How many bad lines of one text are kept; the rest are only counted, so that garbage cannot grow
+/// a report.
 pub const MAX_BAD_LINES: usize = 50;
 /// How many characters of a bad line are kept.
 pub const MAX_BAD_LINE_CHARS: usize = 200;
@@ -181,7 +182,8 @@ impl<T> Parsed<T> {
     }
 }
 
-/// Collects bad lines up to [`MAX_BAD_LINES`]; the last one kept then says how many more there were.
+/// Collects bad lines up to [`MAX_BAD_LINES`]; the last one kept then says how many more there
+/// were.
 #[derive(Debug, Default)]
 pub struct BadLines {
     kept: Vec<BadLine>,

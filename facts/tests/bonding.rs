@@ -1,5 +1,6 @@
-//! Every captured `/proc/net/bonding` file is read without a bad line, and says what facts/fixtures/bonding/README.md
-//! says of it. The captures are made by `cargo xtask lab captures`; `UPDATE_EXPECT=1` takes over what new ones say.
+//! Checks that every captured `/proc/net/bonding` file parses without bad lines and matches its
+//! description in facts/fixtures/bonding/README.md. `cargo xtask lab captures` makes the captures,
+//! and `UPDATE_EXPECT=1` updates the expectations.
 #![allow(
     clippy::disallowed_methods,
     clippy::expect_used,
@@ -41,7 +42,7 @@ fn check(name: &str, expect: &Expect) {
     expect.assert_eq(&say(&read(name)));
 }
 
-/// What the tests look at, one line for the bond and one for each port.
+/// Formats the tested fields, with one line for the bond and one for each port.
 fn say(bond: &Bond) -> String {
     let mut said = format!("{} {}", or_none(&bond.mode), or_none(&bond.mii_status));
     let words = [
@@ -432,7 +433,7 @@ fn ports_in_a_delay_are_neither_up_nor_down() {
 }
 
 #[test]
-fn a_primary_port_and_who_is_active() {
+fn primary_port_and_active_port() {
     check(
         "active-backup-primary-always-fom-active",
         &expect![[r#"
@@ -530,7 +531,7 @@ fn odd_names_speeds_and_queues() {
 }
 
 #[test]
-fn bonds_that_carry_nothing_say_so_in_several_ways() {
+fn bonds_that_carry_no_traffic() {
     check(
         "802.3ad-never-set-up",
         &expect![[r#"
@@ -651,7 +652,7 @@ fn lacp_in_all_its_states() {
 }
 
 #[test]
-fn lacp_with_two_partners_or_a_reader_without_rights() {
+fn lacp_with_two_partners_or_no_privileges() {
     check(
         "802.3ad-two-aggregators",
         &expect![[r#"
@@ -679,7 +680,7 @@ fn lacp_with_two_partners_or_a_reader_without_rights() {
 }
 
 #[test]
-fn a_reader_without_cap_net_admin_is_told_nothing_of_partners() {
+fn partners_are_unknown_without_cap_net_admin() {
     let bond = read("802.3ad-without-cap-net-admin");
     let lacp = bond.lacp.unwrap();
     assert!(lacp.active_aggregator.is_none());
@@ -691,7 +692,7 @@ fn a_reader_without_cap_net_admin_is_told_nothing_of_partners() {
 }
 
 #[test]
-fn nobody_on_the_other_side_is_an_address_of_zeros_and_then_churn() {
+fn missing_partner_shows_zero_address_then_churn() {
     for name in ["802.3ad-no-partner", "802.3ad-no-partner-churned"] {
         let bond = read(name);
         assert!(bond.partner_mac.unwrap().is_zero(), "{name}");
@@ -708,7 +709,7 @@ fn nobody_on_the_other_side_is_an_address_of_zeros_and_then_churn() {
 }
 
 #[test]
-fn two_switches_on_one_bond_are_two_partners_in_two_aggregators() {
+fn two_switches_give_two_aggregators() {
     for name in ["802.3ad-two-aggregators", "802.3ad-two-aggregators-churned"] {
         let bond = read(name);
         let (one, two) = (&bond.slaves[0], &bond.slaves[1]);
@@ -726,7 +727,7 @@ fn two_switches_on_one_bond_are_two_partners_in_two_aggregators() {
 }
 
 #[test]
-fn a_port_that_is_down_goes_on_showing_its_last_speed_and_partner() {
+fn down_port_keeps_last_speed_and_partner() {
     let port = read("802.3ad-one-port-down").slaves.remove(1);
     assert_eq!(port.mii_status, Some(MiiStatus::Down));
     assert_eq!(port.speed_mbps, Some(10000));
@@ -734,14 +735,14 @@ fn a_port_that_is_down_goes_on_showing_its_last_speed_and_partner() {
 }
 
 #[test]
-fn a_bond_that_watches_nothing_says_up_with_every_cable_pulled() {
+fn unmonitored_bond_stays_up_without_cables() {
     let bond = read("active-backup-no-monitoring-all-ports-down");
     assert_eq!((bond.mii_polling_ms, bond.arp_polling_ms), (Some(0), None));
     assert_eq!(bond.mii_status, Some(MiiStatus::Up));
 }
 
 #[test]
-fn every_capture_is_checked_here_and_told_of_in_the_readme() {
+fn every_capture_is_tested_and_documented() {
     let here = include_str!("bonding.rs");
     let readme = include_str!("../fixtures/bonding/README.md");
     let mut captures = 0;

@@ -29,7 +29,8 @@ pub enum TieBreaker {
 impl Algorithm {
     pub fn from_conf(word: Option<&str>) -> Self {
         match word {
-            // corosync-qdevice's own default (its man page, and QDEVICE_NET_DEFAULT_ALGORITHM in qnet-config.h).
+            // corosync-qdevice's own default (its man page, and QDEVICE_NET_DEFAULT_ALGORITHM in
+            // qnet-config.h).
             Some("ffsplit") | None => Self::Ffsplit,
             // 2nodelms is an old name of the same decision for two nodes.
             Some("lms" | "2nodelms") => Self::Lms,

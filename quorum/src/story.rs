@@ -1,7 +1,7 @@
 //! The text form of events, used in user input, scenario files and the oracle's output.
 //!
-//! `down 1,3` · `leave 2` · `up 1` · `split 1,2/3,4` · `join` · `reform 1` · `qdevice on|off|1,2` · `expected 1 3` ·
-//! `cancel-wait-for-all 1` · `window`
+//! `down 1,3` · `leave 2` · `up 1` · `split 1,2/3,4` · `join` · `reform 1` · `qdevice on|off|1,2` ·
+//! `expected 1 3` · `cancel-wait-for-all 1` · `window`
 
 use std::collections::BTreeSet;
 use std::fmt;

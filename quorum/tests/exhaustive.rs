@@ -1,11 +1,11 @@
-//! Small worlds, all of them: every cluster of one to five nodes, every combination of options that corosync
-//! accepts, every way to lose nodes, to fall apart and to come back. The model and a second, dumb implementation
-//! (`dumb`) must say the same of every partition after every event.
+//! Exhaustive tests on small clusters: one to five nodes, every combination of options that
+//! corosync accepts, and every way to lose nodes, split and recover. The model and a naive second
+//! implementation (`dumb`) must agree on every partition after every event.
 //!
-//! corosync-vqsim can play neither clean leaves (allow_downscale) nor a last man standing window that never
-//! passes, and it has no qnetd: for these the agreement here rests on the man pages.
+//! corosync-vqsim cannot simulate clean leaves (allow_downscale), a last man standing window that
+//! never expires, or qnetd. For these, both implementations rely on the man pages.
 //!
-//! The numbers of cases are asserted, so that no change can make a test smaller without saying so.
+//! The case counts are asserted, so that no change can silently shrink a test.
 #![allow(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -29,17 +29,17 @@ use quorum::node_id::NodeId;
 /// How many comparisons a test has made.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Tally {
-    /// Configurations that corosync would start with.
+    /// Configurations that corosync accepts.
     configs: usize,
-    /// Configurations that it would not.
+    /// Configurations that corosync rejects.
     refused: usize,
     /// Events after which every partition was compared.
     cases: usize,
-    /// Of these: the order in which nodes hear each other decides, and the dumb answer is one of several.
+    /// Cases in which the message order decides, and the naive answer is one of several.
     decided_by_order: usize,
 }
 
-/// The same cluster twice.
+/// The same cluster in both implementations.
 #[derive(Clone)]
 struct Twins {
     model: Voters,
@@ -66,7 +66,8 @@ fn answers(cluster: &Voters) -> Vec<Answer> {
 }
 
 impl World<'_> {
-    /// Plays one event on both and compares; the story ends where the order of messages decides.
+    /// Applies one event to both and compares them. Returns `None` to end the sequence if the
+    /// message order decided the result.
     fn play(&mut self, twins: &Twins, event: Event) -> Option<Twins> {
         self.tally.cases += 1;
         let dumb = twins.dumb.step(&event);
@@ -104,7 +105,7 @@ impl World<'_> {
     }
 }
 
-/// A story is a cluster's state so far; each of these plays all stories of one kind from the start.
+/// Each of these methods runs all event sequences of one kind from the given state.
 impl World<'_> {
     fn all_stories(&mut self, start: &Twins, nodes: u32) {
         self.lost_together(start, nodes);
@@ -115,7 +116,7 @@ impl World<'_> {
         }
     }
 
-    /// The window passes after each event, if it does at all.
+    /// Applies the event, then lets the window expire if `windows_pass` is set.
     fn play_on(&mut self, twins: &Twins, event: Event) -> Option<Twins> {
         let next = self.play(twins, event.clone())?;
         if !self.windows_pass {
@@ -153,9 +154,9 @@ impl World<'_> {
         }
     }
 
-    /// Every two halves, and together again. Or a node of the second half goes over to the first; what a node
-    /// says that loses its quorum while it meets others depends on who speaks first wherever more than votes
-    /// matters, so that is played with votes and ties alone.
+    /// Tries every split into two groups, then rejoins them or moves a node from the second to the
+    /// first. Moves are tested only with plain votes and ties. With other options, the state of a
+    /// node that loses quorum while meeting others depends on the message order.
     fn fallen_apart(&mut self, start: &Twins, nodes: u32) {
         for one in subsets(nodes) {
             let other: BTreeSet<NodeId> = (1..=nodes)
@@ -184,7 +185,8 @@ impl World<'_> {
         }
     }
 
-    /// One node after the other, in every order, without a word or cleanly; and back in the order they went.
+    /// Removes the nodes one by one in every order, by crash or clean leave. After each step, also
+    /// tries restarting that node.
     fn lost_in_turn(&mut self, now: &Twins, cleanly: bool) {
         let running: Vec<NodeId> = now
             .model
@@ -216,7 +218,7 @@ fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()
 }
 
-/// Every set of the first `nodes` nodes but the empty one.
+/// Returns all non-empty subsets of the first `nodes` nodes.
 fn subsets(nodes: u32) -> impl Iterator<Item = BTreeSet<NodeId>> {
     (1u32..1 << nodes).map(move |bits| {
         (1..=nodes)
@@ -226,7 +228,8 @@ fn subsets(nodes: u32) -> impl Iterator<Item = BTreeSet<NodeId>> {
     })
 }
 
-/// Votes of one to five nodes: one each, one with more, none, each with others.
+/// Returns vote distributions: one vote each, one node with more, one node with none, and all
+/// different.
 fn votes(nodes: u32) -> Vec<Vec<u32>> {
     let ones = vec![1; nodes as usize];
     let with = |index: usize, votes: u32| {
@@ -260,7 +263,7 @@ fn conf(votes: &[u32], options: &[String]) -> String {
     text
 }
 
-/// Every way to take one of each.
+/// Returns the Cartesian product of the choices.
 fn combinations(choices: &[Vec<String>]) -> Vec<Vec<String>> {
     choices.iter().fold(vec![Vec::new()], |begun, choice| {
         let with = |so_far: &Vec<String>| {
@@ -277,7 +280,7 @@ fn choice(lines: &[&str]) -> Vec<String> {
     lines.iter().map(|line| (*line).to_owned()).collect()
 }
 
-/// All stories of all clusters of these sizes with each combination of these options.
+/// Runs all event sequences on all clusters of these sizes, with each combination of these options.
 fn exhaust(
     sizes: std::ops::RangeInclusive<u32>,
     choices: impl Fn(u32) -> Vec<Vec<String>>,
@@ -338,7 +341,8 @@ fn every_story_of(text: &str, nodes: u32, tally: &mut Tally) {
 }
 
 impl World<'_> {
-    /// One half is scattered before it is a half: the qdevice knows who had its votes.
+    /// Splits one group into single nodes before it forms a partition. The qdevice remembers which
+    /// nodes had its vote.
     fn scattered_before(&mut self, start: &Twins, nodes: u32) {
         for one in subsets(nodes) {
             let other: BTreeSet<NodeId> = (1..=nodes)
@@ -359,7 +363,7 @@ impl World<'_> {
         }
     }
 
-    /// After every loss the qdevice changes its mind, and changes it again.
+    /// After every loss, toggles the qdevice and toggles it back.
     fn device_comes_and_goes(&mut self, start: &Twins, nodes: u32, works: bool) {
         let state = |works| {
             Event::Qdevice(if works {
@@ -394,8 +398,8 @@ fn expected_lines(sum: u32) -> Vec<String> {
     ]
 }
 
-/// Not auto_tie_breaker where a node starts with fewer expected votes than there are: it takes ties among those it
-/// has heard so far for real ones. The oracle draws such clusters.
+/// Omits auto_tie_breaker with fewer expected votes than configured votes. A node then mistakes a
+/// tie among the messages received so far for a real one. The oracle covers such clusters.
 fn ties_and_expected_lines(sum: u32) -> Vec<String> {
     let mut lines = expected_lines(sum);
     for breaker in ["lowest", "highest", "4 2"] {
@@ -465,7 +469,7 @@ fn clean_leaves_with_allow_downscale() {
 }
 
 #[test]
-fn qdevice_that_works_and_one_that_does_not() {
+fn qdevice_present_and_absent() {
     let done = exhaust(1..=5, |sum| {
         vec![
             choice(&["", "wait_for_all: 1"]),
@@ -477,7 +481,7 @@ fn qdevice_that_works_and_one_that_does_not() {
 }
 
 #[test]
-fn every_combination_of_options_on_three_and_four_nodes() {
+fn all_options_on_three_and_four_nodes() {
     let done = exhaust(3..=4, |sum| {
         vec![
             choice(&["", "two_node: 1"]),

@@ -1,8 +1,9 @@
-//! What must hold whatever the cluster and whatever happens to it: drawn clusters, drawn stories.
+//! Property tests on random clusters and random event sequences.
 //!
-//! Every draw has a number; a failure names it and prints its story. corosync itself lets two partitions be quorate
-//! at once in some configurations: [`may_split_its_brain`] lists them, each with its smallest story, and
-//! `testdata/quorum/auto_tie_breaker_holes.txt` tells those of the tie-breaker as scenarios.
+//! Each case has a number, which a failure prints with its events. In some configurations corosync
+//! itself lets two partitions be quorate at once. [`may_split_its_brain`] lists them with minimal
+//! examples, and `testdata/quorum/auto_tie_breaker_holes.txt` has scenarios for the tie-breaker
+//! cases.
 #![allow(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -25,7 +26,7 @@ use quorum::qnetd::Algorithm;
 
 const CASES: u64 = 2_000;
 
-/// A drawn cluster after each event of a drawn story, the start first.
+/// A random cluster at the start and after each event of a random sequence.
 struct Case {
     number: u64,
     conf: String,
@@ -33,7 +34,7 @@ struct Case {
 }
 
 impl Case {
-    /// One that corosync would start with.
+    /// Generates a case whose configuration corosync accepts.
     fn draw(number: u64) -> Self {
         let mut rng = Rng::with_seed(number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         let (conf, config) = loop {
@@ -46,7 +47,7 @@ impl Case {
         let mut moments = vec![(None, now.clone())];
         for _ in 0..rng.usize(1..=8) {
             let event = draw_event(&mut rng, &now);
-            // Any order in which the nodes may hear each other. What cannot be does not happen.
+            // Pick any possible message order. Skip impossible events.
             let Ok(outcomes) = now.outcomes(&event) else {
                 continue;
             };
@@ -82,7 +83,7 @@ impl Case {
     }
 }
 
-/// Looks at every moment of every drawn story.
+/// Asserts the property at every step of every case.
 #[track_caller]
 fn always(holds: impl Fn(&Case, &Voters) -> bool) {
     for number in 0..CASES {
@@ -210,7 +211,7 @@ fn renaming_nodes_changes_nothing() {
 }
 
 #[test]
-fn what_is_so_already_changes_nothing() {
+fn redundant_events_change_nothing() {
     always(|_, cluster| {
         let (running, stopped): (BTreeSet<NodeId>, BTreeSet<NodeId>) = cluster
             .config()
@@ -235,7 +236,7 @@ fn what_is_so_already_changes_nothing() {
 }
 
 #[test]
-fn every_running_node_is_in_one_partition_and_no_vote_is_counted_that_is_not_there() {
+fn partitions_cover_nodes_without_extra_votes() {
     always(|_, cluster| {
         let partitions = cluster.partitions();
         let mut seen: Vec<NodeId> = partitions
@@ -256,7 +257,7 @@ fn every_running_node_is_in_one_partition_and_no_vote_is_counted_that_is_not_the
 }
 
 #[test]
-fn losing_the_qdevice_gives_quorum_to_nobody() {
+fn losing_the_qdevice_never_grants_quorum() {
     always(|_, cluster| {
         let Ok(without) = cluster.step(&Event::Qdevice(QdeviceState::Away)) else {
             return true;
@@ -274,7 +275,7 @@ fn losing_the_qdevice_gives_quorum_to_nobody() {
 }
 
 #[test]
-fn without_wait_for_all_a_split_that_is_healed_leaves_nothing_behind() {
+fn rejoin_restores_state_without_wait_for_all() {
     let mut checked = 0;
     for number in 0..CASES {
         let case = Case::draw(number);
@@ -295,36 +296,38 @@ fn without_wait_for_all_a_split_that_is_healed_leaves_nothing_behind() {
     assert!(checked > CASES / 10, "{checked}");
 }
 
-/// Where corosync itself may let two partitions be quorate at once.
+/// Whether corosync itself may let two partitions be quorate at once in this case.
 ///
-/// Not in it: auto_tie_breaker with `lowest` or `highest` and an even number of votes. There one node may
-/// take itself for quorate besides another partition, but never all the nodes of a partition.
+/// This excludes auto_tie_breaker with `lowest` or `highest` and an even number of votes. There a
+/// single node may consider itself quorate besides another partition, but never a whole partition.
 fn may_split_its_brain(case: &Case) -> bool {
     let config = case.start().config();
     let nodes: u32 = config.votes.values().sum();
-    // `split 1/2`: that is what two_node is for.
+    // `split 1/2`: this is the purpose of two_node.
     let two_node = config.two_node;
-    // It votes for everybody.
+    // The test algorithm votes for every partition.
     let test_device = config
         .qdevice
         .as_ref()
         .is_some_and(|device| device.algorithm == Algorithm::Test);
-    // Four nodes, expected_votes 3, all down: `up 1,2`, `split 1/2`, `up 3,4`, `split 1,3/2,4`. The same without
-    // expected_votes where the nodes' votes are odd and the qdevice's are written down: a node that starts does not
-    // expect these before it has seen everybody.
+    // Four nodes, expected_votes 3, all down: `up 1,2`, `split 1/2`, `up 3,4`, `split 1,3/2,4`. It
+    // also happens without expected_votes if the nodes' votes are odd and the qdevice's votes are
+    // set explicitly. A starting node does not expect those until it has seen all nodes.
     let majority = |votes: u32| votes / 2 + 1;
     let fewer_expected = majority(config.expected_votes) < majority(config.all_votes().max(nodes));
     // `pvecm expected` on both sides.
     let by_hand = case
         .events()
         .any(|event| matches!(event, Event::Expected { .. }));
-    // allow_downscale after a clean leave. last_man_standing: four nodes, `split 1,2,3/4`, `window` (two of three are enough now), `split 1,2/3,4`: node 3 brings its lower
-    // expectation to node 4.
+    // allow_downscale after a clean leave. last_man_standing with four nodes: `split 1,2,3/4`,
+    // `window` (two of three are enough now), `split 1,2/3,4`. Node 3 passes its lower expected
+    // votes to node 4.
     let left = case.events().any(|event| matches!(event, Event::Leave(_)));
     let lowered = config.last_man_standing || (config.allow_downscale && left);
-    // Votes 2 and 3: `split 1/2`. Two are half of five as corosync divides, and it takes the others for too few
-    // because it compares a number of nodes with a number of votes. Three nodes with a vote each:
-    // `split 1,2/3`, `split 1/2,3`, if node 3 is heard before node 2 has counted.
+    // Votes 2 and 3: `split 1/2`. In integer division, two is half of five. Corosync also considers
+    // the others too few, because it compares a node count with a vote count. Three nodes with one
+    // vote each: `split 1,2/3`, `split 1/2,3`, if node 3's message arrives before node 2 has
+    // counted.
     let odd = config.auto_tie_breaker.is_some() && config.expected_votes.max(nodes) % 2 == 1;
     // Four nodes, 1 before 3: `split 1,2/3,4`, `reform 3`.
     let listed =

@@ -1,7 +1,8 @@
-//! Stories of clusters, told step by step: `quorum/testdata/*.txt`.
+//! Runs the step-by-step scenarios in `quorum/testdata/*.txt`.
 //!
-//! A file is a sequence of blocks: lines of comment that begin with `#`, a command, a line `----`, and the expected
-//! answer up to an empty line. `UPDATE_EXPECT=1` writes what is answered into the files.
+//! A file is a sequence of blocks. Each has comment lines that start with `#`, a command, a line
+//! `----`, and the expected output up to an empty line. `UPDATE_EXPECT=1` writes the actual output
+//! to the files.
 //!
 //! | command | what it does |
 //! | --- | --- |
@@ -10,13 +11,14 @@
 //! | `start without qdevice` | the same, but the qdevice has never been there |
 //! | an event of `quorum::story` | `down 1,3`, `leave 2`, `up 1`, `split 1,2/3,4`, `join`, `reform 1`, … |
 //!
-//! The lines of `conf` are either a whole corosync.conf, or for short `nodes 1..8` (or `nodes 1 2 5`, or with votes
-//! `nodes 1:2 2 3`) followed by the options of the quorum section, `key: value` each, where `device.` leads into
-//! its device and `device.net.` into the device's net: `device.net.algorithm: ffsplit`.
+//! The lines after `conf` are a complete corosync.conf or a short form. The short form starts with
+//! `nodes 1..8` (or `nodes 1 2 5`, or with votes `nodes 1:2 2 3`), followed by `key: value` options
+//! of the quorum section. The prefixes `device.` and `device.net.` select subsections:
+//! `device.net.algorithm: ffsplit`.
 //!
-//! The answer to `conf` is what corosync would refuse or do otherwise, or `accepted`; to an event, one line for each
-//! partition and the words of the lowest node in it. Where another order of messages leads to another verdict, a
-//! line says so.
+//! `conf` outputs why corosync would reject the file, or `accepted` and any warnings. An event
+//! outputs one line per partition, with the numbers of its lowest node. An extra line marks a
+//! verdict that depends on the message order.
 #![allow(
     clippy::disallowed_methods,
     clippy::expect_used,
@@ -51,7 +53,7 @@ struct Stage {
 }
 
 #[test]
-fn every_scenario_is_answered_as_its_file_says() {
+fn scenarios_match_their_expected_output() {
     let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"));
     let mut paths: Vec<PathBuf> = std::fs::read_dir(&dir)
         .unwrap()
@@ -71,7 +73,7 @@ fn every_scenario_is_answered_as_its_file_says() {
     );
 }
 
-/// Plays one file; says where it is answered otherwise.
+/// Runs one file and describes any differences from the expected output.
 fn differences(path: &Path, update: bool) -> Option<String> {
     let text = std::fs::read_to_string(path).unwrap();
     let mut stage = Stage::default();
@@ -120,7 +122,8 @@ fn differences(path: &Path, update: bool) -> Option<String> {
     (!said.is_empty()).then_some(said)
 }
 
-/// Blocks end at an empty line behind the answer, or where a command's block begins without an answer yet.
+/// Splits a file into blocks. A block ends at the empty line after its output, which may itself be
+/// empty.
 fn blocks(text: &str) -> Vec<Block> {
     let mut blocks = Vec::new();
     let mut lines = text.lines().peekable();
@@ -131,7 +134,7 @@ fn blocks(text: &str) -> Vec<Block> {
             answer: String::new(),
         };
         for line in lines.by_ref().take_while(|line| *line != "----") {
-            // A comment may stand in several paragraphs.
+            // A comment may have several paragraphs.
             if block.command.is_empty() && (line.starts_with('#') || line.is_empty()) {
                 if !(line.is_empty() && block.comment.is_empty()) {
                     block.comment.push_str(line);
@@ -217,7 +220,7 @@ impl Stage {
     }
 }
 
-/// The likeliest outcome, the first, and how others differ from it.
+/// Describes the first (likeliest) outcome, and where the others differ.
 fn describe(outcomes: &[Voters]) -> String {
     let likeliest = outcomes[0].partitions();
     if likeliest.is_empty() {

@@ -1,3 +1,5 @@
+//! Tests for the sentences that describe changes.
+
 use expect_test::{Expect, expect};
 use jiff::Timestamp;
 
@@ -26,7 +28,7 @@ fn check(before: &Fact, after: &Fact, expect: &Expect) {
     expect.assert_eq(&said.join("\n"));
 }
 
-/// An interface that is set up, with these addresses.
+/// An interface that is administratively up, with these addresses.
 fn interface(name: &str, carrier: bool, mtu_bytes: u32, addresses: &[&str]) -> Fact {
     let address = |text: &&str| Address {
         address: text.parse().unwrap(),
@@ -89,7 +91,7 @@ fn addresses_mtu_and_interfaces_come_and_go() {
 }
 
 #[test]
-fn a_flap_between_two_looks_is_told() {
+fn flap_between_readings_is_reported() {
     let with = |count: u64| {
         let Fact::Links(Reading::Known { mut value, .. }) = link(&[]) else {
             panic!()
@@ -118,7 +120,7 @@ fn bond(port: &str) -> Fact {
 }
 
 #[test]
-fn a_port_that_goes_down_says_how_many_are_left() {
+fn port_change_shows_remaining_ports() {
     let up = bond("MII Status: up\nSpeed: 10000 Mbps\n");
     check(
         &up,
@@ -133,7 +135,7 @@ fn a_port_that_goes_down_says_how_many_are_left() {
 }
 
 #[test]
-fn a_vlan_that_a_port_lost_is_named() {
+fn lost_vlan_is_named() {
     let bridges = |vlans: &str| {
         let json = format!(
             r#"[{{"name":"vmbr0","operstate":"UP","vlan_filtering":true,"vlan_protocol":null,"default_pvid":1,
@@ -152,7 +154,7 @@ fn a_vlan_that_a_port_lost_is_named() {
 }
 
 #[test]
-fn corosync_says_who_left_and_what_that_means() {
+fn departure_shows_members_votes_and_links() {
     let corosync = |json: serde_json::Value| {
         let mut whole = serde_json::to_value(Corosync::default()).unwrap();
         for (key, value) in json.as_object().unwrap() {
@@ -191,7 +193,7 @@ fn corosync_says_who_left_and_what_that_means() {
 }
 
 #[test]
-fn a_family_that_cannot_be_read_any_more_is_told_once() {
+fn read_failure_is_reported_once() {
     let failed = |why: &str| Fact::Members(Reading::Failed(ReadError::other(why)));
     check(
         &Fact::Members(Reading::Absent),
@@ -210,10 +212,9 @@ fn a_family_that_cannot_be_read_any_more_is_told_once() {
     );
 }
 
-/// A family of which only this is known, of its own JSON.
 #[track_caller]
 #[test]
-fn a_family_without_words_of_its_own_says_that_it_changed_and_no_raw_value() {
+fn generic_change_hides_raw_values() {
     use crate::lldp::Neighbour;
     let heard = |switch: Option<&str>| {
         let neighbour = |port: &str, switch: Option<&str>| {
@@ -235,7 +236,7 @@ fn a_family_without_words_of_its_own_says_that_it_changed_and_no_raw_value() {
     );
 }
 
-/// The interface of [`link`], with something else in it.
+/// The interface of [`link`], modified by `change`.
 fn link_with(change: impl FnOnce(&mut Link)) -> Fact {
     let Fact::Links(Reading::Known { mut value, .. }) = link(&["10.20.0.11"]) else {
         panic!()
@@ -245,7 +246,7 @@ fn link_with(change: impl FnOnce(&mut Link)) -> Fact {
 }
 
 #[test]
-fn addresses_that_cannot_be_read_are_not_lost() {
+fn unreadable_addresses_are_unknown_not_lost() {
     let with = link_with(|_| {});
     let unknown = link_with(|link| link.addresses = None);
     check(&with, &unknown, &expect!["eth0: its addresses are unknown"]);

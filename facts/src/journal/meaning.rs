@@ -1,3 +1,5 @@
+//! The meanings that rules look for in journal entries.
+
 use crate::word::words;
 
 words! {

@@ -25,7 +25,8 @@ pub fn parse(name: IfaceName, text: &str) -> Result<Parsed<Bond>, Unreadable> {
     Ok(bad_lines.with(reader.bond))
 }
 
-/// The section of the file that is being read: the same key means different things in different ones.
+/// The section of the file that is being read: the same key means different things in different
+/// ones.
 enum BondSection {
     Header,
     Lacp,
@@ -178,7 +179,8 @@ impl<'a> BondParser<'a> {
         let bond = &mut self.bond;
         match key {
             "Bonding Mode" => {
-                // `fault-tolerance (active-backup) (fail_over_mac active)`: the second bracket is an option.
+                // `fault-tolerance (active-backup) (fail_over_mac active)`: the second bracket is
+                // an option.
                 let mode = value.split(" (fail_over_mac ").next().unwrap_or(value);
                 bond.mode = Some(BondMode::from_word(&word(line, mode)?));
             }

@@ -1,5 +1,5 @@
-//! `bridge -j vlan show`, as a capture holds it: `[{"ifname": "bond0", "vlans": [{"vlan": 2, "vlanEnd": 4094, "flags": ["PVID"]}]}]`.
-//! iproute2's bridge/vlan.c, versions 4.20 to 6.15.
+//! `bridge -j vlan show`, as a capture holds it: `[{"ifname": "bond0", "vlans": [{"vlan": 2,
+//! "vlanEnd": 4094, "flags": ["PVID"]}]}]`. iproute2's bridge/vlan.c, versions 4.20 to 6.15.
 
 use serde::Deserialize;
 

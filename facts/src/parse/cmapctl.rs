@@ -1,5 +1,6 @@
-//! `corosync-cmapctl` and `corosync-cmapctl -m stats`: one `key (type) = value` a line (tools/corosync-cmapctl.c).
-//! A binary value stands there as `key (bin)` alone unless the tool was given `-b`.
+//! `corosync-cmapctl` and `corosync-cmapctl -m stats`: one `key (type) = value` a line
+//! (tools/corosync-cmapctl.c). A binary value stands there as `key (bin)` alone unless the tool was
+//! given `-b`.
 
 use std::collections::BTreeMap;
 

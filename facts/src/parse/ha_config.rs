@@ -54,7 +54,8 @@ pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
     Ok(bad_lines.with(rules))
 }
 
-/// Reads `datacenter.cfg`: `key: value` lines, of which each is optional. Lines with other keys are skipped.
+/// Reads `datacenter.cfg`: `key: value` lines, of which each is optional. Lines with other keys are
+/// skipped.
 pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
     let mut datacenter = Datacenter::default();
     let mut anything = false;

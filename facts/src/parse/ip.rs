@@ -1,4 +1,5 @@
-//! `ip -j -d -s addr`, as a capture holds it: iproute2's ip/ipaddress.c and ip/iplink_*.c, versions 5 to 6.15.
+//! `ip -j -d -s addr`, as a capture holds it: iproute2's ip/ipaddress.c and ip/iplink_*.c, versions
+//! 5 to 6.15.
 
 use core::net::IpAddr;
 

@@ -1,5 +1,5 @@
-//! `lldpcli -f json0 show neighbors details` (lldpd: src/client/json_writer.c): in `json0` every element is a list, also where
-//! there is only one, and a plain word is `[{"value": "sw-a"}]`.
+//! `lldpcli -f json0 show neighbors details` (lldpd: src/client/json_writer.c): in `json0` every
+//! element is a list, also where there is only one, and a plain word is `[{"value": "sw-a"}]`.
 
 use serde::Deserialize;
 

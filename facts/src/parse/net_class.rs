@@ -1,7 +1,8 @@
 //! Parses the files `speed`, `duplex` and `device/uevent` in `/sys/class/net/<interface>`.
 //!
-//! The kernel answers `speed` with an error (EINVAL) while the interface is down or its driver knows no speed, and some
-//! drivers with -1 or, before kernel 4.19, with 4294967295. All of these mean "unknown now", and are no error.
+//! The kernel answers `speed` with an error (EINVAL) while the interface is down or its driver
+//! knows no speed, and some drivers with -1 or, before kernel 4.19, with 4294967295. All of these
+//! mean "unknown now", and are no error.
 
 use crate::bond::Duplex;
 use crate::text::{BadLine, Line, Parsed, Unreadable};

@@ -8,7 +8,8 @@ pub fn proportional_memory_kib(smaps_rollup: &str) -> Option<u64> {
     line.trim().strip_suffix("kB")?.trim().parse().ok()
 }
 
-/// User and system time of the process and of its children that have ended, from `stat`, in clock ticks.
+/// User and system time of the process and of its children that have ended, from `stat`, in clock
+/// ticks.
 pub fn cpu_ticks(stat: &str) -> Option<u64> {
     // The program's name is in parentheses and may hold anything, parentheses too.
     let (_, behind_name) = stat.rsplit_once(')')?;

@@ -1,7 +1,8 @@
-//! `/etc/pve/.version`, as pmxcfs prints it (pve-cluster, src/pmxcfs/status.c: cfs_create_version_msg).
+//! `/etc/pve/.version`, as pmxcfs prints it (pve-cluster, src/pmxcfs/status.c:
+//! cfs_create_version_msg).
 //!
-//! One JSON object: `starttime`, `clinfo`, `vmlist`, a counter for each watched file, and `kvstore`, whose counters go up
-//! every few seconds with every node's load and are left out.
+//! One JSON object: `starttime`, `clinfo`, `vmlist`, a counter for each watched file, and
+//! `kvstore`, whose counters go up every few seconds with every node's load and are left out.
 
 use serde_json::Value;
 

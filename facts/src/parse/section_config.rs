@@ -1,4 +1,5 @@
-//! Proxmox VE's section files (pve-common, PVE/SectionConfig.pm): `storage.cfg`, `replication.cfg`, and those of HA.
+//! Proxmox VE's section files (pve-common, PVE/SectionConfig.pm): `storage.cfg`, `replication.cfg`,
+//! and those of HA.
 //!
 //! A section starts with an unindented `type: id` line and ends at a blank line. Its options are
 //! indented, each a key with an optional value. An option without a value sets a flag.
@@ -154,8 +155,8 @@ pub(super) fn flag(value: &str) -> Option<bool> {
     }
 }
 
-/// The parts of a property string: `scsi0`'s value `local:100/x.raw,size=32G` is `("", "local:100/x.raw")` and
-/// `("size", "32G")`.
+/// The parts of a property string: `scsi0`'s value `local:100/x.raw,size=32G` is
+/// `("", "local:100/x.raw")` and `("size", "32G")`.
 pub(super) fn properties(value: &str) -> impl Iterator<Item = (&str, &str)> {
     value
         .split(',')

@@ -1,4 +1,5 @@
-//! `/run/systemd/shutdown/scheduled`, as systemd-logind writes it (systemd, src/login/logind-dbus.c).
+//! `/run/systemd/shutdown/scheduled`, as systemd-logind writes it (systemd,
+//! src/login/logind-dbus.c).
 
 use jiff::Timestamp;
 

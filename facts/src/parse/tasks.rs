@@ -2,8 +2,8 @@
 //! `index` (PVE/RESTEnvironment.pm). Each line starts with a UPID (PVE/Tools.pm: upid_decode). Also
 //! parses a process's start time, which distinguishes a killed task from a running one.
 //!
-//! In `active` a line is `UPID saved`, and once the task has ended `UPID saved endtime status`; in `index` it is
-//! `UPID endtime status`. Times and process ids are hexadecimal.
+//! In `active` a line is `UPID saved`, and once the task has ended `UPID saved endtime status`; in
+//! `index` it is `UPID endtime status`. Times and process ids are hexadecimal.
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +14,8 @@ use crate::name::NodeName;
 use crate::tasks::{Backups, EndedTask, RunningTask, Task, TaskKind, TaskOutcome, Tasks};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
-/// How many running and how many ended tasks are kept; Proxmox VE itself keeps the running ones and fills up to 25.
+/// How many running and how many ended tasks are kept; Proxmox VE itself keeps the running ones and
+/// fills up to 25.
 pub const MAX_TASKS: usize = 100;
 /// How many guests' newest backups are kept.
 const MAX_GUESTS: usize = 10_000;

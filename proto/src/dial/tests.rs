@@ -1,10 +1,12 @@
+//! Tests for connection setup.
+
 use tokio::net::TcpListener;
 
 use super::*;
 
 #[tokio::test]
-async fn a_host_is_reached_over_whichever_of_its_addresses_answers() {
-    // Where the name stands for ::1, too, nobody listens there.
+async fn connects_to_whichever_address_answers() {
+    // `localhost` may also resolve to ::1, where nothing listens.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let tcp = first(&format!("localhost:{port}")).await.unwrap();
@@ -15,7 +17,7 @@ async fn a_host_is_reached_over_whichever_of_its_addresses_answers() {
 }
 
 #[tokio::test]
-async fn a_path_that_has_died_is_noticed_by_the_kernel() {
+async fn sets_keepalive_and_user_timeout() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let tcp = first(&address).await.unwrap();

@@ -1,3 +1,5 @@
+//! Tests for the JSON form of messages.
+
 use expect_test::expect;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};

@@ -1,11 +1,12 @@
-//! A second votequorum, dumb on purpose: no messages, only rules over what each node has lived through.
+//! A second, deliberately naive votequorum. It has no messages, only rules over each node's
+//! history.
 //!
-//! Written from man votequorum(5) and man corosync-qdevice(8). A node's life is a list of chapters: who was there,
-//! and what it concluded. Every rule below looks at the chapters before and at who is there now. It shares the
-//! reading of the configuration and the names of events with the model, and nothing else.
+//! Written from votequorum(5) and corosync-qdevice(8). A node's history (`Life`) is a list of
+//! `Chapter`s, each a membership and the node's decision. The rules use earlier chapters and the
+//! current members. Only the configuration and the event types are shared with the model.
 //!
-//! What it does not know: in which order nodes hear each other. It takes everybody to be heard before anybody
-//! decides. Where corosync decides earlier, its outcome depends on that order, and this one is one of several.
+//! It ignores message order and assumes that all messages arrive before any node decides. Where
+//! corosync decides earlier, the outcome depends on the order, and this result is one of several.
 
 mod rules;
 
@@ -21,7 +22,8 @@ use rules::Question;
 
 type Nodes = BTreeSet<NodeId>;
 
-/// What is compared: the words of the lowest node of a partition, and whether all its nodes are quorate.
+/// The compared result: the numbers of a partition's lowest node, and whether all its nodes are
+/// quorate.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) nodes: Vec<NodeId>,
@@ -50,23 +52,23 @@ impl fmt::Debug for Answer {
     }
 }
 
-/// What one node concluded at one moment of its life.
+/// One decision in a node's history.
 #[derive(Debug, Clone)]
 struct Chapter {
     members: Nodes,
-    /// A membership formed; otherwise only something was counted again.
+    /// True if a membership formed, false for a mere recount.
     formed: bool,
     votes: u32,
     expected: u32,
     quorum: u32,
-    /// There were enough votes; nothing else was needed.
+    /// Whether the votes were enough without a tie-breaker.
     by_votes: bool,
     quorate: bool,
-    /// It has met a quorate node, and waits for nobody until it is asked again.
+    /// Whether meeting a quorate node has lifted `wait_for_all` until the next count.
     released: bool,
 }
 
-/// One node since it started.
+/// One node's history since it started.
 #[derive(Debug, Clone)]
 struct Life {
     chapters: Vec<Chapter>,
@@ -78,7 +80,7 @@ impl Life {
         self.chapters.last().unwrap()
     }
 
-    /// Who was there before the membership formed that holds now.
+    /// Returns the members before the current membership formed.
     fn previous_members(&self) -> Nodes {
         let mut formed = self.chapters.iter().rev().filter(|chapter| chapter.formed);
         formed
@@ -87,7 +89,7 @@ impl Life {
             .unwrap_or_default()
     }
 
-    /// Who was there when there were last enough votes.
+    /// Returns the members at the last time there were enough votes.
     fn last_held_by_votes(&self) -> Option<&Nodes> {
         let held = self.chapters.iter().rev().find(|chapter| chapter.by_votes);
         held.map(|chapter| &chapter.members)
@@ -100,7 +102,7 @@ pub(crate) struct Dumb {
     lives: BTreeMap<NodeId, Life>,
     partitions: Vec<Nodes>,
     device_works: bool,
-    /// Whom the qdevice last told that it votes for them.
+    /// The nodes that got the qdevice's vote at the last poll.
     device_votes_for: Nodes,
 }
 
@@ -176,8 +178,9 @@ impl Dumb {
         self.arrange(&left);
     }
 
-    /// allow_downscale: "expected votes and quorum are recalculated when a node leaves the cluster in a clean state
-    /// down to configured expected_votes" — which are those that every node starts with.
+    /// allow_downscale: "expected votes and quorum are recalculated when a node leaves the cluster
+    /// in a clean state down to configured expected_votes", which is the value that every node
+    /// starts with.
     fn leave(&mut self, node: NodeId) {
         let partition = self
             .partitions
@@ -242,7 +245,7 @@ impl Dumb {
         self.device_votes_for.remove(&node);
     }
 
-    /// Sets who sees whom. Whoever is named nowhere stays with those that are named nowhere either.
+    /// Sets the partitions. Unlisted nodes stay with the other unlisted nodes of their partition.
     fn arrange(&mut self, groups: &[Nodes]) {
         let named: Nodes = groups.iter().flatten().copied().collect();
         let rest = self.partitions.iter().map(|members| members - &named);
@@ -268,8 +271,8 @@ impl Dumb {
         }
     }
 
-    /// A membership forms: first those who are gone are missed, then those who came are heard. A newcomer from
-    /// the start is heard before it hears the others.
+    /// Forms a membership: departures are processed first, then arrivals. A node that has just
+    /// started sends its state before it receives the others'.
     fn form(&mut self, members: &Nodes, newcomer: Option<NodeId>) {
         let waits_for_all = self.config.wait_for_all;
         let told: BTreeMap<NodeId, u32> = members
@@ -298,7 +301,7 @@ impl Dumb {
             if alone.quorate {
                 kept_quorum.insert(*node);
             }
-            // expected_votes_tracking believes everybody's expectation.
+            // `expected_votes_tracking` adopts the expected votes of every node.
             let tracked = if self.config.expected_votes_tracking {
                 highest_told
             } else {
@@ -322,9 +325,9 @@ impl Dumb {
         }
     }
 
-    /// Who is not quorate and meets one who is takes over what that one expects, and waits for nobody. Those who
-    /// were quorate before are believed first, then those who have become so now; but not a newcomer, because it
-    /// told of itself before it heard the others.
+    /// An inquorate node that meets a quorate one adopts its expected votes and stops waiting for
+    /// all. Nodes that were already quorate take precedence over those that just became so. A
+    /// newcomer that just became quorate does not count, because it sent its state earlier.
     fn believe_the_quorate(
         &self,
         members: &Nodes,
@@ -332,7 +335,8 @@ impl Dumb {
         kept_quorum: &Nodes,
         after: &mut BTreeMap<NodeId, Chapter>,
     ) {
-        // A newcomer has not seen any membership yet when it tells of itself, so it cannot have won a tie.
+        // A newcomer sends its state before it has seen any membership, so it cannot have won a
+        // tie.
         let was = |node: &NodeId| {
             let before = self.lives[node].now();
             if Some(*node) == newcomer {
@@ -365,7 +369,8 @@ impl Dumb {
             let heard = |other: &&NodeId| {
                 *other != node && (believed.contains(other) || self.config.expected_votes_tracking)
             };
-            // Its companions expected what it did, and it does not forget that as long as they are there.
+            // The node remembers its old expected votes while former partition mates, which shared
+            // them, are present.
             let companions = (life.now().members.intersection(members))
                 .any(|other| other != node && !believed.contains(other));
             let remembered = if companions && !is_believed {
@@ -404,7 +409,7 @@ impl Dumb {
         }
     }
 
-    /// Asks the qdevice for every partition; where its answer is new, votes are counted again.
+    /// Polls the qdevice for every partition, and recounts where its answer changed.
     fn ask_device(&mut self) {
         let active = self.device_votes_for.clone();
         for members in self.partitions.clone() {
@@ -438,7 +443,7 @@ impl Dumb {
         }
     }
 
-    /// "expected_votes and quorum are recalculated": to those who are there.
+    /// "expected_votes and quorum are recalculated" from the current members.
     fn window_passes(&mut self) {
         for node in self.lives.keys().copied().collect::<Vec<_>>() {
             let life = self.lives.get_mut(&node).unwrap();
@@ -447,7 +452,7 @@ impl Dumb {
             let met_uneven = now.members.iter().any(|node| self.config.votes[node] > 1);
             if ran && now.quorate && !met_uneven {
                 let count = u32::try_from(now.members.len()).unwrap();
-                // "down to configured expected_votes" holds for every way to fall.
+                // "down to configured expected_votes" applies to every kind of decrease.
                 let least = if self.config.allow_downscale {
                     self.config.expected_votes
                 } else {
@@ -458,7 +463,8 @@ impl Dumb {
         }
     }
 
-    /// This node expects `count` votes from now on, and needs a majority of them, but of no less than `least`.
+    /// Sets the node's expected votes to `count`. Quorum is a majority of `count` or `least`,
+    /// whichever is greater.
     fn expect(&mut self, node: NodeId, members: &Nodes, count: u32, least: u32) {
         let life = &self.lives[&node];
         let question = Question {

@@ -1,4 +1,4 @@
-//! The rules themselves: what one node concludes from its life so far and who is there now.
+//! The rules by which one node decides, from its history and the current members.
 
 use std::collections::BTreeSet;
 
@@ -8,21 +8,21 @@ use quorum::qnetd::{Algorithm, TieBreaker};
 
 use super::{Chapter, Dumb, Life, Nodes};
 
-/// What a node has to judge.
+/// The input of one decision.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Question<'a> {
     pub(super) members: &'a Nodes,
-    /// Everybody in the membership, heard or not.
+    /// All members, including those whose message has not arrived yet.
     pub(super) there: &'a Nodes,
-    /// The membership before.
+    /// The previous membership.
     pub(super) before: &'a Nodes,
-    /// What it expected until now.
+    /// The node's expected votes so far.
     pub(super) expected: u32,
-    /// What others expect whom it believes.
+    /// The highest expected votes adopted from other nodes.
     pub(super) others_expect: u32,
-    /// The needed votes until now, if they must not fall.
+    /// The previous needed votes, if they must not decrease.
     pub(super) floor: u32,
-    /// It must see everybody at once.
+    /// Whether `wait_for_all` is latched.
     pub(super) waits: bool,
     pub(super) device_votes: bool,
 }
@@ -73,8 +73,9 @@ impl Dumb {
         }
     }
 
-    /// The half with the lowest (highest) of those who last held quorum; or the half with the first node of the
-    /// list, unless that one "was not in the cluster before the split": then the second, and so on.
+    /// The winning half has the lowest (or highest) node of the last quorate membership. With a
+    /// list, it has the first listed node, skipping any that "was not in the cluster before the
+    /// split".
     fn wins_tie(&self, life: &Life, question: Question<'_>) -> bool {
         let Question {
             members,
@@ -93,17 +94,19 @@ impl Dumb {
                     .find(|id| there.contains(id) || before.contains(id))
             }
         };
-        // The list looks at who is there, the others at who is heard.
+        // The list uses all members. The other modes use only those whose message has arrived.
         let listed = matches!(self.config.auto_tie_breaker, Some(AutoTieBreaker::List(_)));
         let here = if listed { there } else { members };
         preferred.is_some_and(|node| here.contains(&node))
     }
 
-    /// last_man_standing: the window starts when somebody is gone and the rest, counted in nodes, are still as many
-    /// as the needed votes. With a tie-breaker it also starts where they are not more than that, if the lowest of
-    /// those who last held quorum stayed; the lowest, whatever auto_tie_breaker_node says.
+    /// last_man_standing: the window starts when a node has left and the number of remaining nodes
+    /// is at least the needed votes. With a tie-breaker, it also starts when that number is at most
+    /// the needed votes and the lowest node of the last quorate membership stayed. This is always
+    /// the lowest node, regardless of auto_tie_breaker_node.
     pub(super) fn window_starts(&self, life: &Life, members: &Nodes, stayed: &Nodes) -> bool {
-        // "LMS does not work with asymmetric voting schemes, each node must vote 1": one who has met another knows.
+        // "LMS does not work with asymmetric voting schemes, each node must vote 1". A node knows
+        // the votes of all nodes that it has met.
         let met: Nodes = life
             .chapters
             .iter()
@@ -123,9 +126,10 @@ impl Dumb {
         (somebody_left && count >= needed) || (breaks_ties && lowest_stayed && count <= needed)
     }
 
-    /// ffsplit: more than half of the nodes, or the only half there is, or of two halves the one with "members of
-    /// the previously active partition", or if that does not tell, the one that the tie-breaker prefers.
-    /// lms: the most nodes of all partitions, or of those with the most the one that the tie-breaker prefers.
+    /// ffsplit: the vote goes to more than half of the nodes, or to the only half. Of two halves,
+    /// it goes to the one with "members of the previously active partition", or else to the one
+    /// that the tie-breaker prefers. lms: the vote goes to the largest partition, and the
+    /// tie-breaker decides between equals.
     pub(super) fn device_votes(&self, members: &Nodes, active: &Nodes) -> bool {
         let Some(device) = &self.config.qdevice else {
             return false;

@@ -44,8 +44,9 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
 
 /// `ceph node ls`: the daemons of each kind, by host. One unreadable entry fails the whole list.
 ///
-/// Ceph omits `mds` where no MDS has ever run, but also when it cannot load their metadata (`MDSMonitor::print_nodes`), and it skips
-/// every daemon without metadata. So the list alone never proves that a daemon does not exist: the gate compares it with the maps.
+/// Ceph omits `mds` where no MDS has ever run, but also when it cannot load their metadata
+/// (`MDSMonitor::print_nodes`), and it skips every daemon without metadata. So the list alone never
+/// proves that a daemon does not exist: the gate compares it with the maps.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct NodeList {

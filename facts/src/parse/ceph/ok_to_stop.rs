@@ -1,4 +1,5 @@
-//! `ceph osd|mon|mds ok-to-stop …` (src/mgr/DaemonServer.cc, src/mon/MonmapMonitor.cc, src/mon/FSCommands.cc).
+//! `ceph osd|mon|mds ok-to-stop …` (src/mgr/DaemonServer.cc, src/mon/MonmapMonitor.cc,
+//! src/mon/FSCommands.cc).
 //!
 //! The result is yes only if Ceph explicitly says so and nothing else in the output contradicts it.
 //! `Error EBUSY` means no, and `Error EAGAIN` means undecided. Any other error is a failure.

@@ -1,3 +1,5 @@
+//! Tests for the Ceph parsers.
+
 use super::*;
 use crate::ceph::{HealthStatus, OkToStop};
 
@@ -17,7 +19,7 @@ macro_rules! captured {
 }
 
 #[test]
-fn the_monitors_in_quorum_and_those_that_should_be_are_told_apart() {
+fn separates_quorum_members_from_all_monitors() {
     let ceph = parse(written!("quorum_status.json")).unwrap();
     assert_eq!(ceph.quorum_names.unwrap(), ["pve-01", "pve-03"]);
     let mons = ceph.monmap.unwrap().mons.unwrap();
@@ -26,7 +28,7 @@ fn the_monitors_in_quorum_and_those_that_should_be_are_told_apart() {
 }
 
 #[test]
-fn health_detail_names_its_checks_and_which_are_muted() {
+fn parses_health_checks_and_mutes() {
     let health = parse(written!("health-detail.json")).unwrap().health;
     let health = health.unwrap();
     assert_eq!(health.status, Some(HealthStatus::Warn));
@@ -38,7 +40,7 @@ fn health_detail_names_its_checks_and_which_are_muted() {
 }
 
 #[test]
-fn status_tells_of_osds_and_placement_groups() {
+fn parses_osds_and_placement_groups() {
     let ceph = parse(written!("status.json")).unwrap();
     let osds = ceph.osdmap.unwrap();
     assert_eq!((osds.num_osds, osds.num_up_osds), (Some(12), Some(11)));
@@ -56,7 +58,7 @@ fn an_empty_health_is_never_ok() {
 }
 
 #[test]
-fn every_daemon_has_its_host_and_half_a_list_is_none() {
+fn parses_daemon_hosts_and_rejects_partial_lists() {
     let daemons = parse(written!("node_ls.json")).unwrap().daemons.unwrap();
     let on = |host: &str| {
         let there = daemons.iter().filter(|daemon| daemon.host == host);
@@ -112,7 +114,7 @@ fn ok_to_stop_omits_empty_lists() {
 }
 
 #[test]
-fn errors_foreign_texts_and_cut_texts_are_no_answer() {
+fn rejects_errors_foreign_and_truncated_text() {
     let said = "[errno 110] RADOS timed out (error connecting to the cluster)";
     assert_eq!(parse(said), Err(Unreadable::tool_failed(said)));
     assert_eq!(parse(" \r\n"), Err(Unreadable::Empty));
@@ -134,7 +136,7 @@ fn check_stop(what: DaemonKind, text: &str, ids: &[&str], ok: Option<bool>) -> O
 
 /// One monitor, three OSDs, an MDS with a standby, pools of two copies.
 #[test]
-fn what_a_real_ceph_says_of_stopping_is_read_as_it_was_meant() {
+fn parses_captured_ok_to_stop_answers() {
     use DaemonKind::{Mds, Mon, Osd};
     let yes = captured!("osd-ok-to-stop-yes.json");
     check_stop(Osd, yes, &["0"], Some(true));
@@ -144,12 +146,12 @@ fn what_a_real_ceph_says_of_stopping_is_read_as_it_was_meant() {
     assert!(no.text.contains("unsafe to stop osd(s)"), "{}", no.text);
     let no = captured!("mon-ok-to-stop-no.txt");
     check_stop(Mon, no, &[], Some(false));
-    // It is spelt like that.
+    // The typo is Ceph's.
     let no = check_stop(Mds, captured!("mds-ok-to-stop-no.txt"), &[], Some(false));
     assert!(no.text.contains("insufficent standby"), "{}", no.text);
     let yes = captured!("mds-ok-to-stop-yes.txt");
     check_stop(Mds, yes, &["pve-01"], Some(true));
-    // Both are not there at all.
+    // Neither daemon exists.
     let unknown = captured!("osd-ok-to-stop-unknown.json");
     check_stop(Osd, unknown, &["99"], Some(true));
     let unknown = captured!("mon-ok-to-stop-unknown.txt");
@@ -159,7 +161,7 @@ fn what_a_real_ceph_says_of_stopping_is_read_as_it_was_meant() {
 }
 
 #[test]
-fn a_yes_with_reasons_against_it_is_none() {
+fn contradicted_yes_is_a_no() {
     for text in [
         r#"{"ok_to_stop":true,"osds":[3],"num_not_ok_pgs":2}"#,
         r#"{"ok_to_stop":true,"osds":[3],"unknown_pgs":["1.0"]}"#,
@@ -170,7 +172,7 @@ fn a_yes_with_reasons_against_it_is_none() {
 }
 
 #[test]
-fn what_cannot_be_read_is_never_a_yes() {
+fn unreadable_answer_is_never_a_yes() {
     for text in [
         "ok",
         "",

@@ -1,5 +1,5 @@
-//! A guest's file: `/etc/pve/nodes/NODE/qemu-server/ID.conf` (qemu-server, PVE/QemuServer.pm: parse_vm_config) and
-//! `…/lxc/ID.conf` (pve-container, PVE/LXC/Config.pm: parse_pct_config).
+//! A guest's file: `/etc/pve/nodes/NODE/qemu-server/ID.conf` (qemu-server, PVE/QemuServer.pm:
+//! parse_vm_config) and `…/lxc/ID.conf` (pve-container, PVE/LXC/Config.pm: parse_pct_config).
 //!
 //! The file has one `key: value` per line. Comments are the guest's description, and `[…]` starts a
 //! snapshot or pending changes. Only the keys below are read, because others can contain passwords,

@@ -1,4 +1,5 @@
-//! The fixtures are written after what qemu-server's, pve-container's and pmxcfs' sources write; none is a capture.
+//! The fixtures are hand-written from the source code of qemu-server, pve-container and pmxcfs, not
+//! captured.
 
 use super::config;
 use super::*;
@@ -28,7 +29,7 @@ fn places(config: &GuestConfig) -> Vec<(&str, Option<&str>)> {
 }
 
 #[test]
-fn a_machine_is_read_up_to_its_first_section() {
+fn parses_vm_up_to_first_section() {
     let config = machine(MACHINE);
     assert_eq!(config.name.as_deref(), Some("web-01"));
     assert_eq!((config.memory_mib, config.template), (Some(8192), false));
@@ -48,7 +49,7 @@ fn a_machine_is_read_up_to_its_first_section() {
 }
 
 #[test]
-fn networks_and_devices_of_the_host_are_told() {
+fn parses_networks_and_host_devices() {
     let config = machine(MACHINE);
     let nets: Vec<_> = config
         .nets
@@ -103,7 +104,7 @@ fn a_container_is_read() {
 }
 
 #[test]
-fn what_somebody_wrote_down_and_every_secret_is_left_out() {
+fn omits_descriptions_and_secrets() {
     for (kind, text) in [
         (GuestKind::Machine, MACHINE),
         (GuestKind::Container, CONTAINER),
@@ -127,7 +128,7 @@ fn what_somebody_wrote_down_and_every_secret_is_left_out() {
 }
 
 #[test]
-fn one_bad_value_is_unknown_and_said() {
+fn bad_value_is_unknown_and_reported() {
     let parsed = config::parse(
         &GuestKind::Machine,
         "memory: lots\ntemplate: maybe\nnet0: virtio,bridge=vmbr0,tag=9999\nname: a\n",
@@ -141,13 +142,13 @@ fn one_bad_value_is_unknown_and_said() {
 }
 
 #[test]
-fn blanks_and_line_ends_change_nothing() {
+fn line_endings_do_not_matter() {
     assert_eq!(machine(&MACHINE.replace('\n', "\r\n")), machine(MACHINE));
     assert_eq!(machine(MACHINE.trim_end()), machine(MACHINE));
 }
 
 #[test]
-fn the_list_says_who_is_where_and_what_changed() {
+fn parses_guest_nodes_and_versions() {
     let list = parse_list(LIST).unwrap();
     assert_eq!(list.bad_lines, []);
     assert_eq!(list.value.version, Some(117));
@@ -177,7 +178,7 @@ fn one_bad_guest_does_not_lose_the_others() {
 }
 
 #[test]
-fn running_containers_are_known_by_their_sockets() {
+fn finds_running_containers_by_socket() {
     let text = "Num       RefCount Protocol Flags    Type St Inode Path\n\
                 0000000000000000: 00000002 00000000 00010000 0001 01 21346 @/var/lib/lxc/101/command\n\
                 0000000000000000: 00000003 00000000 00000000 0001 03 21347 @/var/lib/lxc/102/command/x\n\
@@ -187,7 +188,7 @@ fn running_containers_are_known_by_their_sockets() {
 }
 
 #[test]
-fn a_machine_is_known_by_its_command_line() {
+fn identifies_vm_by_command_line() {
     let cmdline = "/usr/bin/kvm\0-id\x00100\0-pidfile\0/var/run/qemu-server/100.pid\0-daemonize\0";
     assert!(is_machine(cmdline, 100));
     assert!(!is_machine(cmdline, 10));

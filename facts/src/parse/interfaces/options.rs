@@ -1,5 +1,5 @@
-//! The options of an `iface` stanza that matter here: bond, bridge, VLAN, Open vSwitch, addresses and MTU.
-//! See ifupdown2's addons, interfaces-bond(5), bridge-utils-interfaces(5) and pve-common.
+//! The options of an `iface` stanza that matter here: bond, bridge, VLAN, Open vSwitch, addresses
+//! and MTU. See ifupdown2's addons, interfaces-bond(5), bridge-utils-interfaces(5) and pve-common.
 
 use core::net::IpAddr;
 

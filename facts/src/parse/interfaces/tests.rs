@@ -1,4 +1,4 @@
-//! The fixtures are written after what ifupdown2 and Proxmox VE write; none is a capture.
+//! The fixtures are hand-written to match the output of ifupdown2 and Proxmox VE, not captured.
 
 use expect_test::{Expect, expect};
 
@@ -50,7 +50,7 @@ fn vlan(text: &str, name: &str) -> Option<u16> {
 }
 
 #[test]
-fn a_file_of_proxmox_is_read_whole() {
+fn parses_a_proxmox_file() {
     let configuration = read(PVE);
     assert_eq!(
         names(&configuration),
@@ -75,7 +75,7 @@ fn a_bond_is_read() {
 }
 
 #[test]
-fn two_stanzas_of_one_interface_are_one_interface() {
+fn merges_stanzas_of_one_interface() {
     let interface = interface(PVE, "vmbr0");
     let addresses: Vec<_> = interface.addresses.iter().map(IpAddr::to_string).collect();
     assert_eq!(addresses, ["10.20.0.13", "2001:db8:20::13"]);
@@ -86,7 +86,7 @@ fn two_stanzas_of_one_interface_are_one_interface() {
 }
 
 #[test]
-fn vlans_are_known_by_name_or_by_option() {
+fn detects_vlans_by_name_or_option() {
     assert_eq!(vlan(PVE, "bond0.30"), Some(30));
     assert_eq!(vlan(PVE, "vmbr0.5"), Some(5));
     assert_eq!(vlan(PVE, "vlan40"), Some(40));
@@ -94,7 +94,7 @@ fn vlans_are_known_by_name_or_by_option() {
     assert_eq!(vlan(stacked, "eno1.100.20"), Some(20));
     let by_option = "iface storage\n vlan-raw-device bond1\n vlan-id 77\n";
     assert_eq!(vlan(by_option, "storage"), Some(77));
-    // The name of a bridge that Proxmox VE makes on eno1.5, a second address, and a name with a dot.
+    // The bridge that Proxmox VE creates on eno1.5, two aliases, and a name with a dot.
     for name in ["vmbr0v5", "eno1:1", "eno1.5:1", "uplink.a"] {
         let text = format!("iface {name} inet manual");
         assert_eq!(vlan(&text, name), None, "{name}");
@@ -102,19 +102,19 @@ fn vlans_are_known_by_name_or_by_option() {
 }
 
 #[test]
-fn a_comment_that_ends_in_a_backslash_swallows_the_next_line_as_in_ifupdown2() {
+fn backslash_in_comment_swallows_next_line() {
     let interface = interface("iface a\n# old: \\\n mtu 9000\n mtu 1500\n", "a");
     assert_eq!(interface.mtu_bytes, Some(1500));
 }
 
 #[test]
-fn a_bridge_without_ports_is_one_and_underscores_are_dashes() {
+fn parses_portless_bridge_and_underscores() {
     let bridge = interface(PVE, "vmbr1").bridge.unwrap();
     assert_eq!(bridge.ports, Vec::<String>::new());
 }
 
 #[test]
-fn ports_by_pattern_are_not_taken_for_names() {
+fn port_patterns_are_not_names() {
     let ports = |list: &str| {
         let text = format!("iface bond0\n bond-slaves {list}\n");
         let bond = interface(&text, "bond0").bond.unwrap();
@@ -128,7 +128,7 @@ fn ports_by_pattern_are_not_taken_for_names() {
 }
 
 #[test]
-fn a_port_that_names_its_bond_is_no_bond() {
+fn port_with_bond_master_is_not_a_bond() {
     let text = "iface eno1 inet manual\n bond-primary eno1\n bond-master bond0\n bond-mode 1\n";
     let interface = interface(text, "eno1");
     assert_eq!(
@@ -138,7 +138,7 @@ fn a_port_that_names_its_bond_is_no_bond() {
 }
 
 #[test]
-fn a_bond_is_read_in_older_words_too() {
+fn parses_legacy_bond_options() {
     let of = |text: &str| interface(text, "bond1").bond.unwrap().slaves;
     let none = "iface bond1 inet manual\n slaves none\n bond_mode active-backup\n";
     assert_eq!(of(none), Vec::<String>::new());
@@ -146,7 +146,7 @@ fn a_bond_is_read_in_older_words_too() {
 }
 
 #[test]
-fn what_open_vswitch_makes_is_no_bond_and_no_vlan() {
+fn ovs_interfaces_are_not_bonds_or_vlans() {
     let bond = interface(OVS, "bond0");
     assert!(!bond.auto && bond.is_ovs);
     assert_eq!((bond.bond, bond.mtu_bytes), (None, Some(9000)));
@@ -155,14 +155,14 @@ fn what_open_vswitch_makes_is_no_bond_and_no_vlan() {
 }
 
 #[test]
-fn the_short_stanzas_of_sdn_are_read() {
+fn parses_short_sdn_stanzas() {
     assert_eq!(interface(SDN, "vxlan_vnet1").mtu_bytes, Some(1450));
     let bridge = interface(SDN, "vnet1").bridge.unwrap();
     assert_eq!(bridge.ports, ["vxlan_vnet1"]);
 }
 
 #[test]
-fn a_second_file_adds_to_what_the_first_says() {
+fn second_file_extends_the_first() {
     let mut configuration = read("auto vnet1\niface vmbr0 inet manual\n mtu 9000\n");
     let parsed = parse_onto(
         &mut configuration,
@@ -181,13 +181,13 @@ fn a_second_file_adds_to_what_the_first_says() {
 }
 
 #[test]
-fn options_behind_a_blank_line_belong_to_the_stanza_above() {
+fn blank_line_does_not_end_a_stanza() {
     let text = "iface a inet static\n address 10.0.0.1/8\n\n# storage\nmtu 9000\n";
     assert_eq!(interface(text, "a").mtu_bytes, Some(9000));
 }
 
 #[test]
-fn what_only_ifupdown_knows_is_no_interface() {
+fn ifupdown_only_keywords_create_no_interface() {
     let text = "no-auto-down lo\nmapping eth0 eth1\n script /bin/which\n map HOME eth0-home\n\
                 source-directory interfaces.d\nallow-hotplug eth0 eth1\n\
                 iface eth0-home inet static inherits eth0\n address 10.0.0.1\n";
@@ -199,7 +199,7 @@ fn what_only_ifupdown_knows_is_no_interface() {
 }
 
 #[test]
-fn a_stanza_for_a_vlan_of_a_bridge_makes_no_interface() {
+fn bridge_vlan_stanza_creates_no_interface() {
     let text = "iface br\n bridge-ports eno1\nvlan br.5\n mtu 9000\n";
     let configuration = read(text);
     assert_eq!(names(&configuration), ["br"]);
@@ -207,7 +207,7 @@ fn a_stanza_for_a_vlan_of_a_bridge_makes_no_interface() {
 }
 
 #[test]
-fn an_alternative_name_longer_than_an_interface_name_is_a_name() {
+fn accepts_long_alternative_names() {
     let name = "enx-left-port-of-switch-a-17";
     assert_eq!(
         interface(&format!("iface {name} inet manual"), name).name,
@@ -216,7 +216,7 @@ fn an_alternative_name_longer_than_an_interface_name_is_a_name() {
 }
 
 #[test]
-fn a_bad_value_costs_itself_and_nothing_else() {
+fn bad_value_loses_only_itself() {
     let text = "iface vmbr0 inet static\n mtu big\n bridge-ports eno1\n";
     let configuration = check_bad(text, 2, &expect!["the MTU is not a number"]);
     let vmbr0 = configuration.interface("vmbr0").unwrap();
@@ -271,7 +271,7 @@ fn a_bad_value_costs_itself_and_nothing_else() {
 }
 
 #[test]
-fn options_behind_an_unreadable_head_are_given_to_nobody() {
+fn options_after_invalid_iface_are_ignored() {
     let configuration = check_bad(
         "iface a\n mtu 1500\niface\n mtu 9000\n",
         3,
@@ -282,7 +282,7 @@ fn options_behind_an_unreadable_head_are_given_to_nobody() {
 }
 
 #[test]
-fn line_ends_tabs_and_indentation_change_nothing() {
+fn whitespace_does_not_matter() {
     let expected = read(PVE);
     assert_eq!(read(&PVE.replace('\n', "\r\n")), expected);
     assert_eq!(read(&PVE.replace('\t', "      ")), expected);
@@ -292,14 +292,14 @@ fn line_ends_tabs_and_indentation_change_nothing() {
 }
 
 #[test]
-fn a_truncated_file_gives_what_it_still_says() {
+fn truncated_file_keeps_earlier_stanzas() {
     let half: String = PVE.chars().take(400).collect();
     let parsed = parse(FILE, &half).unwrap();
     assert!(parsed.value.interface("eno2").is_some());
 }
 
 #[test]
-fn comments_alone_are_a_file_but_nothing_and_something_else_are_not() {
+fn accepts_comments_but_not_empty_or_foreign_text() {
     assert_eq!(names(&read("#version:3\n")), Vec::<&str>::new());
     assert_eq!(parse(FILE, " \r\n"), Err(Unreadable::Empty));
     assert!(matches!(

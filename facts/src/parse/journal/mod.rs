@@ -15,7 +15,8 @@ use crate::journal::{Journal, JournalEvent, MAX_EVENTS};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 pub use entry::programs;
 
-/// The longest line that is read. `journalctl` itself leaves out fields of more than 4 kB unless told otherwise.
+/// The longest line that is read. `journalctl` itself leaves out fields of more than 4 kB unless
+/// told otherwise.
 pub const MAX_LINE_BYTES: usize = 256 << 10;
 /// The output of `journalctl` when no entry matches.
 const NO_ENTRIES: &str = "-- No entries --";

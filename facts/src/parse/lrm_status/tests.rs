@@ -1,4 +1,4 @@
-//! The fixtures are written after what pve-ha-manager's sources write; none is a capture.
+//! The fixtures are hand-written from the source code of pve-ha-manager, not captured.
 
 use jiff::Timestamp;
 
@@ -27,7 +27,7 @@ fn manager(text: &str) -> ManagerStatus {
 }
 
 #[test]
-fn an_active_lrm_is_read_whole() {
+fn parses_an_active_lrm() {
     let status = lrm(LRM);
     assert_eq!(status.mode, Some(LrmMode::Active));
     assert_eq!(status.state, Some(LrmState::Active));
@@ -35,7 +35,7 @@ fn an_active_lrm_is_read_whole() {
 }
 
 #[test]
-fn the_managers_status_is_read_whole() {
+fn parses_the_manager_status() {
     let status = manager(MANAGER);
     assert_eq!(status.master_node, Some(node("pve-01")));
     assert_eq!(status.timestamp, Timestamp::from_second(1_700_000_004).ok());
@@ -50,7 +50,7 @@ fn the_managers_status_is_read_whole() {
 }
 
 #[test]
-fn stopped_and_frozen_services_do_not_keep_a_node_armed() {
+fn stopped_and_frozen_services_are_not_active() {
     let status = manager(MANAGER);
     for (name, services) in [("pve-01", 2), ("pve-02", 0), ("pve-03", 0), ("pve-04", 0)] {
         assert_eq!(
@@ -66,7 +66,7 @@ fn stopped_and_frozen_services_do_not_keep_a_node_armed() {
 }
 
 #[test]
-fn a_service_that_cannot_be_read_counts_on_every_node() {
+fn unreadable_service_counts_on_every_node() {
     let text = r#"{"service_status":{"vm:1":7,"vm:2":{"node":"pve 1","state":"started"},"vm:3":{"node":"pve2","state":"stopped"}}}"#;
     let parsed = parse_manager_status(text).unwrap();
     assert_eq!(parsed.bad_lines.len(), 2);
@@ -95,7 +95,7 @@ fn check_armed(mode: &str, state: &str, active_services: Option<usize>, expected
 }
 
 #[test]
-fn who_holds_the_lock_holds_the_watchdog_whatever_the_mode() {
+fn lock_holder_is_armed_in_other_modes() {
     for mode in ["active", "restart", "shutdown", "maintenance", "hyperdrive"] {
         for services in [None, Some(0), Some(3)] {
             check_armed(mode, "active", services, Armed::Yes);
@@ -105,20 +105,20 @@ fn who_holds_the_lock_holds_the_watchdog_whatever_the_mode() {
 }
 
 #[test]
-fn an_active_lrm_that_is_to_disarm_may_have_let_go_already() {
+fn active_lrm_in_disarm_mode_is_unknown() {
     check_armed("disarm", "active", Some(3), Armed::Unknown);
     check_armed("disarm", "lost_agent_lock", Some(3), Armed::Yes);
 }
 
 #[test]
-fn who_waits_for_the_lock_holds_no_watchdog() {
+fn lrm_waiting_for_lock_is_not_armed() {
     for mode in ["active", "restart", "shutdown", "disarm"] {
         check_armed(mode, "wait_for_agent_lock", None, Armed::No);
     }
 }
 
 #[test]
-fn in_maintenance_the_services_that_are_still_there_decide() {
+fn remaining_services_decide_in_maintenance() {
     for (services, expected) in [
         (Some(0), Armed::No),
         (Some(1), Armed::Yes),
@@ -131,7 +131,7 @@ fn in_maintenance_the_services_that_are_still_there_decide() {
 }
 
 #[test]
-fn an_unknown_or_missing_state_is_never_taken_for_disarmed() {
+fn unknown_state_is_never_disarmed() {
     check_armed("active", "wait_for_enlightenment", Some(0), Armed::Unknown);
     assert_eq!(lrm(r#"{"mode":"disarm"}"#).armed(Some(0)), Armed::Unknown);
     let parsed = parse(r#"{"state":["active"],"mode":"active"}"#).unwrap();
@@ -141,7 +141,7 @@ fn an_unknown_or_missing_state_is_never_taken_for_disarmed() {
 }
 
 #[test]
-fn a_node_in_maintenance_is_judged_by_the_managers_list_of_services() {
+fn maintenance_uses_the_managers_service_list() {
     let maintenance = lrm(r#"{"mode":"maintenance","state":"maintenance"}"#);
     let mut ha = Ha {
         lrm: BTreeMap::from([
@@ -157,7 +157,7 @@ fn a_node_in_maintenance_is_judged_by_the_managers_list_of_services() {
 }
 
 #[test]
-fn numbers_come_as_perl_left_them() {
+fn accepts_perl_number_formats() {
     let time = |value: &str| lrm(&format!(r#"{{"timestamp":{value}}}"#)).timestamp;
     for value in [
         "1700000000",
@@ -182,13 +182,13 @@ fn numbers_come_as_perl_left_them() {
 }
 
 #[test]
-fn unknown_words_are_kept_and_unknown_keys_left_alone() {
+fn keeps_unknown_words_and_ignores_unknown_keys() {
     let status = lrm(r#"{"mode":"dreaming","state":"active","colour":{"a":[1]}}"#);
     assert_eq!(status.mode, Some(LrmMode::Other("dreaming".into())));
 }
 
 #[test]
-fn one_node_of_the_wrong_form_does_not_lose_the_others() {
+fn malformed_node_loses_only_itself() {
     let text =
         r#"{"node_status":{"pve1":"online","not a node":"online","pve2":3},"service_status":[]}"#;
     let parsed = parse_manager_status(text).unwrap();
@@ -198,14 +198,14 @@ fn one_node_of_the_wrong_form_does_not_lose_the_others() {
 }
 
 #[test]
-fn blanks_and_line_ends_change_nothing() {
+fn whitespace_does_not_matter() {
     assert_eq!(lrm(&LRM.replace(',', ",\r\n\t")), lrm(LRM));
     assert_eq!(lrm(LRM.trim_end()), lrm(LRM));
     assert_eq!(lrm(&format!("\u{feff}  {LRM}")), lrm(LRM));
 }
 
 #[test]
-fn what_is_broken_or_something_else_is_no_status() {
+fn rejects_broken_or_foreign_text() {
     assert_eq!(parse("\r\n"), Err(Unreadable::Empty));
     assert!(matches!(parse(&LRM[..90]), Err(Unreadable::BadLine(_))));
     assert!(matches!(

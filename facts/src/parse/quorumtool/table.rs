@@ -195,7 +195,8 @@ fn without_stray_zone(name: &str) -> &str {
     }
 }
 
-/// `0          1            Qdevice`, `0          0            Qdevice (votes 1)`, or with flags before the name.
+/// `0          1            Qdevice`, `0          0            Qdevice (votes 1)`, or with flags
+/// before the name.
 fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
     let (rest, _) = without_local(rest);
     let (votes, rest) = split_word(rest);

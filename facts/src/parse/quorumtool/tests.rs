@@ -1,3 +1,5 @@
+//! Tests for the quorumtool parser.
+
 use expect_test::{Expect, expect};
 
 use super::*;
@@ -16,7 +18,7 @@ fn members(text: &str) -> Vec<Member> {
     read(text).members.unwrap()
 }
 
-/// One row below the given header: flags and name of the node.
+/// Checks the flags and the name parsed from one row under the given header.
 #[track_caller]
 fn check_row(header: &str, row: &str, flags: Option<&str>, name: Option<&str>) {
     let members = members(&format!("{header}\n{row}\n"));
@@ -52,7 +54,7 @@ fn check_failed(text: &str, words: &str) {
 }
 
 #[test]
-fn a_healthy_cluster_is_read_whole() {
+fn parses_a_healthy_cluster() {
     let corosync = read(HEALTHY);
     assert_eq!(corosync.node_id, Some(1));
     assert_eq!(corosync.ring_id.as_deref(), Some("1.d"));
@@ -72,7 +74,7 @@ fn a_healthy_cluster_is_read_whole() {
     let local: Vec<_> = members.iter().map(|member| member.local).collect();
     assert_eq!(local, [Some(true), Some(false), Some(false), Some(false)]);
     assert!(members.iter().all(|member| member.votes == Some(1)));
-    // What this tool does not say.
+    // This tool does not report these fields.
     assert_eq!(corosync.cluster_name, None);
     assert_eq!(corosync.links, None);
 }
@@ -87,7 +89,7 @@ fn without_quorum_there_are_no_flags() {
 }
 
 #[test]
-fn crlf_indentation_and_a_missing_final_newline_change_nothing() {
+fn ignores_line_endings_and_indentation() {
     let plain = read(HEALTHY);
     assert_eq!(read(&HEALTHY.replace('\n', "\r\n")), plain);
     assert_eq!(read(HEALTHY.trim_end()), plain);
@@ -105,7 +107,7 @@ fn a_garbled_section_title_loses_nothing() {
 }
 
 #[test]
-fn addresses_and_hexadecimal_ids_are_the_same_nodes() {
+fn parses_addresses_and_hexadecimal_ids() {
     let text = include_str!("../../../fixtures/quorumtool/corosync-3.1.7-siH-4-nodes.txt");
     let corosync = read(text);
     assert_eq!(corosync.node_id, Some(1));
@@ -117,7 +119,7 @@ fn addresses_and_hexadecimal_ids_are_the_same_nodes() {
 }
 
 #[test]
-fn a_list_alone_says_which_node_it_is() {
+fn list_output_identifies_the_local_node() {
     let text = include_str!("../../../fixtures/quorumtool/corosync-3.1.7-l-4-nodes.txt");
     let corosync = read(text);
     assert_eq!(corosync.node_id, Some(1));
@@ -127,7 +129,7 @@ fn a_list_alone_says_which_node_it_is() {
 }
 
 #[test]
-fn a_node_may_have_no_name_and_the_highest_id() {
+fn accepts_missing_names_and_maximum_id() {
     let text =
         include_str!("../../../fixtures/quorumtool/corosync-3.1.7-udpu-ipv6-two-node-no-names.txt");
     let corosync = read(text);
@@ -142,7 +144,7 @@ fn a_node_may_have_no_name_and_the_highest_id() {
 }
 
 #[test]
-fn a_zone_that_corosync_made_up_is_taken_off() {
+fn strips_stray_ipv6_zones() {
     let text = include_str!("../../../fixtures/quorumtool/corosync-3.1.7-siH-udpu-ipv6-zones.txt");
     let rows = members(text);
     assert_eq!(rows[0].name.as_deref(), Some("fd00:20::12"));
@@ -151,7 +153,7 @@ fn a_zone_that_corosync_made_up_is_taken_off() {
 }
 
 #[test]
-fn all_addresses_of_a_node_follow_its_name() {
+fn parses_addresses_after_the_name() {
     let text = include_str!("../../../fixtures/quorumtool/corosync-3.1.7-sa-4-nodes.txt");
     assert_eq!(members(text)[1].name.as_deref(), Some("pve-02"));
     let row = &members("Nodeid Votes Name\n1 1 pve-01, 10.21.0.11 (local)\n")[0];
@@ -160,7 +162,7 @@ fn all_addresses_of_a_node_follow_its_name() {
 }
 
 #[test]
-fn a_qdevice_votes_or_does_not_or_is_gone() {
+fn parses_voting_idle_and_dead_qdevice() {
     let voting = include_str!("../../../fixtures/quorumtool/corosync-3.1.7-qdevice-voting.txt");
     let qdevice = read(voting).qdevice.unwrap();
     assert_eq!((qdevice.votes, qdevice.votes_if_cast), (Some(1), None));
@@ -190,7 +192,7 @@ fn a_qdevice_votes_or_does_not_or_is_gone() {
 }
 
 #[test]
-fn a_qdevice_row_is_read_in_every_form() {
+fn parses_every_qdevice_row_format() {
     check_qdevice("         0          1            Qdevice", 1, None, None);
     check_qdevice("0 0 Qdevice (votes 1)", 0, Some(1), None);
     check_qdevice("0x00000000          1            Qdevice", 1, None, None);
@@ -200,7 +202,7 @@ fn a_qdevice_row_is_read_in_every_form() {
 }
 
 #[test]
-fn a_qdevice_flag_without_a_row_is_a_qdevice_of_unknown_votes() {
+fn qdevice_flag_without_row_has_unknown_votes() {
     let corosync = read("Flags:            Quorate Qdevice \n");
     assert_eq!(corosync.qdevice, Some(Qdevice::default()));
 }
@@ -244,7 +246,7 @@ fn the_header_decides_which_word_is_the_name() {
 }
 
 #[test]
-fn without_a_header_flags_are_what_looks_like_flags_before_a_name() {
+fn guesses_flags_without_a_header() {
     for title in ["Membership information", "no title at all"] {
         check_row(
             title,
@@ -263,7 +265,7 @@ fn without_a_header_flags_are_what_looks_like_flags_before_a_name() {
 }
 
 #[test]
-fn a_cluster_without_votequorum_has_no_votes_column() {
+fn accepts_table_without_votes_column() {
     let members = members("Nodeid Name\n4294967295 10.20.0.11 (local)\n7 10.20.0.12\n");
     assert_eq!(members[0].node_id, u32::MAX);
     assert_eq!(members[0].votes, None);
@@ -271,7 +273,7 @@ fn a_cluster_without_votequorum_has_no_votes_column() {
 }
 
 #[test]
-fn a_bad_cell_costs_its_own_value_and_nothing_else() {
+fn bad_cell_loses_only_its_value() {
     let corosync = check_bad(
         "Nodeid Votes Qdevice Name\n5 10000000000000000000000 NW hana01\n6 1 NR hana02\n",
         2,
@@ -295,7 +297,7 @@ fn a_bad_cell_costs_its_own_value_and_nothing_else() {
 }
 
 #[test]
-fn a_known_line_that_cannot_be_read_is_never_a_value() {
+fn unreadable_values_become_bad_lines() {
     check_bad(
         "Quorate:          Perhaps\n",
         1,
@@ -354,13 +356,13 @@ fn pvecm_status_begins_with_the_configuration() {
 }
 
 #[test]
-fn of_several_answers_in_one_text_the_last_holds() {
+fn last_of_several_answers_wins() {
     let corosync = read(&format!("{HEALTHY}\n{BLOCKED}"));
     assert_eq!(corosync, read(BLOCKED));
 }
 
 #[test]
-fn ring_ids_and_flags_of_every_version_are_kept_as_text() {
+fn keeps_ring_ids_and_flags_as_text() {
     for ring in ["100", "1/8272", "1084780051.44", "1.1e"] {
         assert_eq!(
             read(&format!("Ring ID:          {ring}\n"))
@@ -376,7 +378,7 @@ fn ring_ids_and_flags_of_every_version_are_kept_as_text() {
 }
 
 #[test]
-fn a_tool_that_failed_is_never_zero_nodes() {
+fn tool_failure_is_not_an_empty_membership() {
     let captured = include_str!("../../../fixtures/quorumtool/corosync-3.1.7-not-running.txt");
     check_failed(captured, "Cannot initialize CMAP service");
     check_failed(
@@ -396,14 +398,14 @@ fn a_tool_that_failed_is_never_zero_nodes() {
 }
 
 #[test]
-fn what_pvecm_read_from_the_configuration_does_not_hide_that_corosync_is_down() {
+fn pvecm_header_does_not_hide_a_failure() {
     let text = "Cluster information\n-------------------\nName:             rack\nConfig Version:   12\n\n\
                 Cannot initialize CMAP service\n";
     check_failed(text, "Cannot initialize CMAP service");
 }
 
 #[test]
-fn a_cut_text_keeps_what_it_has() {
+fn truncated_text_keeps_earlier_values() {
     let (head, _) = HEALTHY.split_at(HEALTHY.find("Total").unwrap());
     let corosync = read(head);
     assert_eq!(corosync.expected_votes, Some(4));
@@ -424,22 +426,22 @@ fn too_many_rows_are_not_kept() {
 }
 
 #[test]
-fn an_empty_or_foreign_text_is_no_answer() {
+fn rejects_empty_or_foreign_text() {
     assert_eq!(parse("\n \r\n"), Err(Unreadable::Empty));
     assert!(parse("hello\n12 monkeys\n").is_err());
     assert!(parse("{\"json\": 1}").is_err());
 }
 
-/// Everything that a text says which was cut somewhere, it says as a whole too: nothing is made of a part.
+/// Every value parsed from a truncated text must equal the value from the full text.
 #[test]
-fn a_text_that_was_cut_anywhere_says_nothing_else_than_the_whole() {
+fn truncation_never_changes_a_value() {
     let whole_text = "Cluster information\n-------------------\nName:             rack-9\nConfig Version:   14\n\
         Nodes:            3\nNode ID:          0x0000000c\nRing ID:          3.2af\nQuorate:          No\n\n\
         Expected votes:   23\nHighest expected: 23\nTotal votes:      11\nQuorum:           12 Activity blocked\n\
         Flags:            WaitForAll Qdevice \n\n    Nodeid      Votes    Qdevice Name\n\
         0x0000000c         10   A,NV,NMW 10.44.0.12 (local)\n0x0000000d         11         NR 10.44.0.13\n\
         0x00000000         10            Qdevice (votes 10)\n";
-    // A row is missing on purpose: of the last one the end may be.
+    // A row is missing on purpose, because the last row may be truncated.
     let whole = parse(whole_text).unwrap().value;
     for end in 0..whole_text.len() {
         let text = &whole_text[..end];
@@ -473,7 +475,7 @@ fn a_text_that_was_cut_anywhere_says_nothing_else_than_the_whole() {
 }
 
 #[test]
-fn a_whole_answer_without_its_last_line_end_is_believed() {
+fn complete_output_needs_no_final_newline() {
     let without_end = HEALTHY.trim_end();
     assert_eq!(read(without_end), read(HEALTHY));
     let rows = "    Nodeid      Votes Name\n         4          1 pve-d (local)\n         6          1 pve-f";
@@ -483,7 +485,7 @@ fn a_whole_answer_without_its_last_line_end_is_believed() {
 }
 
 #[test]
-fn without_a_local_row_before_it_a_last_row_that_nothing_ends_may_have_been_the_local_one() {
+fn unterminated_last_row_may_be_local() {
     let members = read("    Nodeid      Votes Name\n         4          1 pve-d").members;
     assert_eq!(members.unwrap()[0].local, None);
 }

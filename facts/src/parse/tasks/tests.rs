@@ -1,4 +1,4 @@
-//! The fixtures are written after what pve-common's sources write; none is a capture.
+//! The fixtures are hand-written from the source code of pve-common, not captured.
 
 use super::*;
 
@@ -24,7 +24,7 @@ fn at(second: i64) -> Option<Timestamp> {
 }
 
 #[test]
-fn tasks_without_an_end_and_those_with_one_are_told_apart() {
+fn separates_running_and_ended_tasks() {
     let tasks = active(ACTIVE);
     let running: Vec<_> = tasks
         .running
@@ -61,7 +61,7 @@ fn tasks_without_an_end_and_those_with_one_are_told_apart() {
 }
 
 #[test]
-fn the_newest_backups_are_found_whatever_the_order() {
+fn finds_newest_backups_in_any_order() {
     let backups = index(INDEX);
     assert_eq!(backups.seen_since, at(0x6559_0010));
     assert_eq!(backups.newest_of_guest[&100], at(0x655B_0100).unwrap());
@@ -78,7 +78,7 @@ fn the_newest_backups_are_found_whatever_the_order() {
 }
 
 #[test]
-fn two_lists_are_one() {
+fn merged_lists_equal_the_full_list() {
     let all: Vec<&str> = INDEX.lines().collect();
     let (older, newer) = all.split_at(4);
     for (one, other) in [(older, newer), (newer, older)] {
@@ -89,7 +89,7 @@ fn two_lists_are_one() {
 }
 
 #[test]
-fn where_only_the_end_was_read_the_first_line_is_half_a_line() {
+fn skips_partial_first_line_of_a_tail() {
     let (_, half) = INDEX.split_at(25);
     let parsed = parse_index(half, true).unwrap();
     assert_eq!(parsed.bad_lines, []);
@@ -114,7 +114,7 @@ fn one_bad_line_does_not_lose_the_others() {
 }
 
 #[test]
-fn an_empty_list_is_a_list_of_none_and_something_else_is_no_list() {
+fn accepts_empty_list_and_rejects_foreign_text() {
     assert_eq!(active(""), Tasks::default());
     assert_eq!(index("\n"), Backups::default());
     assert!(parse_active("cat: no such file\n").is_err());
@@ -122,13 +122,13 @@ fn an_empty_list_is_a_list_of_none_and_something_else_is_no_list() {
 }
 
 #[test]
-fn blanks_and_line_ends_change_nothing() {
+fn line_endings_do_not_matter() {
     assert_eq!(active(&ACTIVE.replace('\n', "\r\n")), active(ACTIVE));
     assert_eq!(active(ACTIVE.trim_end()), active(ACTIVE));
 }
 
 #[test]
-fn endless_lists_are_cut_and_that_is_counted() {
+fn excess_tasks_are_dropped_and_counted() {
     let line = "UPID:pve-01:0001A2B3:12345678:655B1C80:vzdump::root@pam: 0\n";
     let tasks = active(&line.repeat(5000));
     assert_eq!(
@@ -138,7 +138,7 @@ fn endless_lists_are_cut_and_that_is_counted() {
 }
 
 #[test]
-fn the_start_time_stands_behind_a_name_that_may_hold_anything() {
+fn parses_start_time_after_any_process_name() {
     let stat =
         "4711 (task UPID:a) b) S 1 4711 4711 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 987654321 1 2\n";
     assert_eq!(start_ticks(stat), Some(987_654_321));

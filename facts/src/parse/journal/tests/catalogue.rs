@@ -1,4 +1,5 @@
-//! What lines mean, in every spelling; each has stood in a journal or stands in the program's source.
+//! The meaning of log messages in all their variants. Each comes from a real journal or from the
+//! program's source.
 
 use super::read;
 use crate::journal::{JournalEvent, Meaning};
@@ -33,7 +34,7 @@ fn check(sender: &str, lines: &[(&str, &str)]) {
 }
 
 #[test]
-fn bonds_and_the_node_itself() {
+fn classifies_bond_and_system_messages() {
     check("kernel", &[
         ("bond0: (slave eno1): link status definitely down, disabling slave", "port_lost"),
         ("bond0: (slave eno1): interface is now down", "port_lost"),
@@ -54,7 +55,7 @@ fn bonds_and_the_node_itself() {
 }
 
 #[test]
-fn cards_of_every_driver() {
+fn classifies_messages_of_every_driver() {
     for (expected, lines) in [
         ("card_is_back", &[
             "tg3 0000:02:00.0 eno1: Link is up at 100 Mbps, full duplex",
@@ -99,7 +100,7 @@ fn cards_of_every_driver() {
 }
 
 #[test]
-fn other_lines_of_the_kernel_are_not_kept() {
+fn drops_other_kernel_messages() {
     for line in [
         "audit: rate limit exceeded",
         "e1000e 0000:00:1f.6 eno1: Link down for VF 3",
@@ -183,7 +184,7 @@ fn systemd() {
 }
 
 #[test]
-fn the_same_text_of_another_program_means_nothing() {
+fn ignores_same_text_from_other_programs() {
     check("logger", &[("bond0: active interface up!", NOT_KEPT)]);
     check("kernel[4002]", &[("bond0: active interface up!", NOT_KEPT)]);
     check("sshd[9]", &[("[KNET  ] host: host: 2 has no active links", NOT_KEPT)]);

@@ -1,4 +1,6 @@
-// A table: one line of the catalogue a line.
+//! Tests for the journal parser.
+
+// The catalogue is a table with one message per line.
 #[rustfmt::skip]
 mod catalogue;
 
@@ -17,7 +19,7 @@ fn read(text: &str) -> Parsed<Journal> {
     parse(text).unwrap()
 }
 
-/// What the lines of a text mean, without a single bad one.
+/// Returns the meanings of the entries, and asserts that there are no bad lines.
 #[track_caller]
 fn told(text: &str) -> Vec<Option<Meaning>> {
     let parsed = read(text);
@@ -31,7 +33,7 @@ fn told(text: &str) -> Vec<Option<Meaning>> {
 }
 
 #[test]
-fn an_entry_of_the_journal_carries_all_that_is_known_of_it() {
+fn parses_all_fields_of_an_entry() {
     let journal = read(JOURNAL).value;
     let entry = journal
         .events
@@ -52,7 +54,7 @@ fn an_entry_of_the_journal_carries_all_that_is_known_of_it() {
 }
 
 #[test]
-fn the_lines_of_one_message_stay_together_and_bad_bytes_lose_nothing_else() {
+fn keeps_multiline_and_non_utf8_messages() {
     let journal = read(JOURNAL).value;
     let mut events = journal.events.iter();
     let hang = events.find(|entry| entry.meaning == Some(Meaning::CardHung));
@@ -67,7 +69,7 @@ fn the_lines_of_one_message_stay_together_and_bad_bytes_lose_nothing_else() {
 }
 
 #[test]
-fn a_json_field_of_an_odd_shape_costs_at_most_itself() {
+fn odd_json_field_loses_only_itself() {
     let message = r#""MESSAGE":"  [KNET  ] host: host: 2 has no active links""#;
     for rest in [
         r#""_PID":null"#,
@@ -96,7 +98,7 @@ fn a_json_field_of_an_odd_shape_costs_at_most_itself() {
 }
 
 #[test]
-fn a_broken_line_is_told_and_the_others_stay() {
+fn broken_lines_are_reported_and_skipped() {
     let letters = JOURNAL.chars().count();
     let cut: String = JOURNAL.chars().take(letters - 40).skip(30).collect();
     let parsed = read(&cut);
@@ -111,7 +113,7 @@ fn a_broken_line_is_told_and_the_others_stay() {
 }
 
 #[test]
-fn a_text_that_shows_no_journal_says_why() {
+fn non_journal_text_gives_specific_errors() {
     assert_eq!(parse(" \n\n"), Err(Unreadable::Empty));
     let none = "No journal files were found.";
     assert_eq!(parse(none), Err(Unreadable::tool_failed(none)));
@@ -121,7 +123,7 @@ fn a_text_that_shows_no_journal_says_why() {
 }
 
 #[test]
-fn of_too_many_events_the_newest_are_kept_and_the_others_counted() {
+fn keeps_newest_events_and_counts_the_rest() {
     let entry = |pid: usize| {
         let text = "x".repeat(2_000);
         format!(r#"{{"SYSLOG_IDENTIFIER":"corosync","__CURSOR":"{pid}","MESSAGE":"{text}"}}"#)
