@@ -2,7 +2,7 @@
 //!
 //! Each case has a number, which a failure prints with its events. In some configurations corosync
 //! itself lets two partitions be quorate at once. [`may_split_its_brain`] lists them with minimal
-//! examples, and `testdata/quorum/auto_tie_breaker_holes.txt` has scenarios for the tie-breaker
+//! examples, and `quorum/testdata/auto_tie_breaker_holes.txt` has scenarios for the tie-breaker
 //! cases.
 #![allow(
     clippy::expect_used,
