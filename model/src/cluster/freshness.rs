@@ -1,15 +1,16 @@
-//! How old a reading may be until it says nothing of now.
+//! Age limits for readings.
 //!
-//! With its heartbeats an agent says how long ago it last read each family to the end, changed or not. A source that hangs has
-//! failed long before its reading is too old: the limit is for what nobody tells of any more.
+//! An agent's heartbeats report how long ago it last finished reading each family, changed or not.
+//! A source that hangs is reported as failed long before its reading is too old, so the limit only
+//! catches readings that are no longer reported at all.
 
 use facts::report::Family;
 use facts::report::MISSING_EVERY_S;
 
-/// For the source to answer in, and for the heartbeat that says so.
+/// Time allowed for the source to answer and for the next heartbeat to report it.
 const ANSWERED_WITHIN_S: u64 = 60;
 
-/// The oldest age at which a reading of this family still tells of now: two may be missed.
+/// Returns the maximum age of a fresh reading of this family. Two readings can be missed.
 pub const fn limit_ms(family: Family) -> u64 {
     let every_s = family.read_every_s();
     let every_s = if every_s < MISSING_EVERY_S {

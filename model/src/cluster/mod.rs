@@ -1,8 +1,8 @@
-//! One cluster, as it is seen: what every node told, when it was read, and what is remembered of before.
+//! The collector's view of one cluster: each node's facts, their age, and their history.
 //!
-//! [`Cluster::apply`] and [`Cluster::forget`] are all that changes it. Rules and hypotheses look at it and at [`Now`]; nothing here
-//! asks a clock. What is not fresh is not there for them: a reading that is too old, or of a node that is silent, is
-//! neither good news nor bad.
+//! Only [`Cluster::apply`] and [`Cluster::forget`] change the facts. Rules and hypotheses read the
+//! cluster and [`Now`]; nothing here reads a clock. They see only fresh facts: a reading that is
+//! too old, or comes from a silent node, counts as unknown.
 
 mod freshness;
 mod node;
@@ -26,7 +26,7 @@ use crate::fleet::Hearing;
 use facts::name::{NodeId, NodeName};
 use facts::report::{Fact, Facts, Family, NodeReport};
 
-/// Nodes that are kept; a cluster of corosync has far fewer.
+/// The maximum number of nodes stored. A corosync cluster has far fewer.
 pub const MAX_NODES: usize = 256;
 
 /// A moment on the collector: `mono_ms` for ages and deadlines, `unix_ms` for people.
@@ -40,21 +40,22 @@ pub struct Now {
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Cluster {
-    /// As its nodes call it; empty before one spoke.
+    /// The name that the nodes report. Empty until the first one does.
     pub name: String,
     /// Shared with copies of the cluster until they change.
     pub nodes: BTreeMap<NodeName, Arc<Node>>,
-    /// Nodes that were said not to be part of the cluster any more. A node that is only not known yet is not gone.
+    /// Nodes that were explicitly removed from the cluster, as opposed to not known yet.
     pub gone: BTreeSet<NodeName>,
-    /// Nodes that were told of and not kept, because there were [`MAX_NODES`] already.
+    /// Counts the node updates dropped because there were already [`MAX_NODES`] nodes.
     pub nodes_not_kept: u64,
-    /// What open incidents were compared with, for nodes that are not heard yet.
+    /// Baselines restored from open incidents, for nodes that have not reported yet.
     pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
 }
 
 impl Cluster {
-    /// What one node alone says, to somebody on that node: ages are by its own clock, the only one at hand. Whatever claims
-    /// to have been read later than now has no age, and is left out.
+    /// Builds a cluster from one node's report, for use on that node.
+    ///
+    /// Ages come from the node's own clock. A fact with a timestamp in the future is left out.
     pub fn of_one(name: &NodeName, report: &NodeReport, now: Now) -> Self {
         let held = |family: &Family| {
             let fact = report.fact(*family);
@@ -77,7 +78,7 @@ impl Cluster {
         cluster
     }
 
-    /// What the collector has of one node now. What is remembered of before is brought up to it.
+    /// Stores the current facts of one node and updates its history.
     pub fn apply(&mut self, node: &NodeName, seen: NodeFacts, now: Now) {
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(node) {
             self.nodes_not_kept = self.nodes_not_kept.saturating_add(1);
@@ -95,7 +96,7 @@ impl Cluster {
         kept.apply(seen, now);
     }
 
-    /// A collector that starts anew knows what its open incidents were compared with.
+    /// Restores the baselines of open incidents after a collector restart.
     pub fn recall<'a>(
         &mut self,
         recalls: impl IntoIterator<Item = &'a (NodeName, RememberedValue)>,
@@ -111,7 +112,7 @@ impl Cluster {
         }
     }
 
-    /// The node is not part of the cluster any more.
+    /// Removes the node from the cluster.
     pub fn forget(&mut self, node: &NodeName) {
         self.nodes.remove(node);
         if self.gone.len() < MAX_NODES {
@@ -119,7 +120,7 @@ impl Cluster {
         }
     }
 
-    /// The nodes whose reports are fresh enough to be looked at.
+    /// Returns the nodes that are currently reporting.
     pub fn fresh(&self, now: Now) -> impl Iterator<Item = FreshNode<'_>> {
         self.nodes
             .values()
@@ -127,7 +128,7 @@ impl Cluster {
             .map(move |node| FreshNode { node, now })
     }
 
-    /// Who has this id: the nodelist of any node that is heard, the newest version of it.
+    /// Looks up a node's name by its id, in the newest nodelist of any reporting node.
     pub fn name_of(&self, id: NodeId, now: Now) -> Option<NodeName> {
         let named = |node: FreshNode<'_>| {
             let conf = node.corosync_conf()?.local.as_ref()?;
@@ -143,7 +144,7 @@ impl Cluster {
     }
 }
 
-/// A node that is heard, at one moment: only its fresh facts are there.
+/// A view of a reporting node that exposes only its fresh facts.
 #[derive(Debug, Clone, Copy)]
 pub struct FreshNode<'a> {
     pub node: &'a Node,

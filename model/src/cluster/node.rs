@@ -1,4 +1,4 @@
-//! One node: what it told last, and what is remembered of before.
+//! One node: its latest facts and its history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use facts::report::{Fact, Family};
 #[derive(Debug, Clone, PartialEq)]
 pub struct HeldFact {
     pub fact: Arc<Fact>,
-    /// On the collector's monotonic clock; negative before it started. It was not read later.
+    /// The latest time at which the fact can have been read, on the collector's monotonic clock.
+    /// Negative if that was before the collector started.
     pub read_at_ms: i64,
 }
 
@@ -27,18 +28,18 @@ impl HeldFact {
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeFacts {
     pub hearing: Hearing,
-    /// When its agent was heard last, on the collector's monotonic clock.
+    /// When the agent last sent a message, on the collector's monotonic clock.
     pub heard_at_ms: Option<u64>,
-    /// Of the kernel that runs; empty before the agent spoke.
+    /// The boot id of the running kernel. Empty until the agent reports.
     pub boot_id: String,
-    /// Of its wall clock against the collector's; positive: ahead.
+    /// The offset of the node's wall clock from the collector's. Positive if the node is ahead.
     pub skew_ms: Option<i64>,
     /// Shared until a fact or its age changes: most heartbeats change neither.
     pub facts: Arc<BTreeMap<Family, HeldFact>>,
 }
 
 impl NodeFacts {
-    /// As after a heartbeat.
+    /// Returns whether hearing, boot id and facts are the same, as after a heartbeat.
     pub fn is_same_but_ages(&self, other: &Self) -> bool {
         let [own, others] =
             [self, other].map(|node| node.facts.values().map(|held| Arc::as_ptr(&held.fact)));
@@ -58,8 +59,8 @@ impl NodeFacts {
     }
 }
 
-/// Agents say something every two seconds. Of one that has not for so long, what it said before tells nothing of now,
-/// and less than its peers: it may be off.
+/// Agents send a message every two seconds. After this much silence a node may be off, so its facts
+/// are stale and its peers know better.
 const SPEAKS_WITHIN_MS: u64 = 8_000;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -80,7 +81,7 @@ impl Node {
     }
 
     pub(super) fn apply(&mut self, seen: NodeFacts, now: Now) {
-        // A way down that was recalled may be over already.
+        // A shutdown restored by `recall` may already be over.
         if !self.seen.is_same_but_ages(&seen) || self.past.going_down.is_some() {
             let past = Arc::make_mut(&mut self.past);
             past.learn(&self.seen, &seen, now);
@@ -89,12 +90,12 @@ impl Node {
         self.seen = seen;
     }
 
-    /// A family, however old.
+    /// Returns the fact of a family, whatever its age.
     pub fn held(&self, family: Family) -> Option<&HeldFact> {
         self.seen.facts.get(&family)
     }
 
-    /// What is remembered of its way down, as long as no other kernel spoke.
+    /// Returns the remembered shutdown, unless the node has booted since.
     pub fn going_down(&self) -> Option<&GoingDown> {
         let going = self.past.going_down.as_ref();
         going.filter(|going| going.is_of(&self.seen.boot_id))
@@ -107,7 +108,7 @@ impl Node {
                 .is_none_or(|ms| ms < SPEAKS_WITHIN_MS)
     }
 
-    /// How long its agent was not heard; `None` before it was heard at all.
+    /// Returns the time since the agent's last message, or `None` if it never sent one.
     pub fn silent_for_ms(&self, now: Now) -> Option<u64> {
         let heard = self.seen.heard_at_ms?;
         Some(now.mono_ms.saturating_sub(heard))

@@ -1,7 +1,7 @@
-//! What is remembered of a node's past: as much as rules need to say "slower than before" and "again and again".
+//! A node's history, for rules that detect slowdowns and flapping.
 //!
-//! It is bounded, and gone when the collector starts anew: a comparison with the past needs a past, and where there is
-//! none nothing is said.
+//! The history is bounded and is lost when the collector restarts. Without history, rules that
+//! compare with the past find nothing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -20,35 +20,35 @@ use facts::name::{IfaceName, NodeName};
 use facts::power::{Power, PowerState, ShutdownKind};
 use facts::report::{Fact, Family};
 
-/// Interfaces, bonds and keys of corosync that are remembered, each; guests' interfaces come and go.
+/// The limit for each of interfaces, bonds and corosync keys. Guest interfaces come and go.
 pub(super) const MAX_REMEMBERED: usize = 1_024;
-/// Transitions of one thing.
+/// The maximum number of transitions stored per item.
 pub(super) const MAX_TRANSITIONS: usize = 32;
-/// Samples of one counter.
+/// The maximum number of samples stored per counter.
 pub(super) const MAX_SAMPLES: usize = 16;
-/// Samples of a counter lie at least so far apart.
+/// The minimum interval between two samples of a counter.
 pub(super) const SAMPLE_EVERY_MS: u64 = 60_000;
 
-/// A counter at a moment.
+/// A counter's value at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sample {
     pub at_ms: u64,
     pub count: u64,
 }
 
-/// One counter: what it says now, and samples of before, the newest last.
+/// A counter's current value and its earlier samples, newest last.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Counter {
     samples: VecDeque<Sample>,
     last: u64,
-    /// When it rose last, as far as that was seen.
+    /// When the counter was last seen to rise.
     rose_at_ms: u64,
 }
 
 impl Counter {
     fn count(&mut self, count: u64, now: Now) {
         if count < self.last {
-            // It began anew, and what it counted before is not to be compared with.
+            // The counter was reset, so older samples are not comparable.
             self.samples.clear();
         }
         let at_ms = now.mono_ms;
@@ -66,10 +66,11 @@ impl Counter {
         self.samples.push_back(Sample { at_ms, count });
     }
 
-    /// By how much it rose within this time before now.
+    /// Returns how much the counter rose in the last `window_ms`.
     pub fn rose_within(&self, window_ms: u64, now: Now) -> u64 {
         let since = now.mono_ms.saturating_sub(window_ms);
-        // A counter that stands still is not heard of again, and its newest sample can be older than its last rise.
+        // An unchanged counter is not reported again, so its newest sample can be older than its
+        // last rise.
         if self.rose_at_ms < since {
             return 0;
         }
@@ -83,7 +84,7 @@ impl Counter {
     }
 }
 
-/// When something went down or came up, the newest last.
+/// The times at which something went down or came up, newest last.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TransitionTimes {
     at_ms: VecDeque<u64>,
@@ -106,26 +107,27 @@ impl TransitionTimes {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct PortPast {
-    /// The highest speed that it ran at while its node was seen.
+    /// The highest speed observed.
     pub best_speed_mbps: Option<u32>,
-    /// The system that answered LACP there last: a port that is down hears none, and its switch is still the same.
+    /// The last LACP partner. A port that is down has no partner, but its switch is still the same.
     pub lacp_partner: Option<HardwareAddress>,
-    /// The one switch that was heard there by LLDP last; it is forgotten on the node soon after the carrier is lost.
+    /// The last switch seen by LLDP. The node itself forgets it soon after the carrier is lost.
     pub chassis: Option<SwitchChassis>,
-    /// When its carrier was seen to be lost, as long as it is.
+    /// When the carrier was lost. `None` once it is back.
     pub lost_carrier_ms: Option<u64>,
-    /// When it was seen to come back last.
+    /// When the carrier last came back.
     pub got_carrier_ms: Option<u64>,
-    /// Losses and returns of its carrier.
+    /// Carrier losses and returns.
     pub carrier: TransitionTimes,
-    /// Frames that came damaged: `rx_crc_errors`, or `rx_errors` where the driver tells only that.
+    /// Damaged frames received: `rx_crc_errors`, or `rx_errors` if the driver reports only that.
     pub damaged: Counter,
     pub tx_errors: Counter,
     pub carrier_changes: Counter,
 }
 
-/// One thing of a node's past that a finding was compared with. It is kept with the incident, so that a collector that
-/// starts anew finds the same again.
+/// A value from a node's history that a finding was compared with.
+///
+/// It is stored with the incident, so that a restarted collector produces the same finding.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RememberedValue {
@@ -142,21 +144,22 @@ pub enum RememberedValue {
         chassis: Option<SwitchChassis>,
         lacp_partner: Option<HardwareAddress>,
     },
-    /// The node was on its way down: a collector that starts anew while it is away does not hear that from it.
+    /// The node was shutting down. A collector that restarts while the node is off cannot learn
+    /// that from the node.
     GoingDown(GoingDown),
 }
 
-/// A node on its way down, and how it was heard of first.
+/// A shutdown in progress.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GoingDown {
     pub kind: ShutdownKind,
-    /// By the collector's wall clock.
+    /// When the shutdown was first reported, by the collector's wall clock.
     pub since_unix_ms: i64,
-    /// Of the kernel that ends: with another one the node is back.
+    /// The boot id of the kernel that is shutting down. Another id means that the node is back.
     pub boot_id: String,
 }
 
-/// A switch, as it calls itself by LLDP.
+/// A switch's identity in LLDP.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SwitchChassis {
     pub id: String,
@@ -165,11 +168,11 @@ pub struct SwitchChassis {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct BondPast {
-    /// The port in use, where one at a time is.
+    /// The active port, in modes that use one port at a time.
     pub active: Option<IfaceName>,
-    /// Changes of it while there was one before.
+    /// Changes from one active port to another.
     pub active_changes: TransitionTimes,
-    /// The most ports that it had while its node was seen.
+    /// The highest number of ports observed.
     pub most_ports: usize,
 }
 
@@ -177,29 +180,30 @@ pub struct BondPast {
 pub struct NodePast {
     pub ports: BTreeMap<IfaceName, PortPast>,
     pub bonds: BTreeMap<IfaceName, BondPast>,
-    /// Of a link of corosync to a peer, under its key in corosync's map (`stats.knet.node2.link0`).
+    /// Transitions of each corosync link to a peer, by cmap key (`stats.knet.node2.link0`).
     pub knet: BTreeMap<String, TransitionTimes>,
-    /// Messages that totem sent again: `stats.srp.mcast_retx`.
+    /// Messages that totem retransmitted: `stats.srp.mcast_retx`.
     pub retransmits: Counter,
-    /// Since when, as long as it is not heard.
+    /// When the node went silent. `None` while it is not silent.
     pub silent_since_ms: Option<u64>,
-    /// Kernels that were seen to begin, the newest last: on the collector's monotonic clock.
+    /// The times of observed boots, on the collector's monotonic clock.
     pub boots: TransitionTimes,
-    /// When it was seen to lose quorum, as long as it has none.
+    /// When the node lost quorum. `None` once it has quorum again.
     pub lost_quorum_ms: Option<u64>,
-    /// By the wall clock: since when its pmxcfs does not answer, and since when its HA manager lacks its lock.
+    /// The wall-clock times at which pmxcfs stopped answering and (below) the LRM lost its lock.
     pub lost_pmxcfs_unix_ms: Option<i64>,
     pub lost_lock_unix_ms: Option<i64>,
-    /// Nodes that the HA manager has in maintenance, as this node's `/etc/pve` says, and since when it was seen.
+    /// The nodes in HA maintenance according to this node's `/etc/pve`, and when each was first
+    /// seen in it.
     pub maintenance_since_ms: BTreeMap<NodeName, u64>,
-    /// Since when the HA manager was seen disarmed.
+    /// When the HA manager was first seen disarmed.
     pub disarmed_since_ms: Option<u64>,
-    /// As long as it was its last word, and no other kernel spoke.
+    /// Set until the node reports another power state or boots again.
     pub going_down: Option<GoingDown>,
 }
 
 impl NodePast {
-    /// What the collector itself has seen since it started comes first.
+    /// Restores a remembered value. Values observed since the collector started take precedence.
     pub(super) fn recall(&mut self, recall: &RememberedValue) {
         match recall {
             RememberedValue::Speed { port, best_mbps } => {
@@ -233,7 +237,7 @@ impl NodePast {
         if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
             self.boots.happened(now);
             self.lost_quorum_ms = None;
-            // Counters and names begin anew with the kernel; how fast a port once ran does not.
+            // A reboot resets the counters. A port's best speed stays valid.
             for port in self.ports.values_mut() {
                 port.damaged = Counter::default();
                 port.tx_errors = Counter::default();
@@ -295,7 +299,7 @@ impl NodePast {
         }
     }
 
-    /// What starts the countdown of a watchdog.
+    /// Records when the conditions that start a watchdog countdown began.
     pub(super) fn learn_countdowns(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
         let fact = |family| seen.facts.get(&family).map(|held| &*held.fact);
         let since = |before: Option<i64>, is_so: bool| is_so.then(|| before.unwrap_or(now.unix_ms));
@@ -450,7 +454,7 @@ impl NodePast {
 }
 
 impl GoingDown {
-    /// Whether the node may still be what it was then: nothing else is known of it, or its kernel is the same.
+    /// Returns whether this shutdown can belong to the given boot: the id is the same, or unknown.
     pub fn is_of(&self, boot_id: &str) -> bool {
         boot_id.is_empty() || self.boot_id == boot_id
     }

@@ -1,7 +1,8 @@
-//! Eight healthy ordinary nodes for the tests of rules and hypotheses, and a way to spoil them.
+//! A test cluster of eight healthy nodes for rules and hypotheses, with methods to break it.
 //!
-//! Each has eno1 and eno2 in bond0 (LACP, to sw-a and sw-b, which are one MLAG pair), vmbr0 on it with its address
-//! 10.0.0.N, and eno3 with 10.1.0.N at sw-b; corosync has link 0 on the first network and link 1 on the second.
+//! Each node has eno1 and eno2 in bond0 (LACP, to the MLAG pair sw-a and sw-b), vmbr0 on bond0 with
+//! the address 10.0.0.N, and eno3 with 10.1.0.N at sw-b. Corosync uses the first network as link 0
+//! and the second as link 1.
 
 #![allow(
     clippy::unwrap_used,
@@ -43,10 +44,10 @@ pub struct World {
     pub site: Site,
     pub now: Now,
     pub leases: Option<Leases>,
-    /// What Ceph was asked.
+    /// Ceph's answers to ok-to-stop questions.
     pub ceph_answers: Vec<CephAnswer>,
     reports: BTreeMap<NodeName, NodeReport>,
-    /// The same, as it is sent.
+    /// The reports as the facts that an agent sends.
     facts: BTreeMap<NodeName, Vec<(Family, Arc<Fact>)>>,
     hearing: BTreeMap<NodeName, Hearing>,
     boot_ids: BTreeMap<NodeName, String>,
@@ -78,7 +79,7 @@ pub fn known<T>(value: T) -> Reading<T> {
     }
 }
 
-/// What is known of a reading, to be changed.
+/// Returns the value of a known reading for editing.
 pub fn value<T>(reading: &mut Reading<T>) -> &mut T {
     match reading {
         Reading::Known { value, .. } => value,
@@ -87,7 +88,7 @@ pub fn value<T>(reading: &mut Reading<T>) -> &mut T {
 }
 
 impl World {
-    /// pve-01 to pve-08, all well.
+    /// Creates the healthy nodes pve-01 to pve-08.
     pub fn healthy() -> Self {
         Self::with_nodes(8)
     }
@@ -118,7 +119,7 @@ impl World {
         world
     }
 
-    /// What the node tells is another thing now.
+    /// Changes a node's report and applies it to the cluster.
     pub fn edit(&mut self, node: &str, change: impl FnOnce(&mut NodeReport)) -> &mut Self {
         let node = name(node);
         change(self.reports.get_mut(&node).unwrap());
@@ -144,7 +145,7 @@ impl World {
         self
     }
 
-    /// It and its peers do not have each other among the members any more.
+    /// Removes the node from its peers' membership, and the peers from the node's.
     pub fn leave(&mut self, id: u32) -> &mut Self {
         let gone = node_name(id);
         self.edit_all(|node, report| {
@@ -158,7 +159,7 @@ impl World {
         })
     }
 
-    /// All have all among the members.
+    /// Puts all nodes back into one quorate membership.
     pub fn all_are_members(&mut self) -> &mut Self {
         let nodes = u32::try_from(self.reports.len()).unwrap();
         let whole = value(&mut report(1, nodes).corosync).members.clone();
@@ -169,7 +170,7 @@ impl World {
         })
     }
 
-    /// The node runs another kernel now.
+    /// Gives the node a new boot id.
     pub fn reboot(&mut self, node: &str) -> &mut Self {
         let boot_id = self.boot_ids.entry(name(node));
         boot_id
@@ -179,7 +180,7 @@ impl World {
         self
     }
 
-    /// Time passes, and all that are heard look anew and find the same.
+    /// Advances the clock. Connected nodes report the same facts again.
     pub fn advance_s(&mut self, seconds: u64) -> &mut Self {
         self.now.mono_ms += seconds * 1_000;
         self.now.unix_ms += seconds.cast_signed() * 1_000;
@@ -194,7 +195,7 @@ impl World {
             .with_ceph_answers(&self.ceph_answers)
     }
 
-    /// What a rule finds in it, and how bad it is: `critical pve-03/bond0`.
+    /// Returns the severity and subject of each finding of a rule: `critical pve-03/bond0`.
     pub fn found(&self, rule: RuleId) -> Vec<String> {
         let findings = self.findings(rule).into_iter();
         findings
@@ -202,7 +203,8 @@ impl World {
             .collect()
     }
 
-    /// The same with what people read of it, a line each: for the snapshot of the rule's words, and for nothing else.
+    /// Like `found`, with the text of each finding, one per line. Only for snapshots of the
+    /// wording.
     pub fn sentences(&self, rule: RuleId) -> String {
         let findings = self.findings(rule).into_iter();
         let lines = findings.map(|found| {
@@ -222,7 +224,7 @@ impl World {
         findings
     }
 
-    /// The node says what its report is now. What is the same stays the same piece.
+    /// Sends the node's current report. Unchanged facts keep their `Arc`.
     fn tell(&mut self, name: &NodeName) {
         let report = &self.reports[name];
         let before = self.facts.remove(name).unwrap_or_default();
@@ -237,7 +239,7 @@ impl World {
         self.hear(name);
     }
 
-    /// What the node said last is heard now, if it is heard.
+    /// Applies the node's hearing state and, if it is connected, its latest facts.
     fn hear(&mut self, name: &NodeName) {
         let before = self.cluster.nodes.get(name);
         let mut seen = before.map_or_else(NodeFacts::never_heard, |node| node.seen.clone());
@@ -277,7 +279,7 @@ fn report(id: u32, nodes: u32) -> NodeReport {
     report
 }
 
-/// The system that both switches of the MLAG pair call themselves.
+/// The LACP system id that both switches of the MLAG pair use.
 pub const MLAG: &str = "02:1c:73:aa:01:00";
 
 pub fn mac(text: &str) -> HardwareAddress {
@@ -457,7 +459,8 @@ fn neighbour(port: &str, switch: &str, chassis: &str) -> Neighbour {
     }
 }
 
-/// A finding of any rule, for tests that cover the whole registry. It rests on the corosync of pve-01.
+/// Builds a finding of any rule, for tests that cover the whole registry. Its evidence is the
+/// corosync fact of pve-01.
 pub fn finding_of(rule: RuleId, severity: Severity, subject: Thing, headline: &str) -> Finding {
     let mut found = Finding::new(severity, subject, headline.to_owned());
     found = found.seen_in(&node_name(1), Family::Corosync, "evidence");

@@ -1,4 +1,4 @@
-//! The bonds of each node in a few words: ports that are up of those that there are, the mode, and what is wrong.
+//! A summary of each node's bonds: ports up, ports in total, mode and problems.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use facts::report::{Fact, Facts as _, Family};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeBonds {
-    /// Empty: the node has none.
+    /// Empty if the node has no bonds.
     Known(Vec<BondState>),
     Unknown {
         why: String,
@@ -25,9 +25,9 @@ pub struct BondState {
     pub mode: Option<String>,
     pub ports: usize,
     pub up: usize,
-    /// Ports of which it is not known.
+    /// The number of ports whose state is unknown.
     pub unknown: usize,
-    /// `eno2 down`, and the rules that find something else: `bond-partners-differ`.
+    /// Ports that are not up (`eno2 down`), and rules with other findings (`bond-partners-differ`).
     pub wrong: Vec<String>,
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for BondState {
 }
 
 impl BondState {
-    /// All ports are up, and no rule finds anything.
+    /// Returns whether all ports are up and no rule has a finding.
     pub fn is_whole(&self) -> bool {
         self.ports > 0 && self.up == self.ports && self.wrong.is_empty()
     }
@@ -133,7 +133,7 @@ fn state<'a>(
     state
 }
 
-/// The rules that find more about a bond than the state of its ports shows.
+/// Returns the rules whose findings about a bond go beyond the state of its ports.
 fn rules(node: &FreshNode<'_>, state: &BondState, found: &[Finding]) -> Vec<String> {
     let is_bond = |thing: &Thing| matches!(thing, Thing::Iface(of, iface) if of == node.name() && iface.as_str() == state.name);
     let ports = || {
@@ -179,12 +179,12 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_bond_is_its_ports_and_its_mode() {
+    fn healthy_bond_shows_ports_and_mode() {
         check(&World::healthy(), "pve-01", &expect!["bond0 2/2 802.3ad"]);
     }
 
     #[test]
-    fn a_port_that_is_down_or_unknown_is_named() {
+    fn names_down_and_unknown_ports() {
         let mut world = World::healthy();
         world.edit("pve-01", |report| {
             let ports = &mut value(&mut report.bonds)[0].slaves;
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_rule_finds_about_the_bond_is_named_by_the_rule() {
+    fn names_rules_with_findings_on_the_bond() {
         let mut world = World::healthy();
         world.edit("pve-01", |report| {
             value(&mut report.bonds)[0].slaves[1].aggregator_id = Some(2);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_known_is_no_good_bond() {
+    fn unreadable_or_stale_bonds_are_unknown() {
         let mut world = World::healthy();
         world.edit("pve-01", |report| {
             report.bonds =

@@ -1,7 +1,7 @@
-//! Who has whom connected, over each corosync link: `from` says it of `to`, and both directions are kept apart.
+//! The connection matrix of each corosync link, with a separate entry for each direction.
 //!
-//! knet calls a link connected as long as the other side answers its pings, so both sides mostly say the same; where
-//! they do not, one way of the network is gone, or one of them is about to notice.
+//! knet considers a link connected while the other side answers its pings, so both sides usually
+//! agree. If they differ, one direction of the network is down, or one side has not noticed yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,25 +20,25 @@ use facts::report::Facts as _;
 pub enum LinkState {
     Connected,
     Disconnected,
-    /// It is not heard, it is too long ago, or it does not say.
+    /// The node is silent, its reading is too old, or it does not report this link.
     Unknown,
-    /// One of the two has no address on this link.
+    /// One of the two nodes has no address on this link.
     NotConfigured,
 }
 
-/// Every node against every other.
+/// The link states between all pairs of nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinkMatrix {
-    /// All that are enrolled or in the nodelist, by name.
+    /// All nodes that are enrolled or in the nodelist, sorted by name.
     pub nodes: Vec<NodeName>,
     pub links: Vec<LinkRows>,
 }
 
-/// One link.
+/// The matrix of one link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkRows {
     pub link: LinkNumber,
-    /// A row for each node, in it what that node says of each other. Nodes have no way to themselves.
+    /// One row per node, with the state that it reports for each peer. The diagonal is `None`.
     pub rows: Vec<Vec<Option<LinkState>>>,
 }
 
@@ -62,7 +62,7 @@ impl LinkMatrix {
 }
 
 impl LinkRows {
-    /// `None`: there is no such node, or it is the same one.
+    /// Returns `None` if a node does not exist, or if `from` and `to` are the same node.
     pub fn way(&self, from: usize, to: usize) -> Option<LinkState> {
         *self.rows.get(from)?.get(to)?
     }
@@ -72,7 +72,7 @@ impl LinkRows {
 struct MatrixInput<'a> {
     nodes: BTreeSet<NodeName>,
     links: BTreeSet<LinkNumber>,
-    /// Who has an address on which links, where the nodelist says so.
+    /// The links on which each node has an address, according to the nodelist.
     configured: BTreeMap<NodeName, BTreeSet<LinkNumber>>,
     said: BTreeMap<(LinkNumber, &'a NodeName, NodeName), bool>,
 }
@@ -145,7 +145,7 @@ impl<'a> MatrixInput<'a> {
     }
 }
 
-/// The newest version that a node which is heard has.
+/// Returns the newest configuration with a nodelist among the reporting nodes.
 fn nodelist<'a>(fresh: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
     let copies = fresh
         .iter()
@@ -160,7 +160,8 @@ mod tests {
     use super::*;
     use crate::cluster::testing::{World, value};
 
-    /// One letter a way: `+` connected, `-` not, `?` unknown, ` ` not configured, `.` itself.
+    /// One character per entry: `+` connected, `-` disconnected, `?` unknown, a space if not
+    /// configured, `.` the node itself.
     #[track_caller]
     fn check(world: &World, link: LinkNumber, expect: &[&str]) {
         let matrix = LinkMatrix::from_cluster(&world.cluster, world.now);
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_one_way_link_is_seen_in_one_direction_alone() {
+    fn one_way_link_is_down_in_one_direction() {
         let mut world = World::with_nodes(3);
         peer(&mut world, "pve-03", 1, Some(false));
         check(&world, 0, &[".++", "+.+", "++."]);
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_said_and_what_a_silent_node_said_is_unknown() {
+    fn unreported_and_silent_entries_are_unknown() {
         let mut world = World::with_nodes(3);
         peer(&mut world, "pve-01", 2, None);
         world.hearing("pve-03", Hearing::Silent);
@@ -206,10 +207,10 @@ mod tests {
     }
 
     #[test]
-    fn an_old_reading_is_unknown() {
+    fn old_reading_is_unknown() {
         let mut world = World::with_nodes(2);
         world.now.mono_ms += crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
-        // The agents speak all the same.
+        // The agents still send heartbeats.
         for node in world.cluster.nodes.values_mut() {
             std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(world.now.mono_ms);
         }
@@ -217,14 +218,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_of_the_nodelist_that_never_joined_the_collector_has_an_unknown_row() {
+    fn unenrolled_node_has_an_unknown_row() {
         let mut world = World::with_nodes(3);
         world.cluster.forget(&NodeName::new("pve-02").unwrap());
         check(&world, 0, &[".++", "?.?", "++."]);
     }
 
     #[test]
-    fn a_link_that_a_node_has_no_address_on_is_not_down() {
+    fn link_without_address_is_not_configured() {
         let mut world = World::with_nodes(3);
         world.edit_all(|name, report| {
             let conf = value(&mut report.corosync_conf).local.as_mut().unwrap();

@@ -1,7 +1,6 @@
-//! The cluster at a glance, for terminal and page: votes, links between all nodes, bonds. What is not fresh is unknown
-//! here, however good it was.
+//! A cluster overview for the terminal and the page: votes, links between all nodes, and bonds.
 //!
-//! It says how things stand and judges nothing: what is wrong is for the rules.
+//! Stale facts are shown as unknown. The overview only describes the state; rules judge it.
 
 mod bonds;
 mod links;
@@ -20,21 +19,21 @@ use facts::name::NodeName;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Glance {
-    /// The quorate part first. Empty: no node tells.
+    /// The quorate partition comes first. Empty if no node reports its votes.
     pub votes: Vec<PartitionVotes>,
-    /// How many nodes could tell: all that are enrolled.
+    /// The number of enrolled nodes.
     pub nodes: usize,
     pub links: LinkMatrix,
     pub bonds: BTreeMap<NodeName, NodeBonds>,
 }
 
-/// What the nodes say of their votes, the quorate part first. Empty: no node tells.
+/// Returns the votes of each partition, the quorate one first. Empty if no node reports them.
 pub fn votes(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
     votes::partitions(cluster, now)
 }
 
 impl Glance {
-    /// `found` is what the rules find now.
+    /// `found` holds the current findings of the rules.
     pub fn from_cluster(cluster: &Cluster, found: &[Finding], now: Now) -> Self {
         let enrolled = cluster
             .nodes

@@ -1,4 +1,4 @@
-//! The votes, by the word of each partition: how many are there, how many are needed, how many may be lost.
+//! The votes that each partition reports: present, needed and spare.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,10 +9,11 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
 
-/// So many nodes are named; more are counted.
+/// Up to this many nodes are listed by name. More are only counted.
 const MAX_NAMED: usize = 4;
 
-/// The votes of one partition, as its nodes agree on them. Two halves of the same size are two words: their members differ.
+/// The votes of one partition, as its nodes agree on them. Two halves of the same size are separate
+/// values, because their members differ.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartitionVotes {
     pub quorate: bool,
@@ -22,9 +23,9 @@ pub struct PartitionVotes {
     members: Vec<u32>,
     /// Some member has several votes.
     has_heavy_member: bool,
-    /// Then no node can leave safely, however many votes there are.
+    /// While pmxcfs hangs, no node can leave safely, whatever the votes.
     is_pmxcfs_hanging: bool,
-    /// Who says so.
+    /// The nodes that report these numbers.
     pub nodes: Vec<NodeName>,
 }
 
@@ -50,13 +51,14 @@ impl PartitionVotes {
         })
     }
 
-    /// Votes until quorum is lost; `None` without quorum, or if it is not known.
+    /// Returns the number of spare votes, or `None` without quorum or if it is unknown.
     pub fn may_be_lost(&self) -> Option<u32> {
         let left = self.votes?.checked_sub(self.needed?)?;
         self.quorate.then_some(left)
     }
 
-    /// `all 8 nodes agree`, `reported by pve-07, pve-08`; `of` is how many nodes there are.
+    /// Describes who reports this: `all 8 nodes agree`, `reported by pve-07, pve-08`. `of` is the
+    /// total number of nodes.
     pub fn whose(&self, of: usize) -> String {
         match self.nodes.as_slice() {
             nodes if of > 1 && nodes.len() >= of => format!("all {of} nodes agree"),
@@ -93,7 +95,7 @@ impl fmt::Display for PartitionVotes {
                 write!(f, ", can lose {}", facts::text::counted(left, unit))
             }
             (false, None) => write!(f, ", {} too few", needed - votes),
-            // Either it waits for all nodes to come, or its numbers are older than its word.
+            // Either corosync waits for all nodes, or the numbers are older than the quorate flag.
             (false, Some(_)) => f.write_str(", but corosync still reports no quorum"),
             (true, None) => f.write_str(", too few, but corosync reports quorum"),
         }
@@ -144,7 +146,7 @@ mod tests {
         expect.assert_eq(&said.collect::<String>());
     }
 
-    /// These nodes see each other alone.
+    /// Makes these nodes a partition of their own.
     fn part(world: &mut World, ids: std::ops::RangeInclusive<u32>, quorate: bool) {
         for id in ids.clone() {
             world.edit(&format!("pve-{id:02}"), |report| {
@@ -158,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn eight_healthy_nodes_say_how_many_votes_may_be_lost() {
+    fn healthy_cluster_shows_spare_nodes() {
         let mut world = World::healthy();
         check(
             &world,
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_has_its_own_word_and_the_quorate_one_speaks_first() {
+    fn lists_each_partition_quorate_first() {
         let mut world = World::healthy();
         part(&mut world, 1..=5, true);
         part(&mut world, 6..=8, false);
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn two_halves_of_the_same_size_are_not_one() {
+    fn equal_halves_are_two_partitions() {
         let mut world = World::healthy();
         part(&mut world, 1..=4, false);
         part(&mut world, 5..=8, false);
@@ -200,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_old_or_not_stated_is_not_counted_as_good() {
+    fn stale_or_missing_votes_are_unknown() {
         let mut world = World::with_nodes(1);
         world.edit("pve-01", |report| {
             value(&mut report.corosync).total_votes = None;
@@ -218,7 +220,7 @@ mod tests {
     const COROSYNC_AGE_MS: u64 = crate::cluster::limit_ms(facts::report::Family::Corosync) + 1;
 
     #[test]
-    fn enough_votes_without_quorum_are_told_as_they_are() {
+    fn reports_enough_votes_without_quorum() {
         let mut world = World::healthy();
         part(&mut world, 1..=8, false);
         check(
@@ -230,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn no_node_is_called_spare_while_pmxcfs_hangs() {
+    fn no_spare_nodes_while_pmxcfs_hangs() {
         let mut world = World::with_nodes(3);
         world.edit("pve-02", |report| {
             let error = facts::read_error::ReadError::timeout("did not answer");

@@ -1,26 +1,27 @@
-//! The distance to the edge: the smallest number of failures that cost the cluster its quorum.
+//! The failure margin: the smallest number of failures that cost the cluster its quorum.
 //!
-//! What a port, a bond or a bridge can do, its node does too, so that only nodes and what they share are tried: every
-//! choice of a few shared things, and nodes upon it, those with the most votes first.
+//! A failed port, bond or bridge does no more harm than its failed node, so the search covers only
+//! nodes and shared parts. It tries every combination of a few shared parts and adds nodes to it,
+//! those with the most votes first.
 
 use std::fmt;
 
 use crate::whatif::{FailureMode, Part, Rank, WhatIf};
 
-/// Shared things that are tried together.
+/// The maximum number of shared parts in one combination.
 const MOST_SHARED: usize = 3;
-/// Shared things that are tried at all.
+/// The maximum number of shared parts considered.
 const MOST_TRIED: usize = 24;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailureMargin {
-    /// Without quorum it is nought; `None`: no failure of what is known costs quorum.
+    /// Zero without quorum. `None` if no failure of known parts costs quorum.
     pub failures: Option<usize>,
-    /// These.
+    /// The parts that would have to fail.
     pub parts: Vec<Part>,
-    /// It may be fewer still, or these may not be enough: it rests on something that is not known.
+    /// The result depends on something unknown: fewer failures may be enough, or these may not be.
     pub at_most: bool,
-    /// Ports of which no switch is known.
+    /// The number of ports whose switch is unknown.
     pub unknown_ports: usize,
 }
 
@@ -41,7 +42,7 @@ impl fmt::Display for FailureMargin {
     }
 }
 
-/// The smallest number that costs all quorum for certain, or a smaller one that may.
+/// Returns the fewest failures that certainly cost quorum everywhere, or fewer if those might.
 pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
     let unknown_ports = what_if.unknown_ports();
     let nodes = what_if.nodes_by_votes();
@@ -108,7 +109,9 @@ fn search(what_if: &mut WhatIf, nodes: &[Part], possibly: bool) -> Option<Vec<Pa
     best
 }
 
-/// How many nodes must go too, at most `room`; more nodes never give quorum back.
+/// Returns how many nodes, up to `room`, must fail in addition to `choice` to cost quorum.
+///
+/// A binary search works, because losing more nodes never restores quorum.
 fn fewest(
     what_if: &mut WhatIf,
     choice: &[Part],

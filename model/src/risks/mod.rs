@@ -1,6 +1,6 @@
-//! Every failure, played before it happens, and how far the edge is.
+//! Simulates and ranks all failures, and computes the failure margin.
 //!
-//! Ports whose switch is not known are played each for itself and all together as one common switch.
+//! Ports with an unknown switch fail one by one, and also together as if they shared one switch.
 
 mod edge;
 #[cfg(test)]
@@ -12,7 +12,7 @@ pub use edge::{FailureMargin, edge};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risks {
-    /// The worst first.
+    /// Sorted worst first.
     pub risks: Vec<Risk>,
     pub singles_played: usize,
     pub pairs_played: usize,
@@ -25,8 +25,8 @@ pub enum Depth {
     Pairs,
 }
 
-/// Plays every single failure, and every pair if that is asked for. Of the pairs those are told that are worse than
-/// either failure by itself.
+/// Simulates every single failure and, if requested, every pair. A pair is reported only if it is
+/// worse than each of its failures alone.
 pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
     let can_be_mute = |part: &Part| matches!(part, Part::Iface(..) | Part::Switch(_));
     let mutes: Vec<bool> = what_if.parts().map(can_be_mute).collect();

@@ -1,4 +1,4 @@
-//! Rankings and distances of eight ordinary nodes, and of odd clusters.
+//! Tests of risk rankings and failure margins, on ordinary and unusual clusters.
 
 use super::*;
 use crate::cluster::testing::{World, value};
@@ -10,7 +10,7 @@ use crate::whatif::tests::{
 use expect_test::expect;
 
 #[test]
-fn the_worst_comes_first() {
+fn worst_risk_comes_first() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let site = declared(&[("core", &["*/*"])]);
@@ -38,7 +38,7 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
 }
 
 #[test]
-fn two_corosync_networks_are_two_failures_whatever_they_stand_on() {
+fn two_networks_give_a_margin_of_two() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let site = declared(&[
@@ -51,7 +51,7 @@ fn two_corosync_networks_are_two_failures_whatever_they_stand_on() {
 }
 
 #[test]
-fn unknown_switches_make_the_distance_an_upper_bound() {
+fn unknown_switches_make_the_margin_an_upper_bound() {
     let mut world = World::healthy();
     without_ha(&mut world);
     world.edit_all(|_, report| {
@@ -71,7 +71,7 @@ fn unknown_switches_make_the_distance_an_upper_bound() {
 }
 
 #[test]
-fn one_network_is_one_failure() {
+fn one_network_gives_a_margin_of_one() {
     let mut world = World::healthy();
     without_ha(&mut world);
     corosync_only_over_link_0(&mut world);

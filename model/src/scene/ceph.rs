@@ -1,4 +1,4 @@
-//! What Ceph was asked for a verdict, and what it said.
+//! The questions that Ceph is asked for a verdict, and its answers.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,10 +7,11 @@ use facts::ceph::{DaemonKind, OkToStop};
 use facts::name::{NodeName, enumerated};
 use serde::{Deserialize, Serialize};
 
-/// Ids that a sentence names.
+/// The maximum number of ids listed in a sentence.
 const FEW: usize = 8;
 
-/// The daemons that Ceph can be asked about. A manager is none of them: another one takes over, and data does not wait for it.
+/// The daemons that Ceph can be asked about. Managers are left out: another one takes over, and
+/// data access does not wait for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CephDaemons {
@@ -31,7 +32,7 @@ impl CephDaemons {
     }
 }
 
-/// May all of these be stopped at once?
+/// Asks whether all of these daemons can be stopped at once.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CephQuestion {
     pub what: CephDaemons,
@@ -64,13 +65,13 @@ impl fmt::Display for CephQuestion {
 pub struct CephAnswer {
     pub question: CephQuestion,
     pub node: NodeName,
-    /// When it was sent, on the collector's monotonic clock.
+    /// When the question was sent, on the collector's monotonic clock.
     pub asked_at_ms: u64,
-    /// Or why there is none.
+    /// Ceph's answer, or the reason why there is none.
     pub said: Result<OkToStop, String>,
 }
 
-/// Numbers as numbers: 2 before 10.
+/// Sorts numeric ids by value: 2 before 10.
 fn sorted(ids: &BTreeSet<String>) -> Vec<&str> {
     let mut sorted: Vec<&str> = ids.iter().map(String::as_str).collect();
     if sorted.iter().all(|id| id.parse::<u64>().is_ok()) {

@@ -1,4 +1,4 @@
-//! All that is looked at, at one moment: what rules and the gate judge by.
+//! The input of the rules and the gate: a cluster at one moment, with its settings.
 
 mod ceph;
 mod thresholds;
@@ -17,16 +17,16 @@ pub struct Scene<'a> {
     pub cluster: &'a Cluster,
     pub now: Now,
     pub thresholds: &'a Thresholds,
-    /// What the operator declared.
+    /// The operator's declarations.
     pub site: &'a Site,
-    /// `None`: which are held cannot be read.
+    /// `None` if the leases cannot be read.
     pub leases: Option<&'a Leases>,
-    /// What Ceph was asked for this verdict.
+    /// Ceph's answers for this verdict.
     pub ceph_answers: &'a [CephAnswer],
 }
 
 impl<'a> Scene<'a> {
-    /// Of what was decided nothing can be read.
+    /// Creates a scene with unknown leases and no answers from Ceph.
     pub fn new(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
         Self {
             cluster,
@@ -49,7 +49,7 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// The nodes that are heard, with their fresh facts.
+    /// Returns the reporting nodes, with their fresh facts.
     pub fn nodes(&self) -> impl Iterator<Item = FreshNode<'a>> {
         self.cluster.fresh(self.now)
     }

@@ -1,11 +1,11 @@
-//! The numbers that rules compare with. The defaults need no tuning; what differs on a node or an interface is an
-//! override.
+//! The thresholds that rules compare with. The defaults need no tuning; an override changes them
+//! for a node or an interface.
 
 use serde::{Deserialize, Serialize};
 
 use facts::name::{IfaceName, NodeName};
 
-/// Makes of one table the thresholds, their defaults, and what an override may name.
+/// Generates the thresholds, their defaults and their overrides from one table.
 macro_rules! thresholds {
     ($($(#[$doc:meta])* $name:ident: $kind:ty = $default:expr;)+) => {
         /// Every threshold, with its unit in its name.
@@ -24,10 +24,10 @@ macro_rules! thresholds {
         }
 
         impl Thresholds {
-            /// What each is called in collector.toml.
+            /// The keys in collector.toml.
             pub const KEYS: &'static [&'static str] = &[$(stringify!($name)),+];
 
-            /// False if there is no such threshold.
+            /// Returns `false` if there is no such threshold.
             pub fn set(&mut self, key: &str, value: u32) -> bool {
                 match key {
                     $(stringify!($name) => self.$name = value,)+
@@ -37,22 +37,22 @@ macro_rules! thresholds {
             }
         }
 
-        /// Other thresholds for one node, or one interface of it; the last that fits holds.
+        /// Thresholds for one node or one of its interfaces. The last matching override wins.
         #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct Override {
-            /// On all nodes if it is not named.
+            /// `None` matches all nodes.
             pub node: Option<NodeName>,
-            /// For all of the node if it is not named.
+            /// `None` matches the whole node.
             pub interface: Option<IfaceName>,
             $(pub $name: Option<$kind>,)+
         }
 
         impl Override {
-            /// Where it holds, and every threshold.
+            /// The keys that select the scope, and those of all thresholds.
             pub const KEYS: &'static [&'static str] = &["node", "interface", $(stringify!($name)),+];
 
-            /// False if there is no such threshold.
+            /// Returns `false` if there is no such threshold.
             pub fn set(&mut self, key: &str, value: u32) -> bool {
                 match key {
                     $(stringify!($name) => self.$name = Some(value),)+
@@ -61,7 +61,7 @@ macro_rules! thresholds {
                 true
             }
 
-            /// It changes nothing.
+            /// Returns whether the override sets no threshold.
             pub fn is_empty(&self) -> bool {
                 true $(&& self.$name.is_none())+
             }
@@ -77,27 +77,27 @@ macro_rules! thresholds {
 }
 
 thresholds! {
-    /// How often a thing goes down or comes up within the window until it flaps.
+    /// The number of transitions within the window that counts as flapping.
     flaps: u32 = 6;
     flap_window_s: u32 = 600;
-    /// The latency of a corosync link that is worth a warning.
+    /// The corosync link latency that raises a warning.
     latency_warning_us: u32 = 2_000;
     latency_critical_us: u32 = 5_000;
-    /// Messages that totem sends again within ten minutes.
+    /// Totem retransmits within ten minutes.
     retransmits: u32 = 100;
     /// Damaged frames or carrier changes of a port within ten minutes.
     port_errors: u32 = 10;
-    /// How long a network card that the kernel called hung is told of.
+    /// How long a NIC hang that the kernel logged stays reported.
     nic_hang_window_s: u32 = 1_800;
-    /// How long the cluster may take to form anew before the watchdogs are near.
+    /// How long the cluster can take to regroup before it gets close to the watchdog timeout.
     reforming_warning_ms: u32 = 25_000;
     clock_skew_ms: u32 = 1_000;
     certificate_days: u32 = 14;
-    /// How long HA may be disarmed or a node in maintenance without a lease.
+    /// How long HA can be disarmed, or a node in maintenance, without a lease.
     maintenance_without_lease_s: u32 = 3_600;
 }
 
-/// The thresholds as they are for one node, or one interface of it.
+/// The effective thresholds for one node or one of its interfaces.
 #[derive(Debug, Clone, Copy)]
 pub struct NodeThresholds<'a> {
     thresholds: &'a Thresholds,
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_override_that_fits_holds() {
+    fn last_matching_override_wins() {
         let (node, other) = (
             NodeName::new("pve-03").unwrap(),
             NodeName::new("pve-04").unwrap(),

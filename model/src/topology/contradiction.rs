@@ -1,4 +1,4 @@
-//! Declared switches against what LLDP tells on the same ports.
+//! Compares the declared switches with the LLDP neighbours on the same ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,20 +6,20 @@ use super::{PortId, Site, switch};
 use crate::cluster::{Cluster, Now};
 use facts::report::Facts as _;
 
-/// A declaration that does not fit what is heard.
+/// A switch declaration that conflicts with LLDP or with another declaration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contradiction {
     /// The declared name.
     pub switch: String,
-    /// Finished, without what to do.
+    /// A complete sentence that describes the conflict, without advice.
     pub sentence: String,
-    /// The ports that it rests on, with the chassis behind each.
+    /// The ports involved, with the chassis behind each.
     pub seen: Vec<(PortId, String)>,
 }
 
 type Ports<'a> = BTreeMap<String, BTreeSet<&'a PortId>>;
 
-/// Every contradiction, those of one switch together.
+/// Returns all contradictions.
 pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
     if site.switches.is_empty() {
         return Vec::new();
@@ -63,7 +63,8 @@ fn chassis_of_ports(cluster: &Cluster, now: Now) -> BTreeMap<PortId, String> {
     heard
 }
 
-/// One declared switch, and several chassis: most likely the fewest ports are in the wrong place.
+/// Reports one declared switch with several chassis. The smallest group of ports is most likely the
+/// miscabled one.
 fn several(name: &str, ports: &Ports<'_>) -> Contradiction {
     let mut groups: Vec<(&String, &BTreeSet<&PortId>)> = ports.iter().collect();
     groups.sort_by_key(|(chassis, ports)| (std::cmp::Reverse(ports.len()), *chassis));
@@ -92,8 +93,8 @@ fn several(name: &str, ports: &Ports<'_>) -> Contradiction {
     }
 }
 
-/// Several declared switches, and one chassis behind ports of each: told of all but the one with the most ports, and of
-/// none that is told of as [`several`] with this chassis.
+/// Reports several declared switches that share one chassis, under the name of the first. A switch
+/// that also has another chassis is left to [`several`].
 fn shared(
     chassis: &str,
     names: &BTreeSet<&str>,
@@ -126,7 +127,7 @@ fn shared(
     })
 }
 
-/// Ports that patterns of two switches fit.
+/// Reports ports that match the patterns of two switches.
 fn twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
     let mut found: BTreeMap<(&str, &str), Vec<PortId>> = BTreeMap::new();
     for fresh in cluster.fresh(now) {

@@ -1,8 +1,8 @@
-//! What each corosync address stands on, down to the switch: address, VLAN interface, bridge, bond, ports, switch.
+//! The path below each corosync address: VLAN interface, bridge, bond, ports and switch.
 //!
-//! The truth is what nodes say of their links, bonds and bridges, and what the other side says of itself: LLDP first, then
-//! the system of LACP. What the operator declared ([`Site`]) comes before both. What is not known is told as not known:
-//! a stack that ends nowhere, a port without a switch.
+//! The path comes from the links, bonds and bridges that the nodes report. A switch is identified
+//! by the operator's declaration ([`Site`]), else by LLDP, else by its LACP system. Gaps are
+//! reported as unknown: a stack that leads to no port, or a port without a switch.
 
 mod contradiction;
 mod pattern;
@@ -28,10 +28,10 @@ pub use place::{claims, place};
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
 pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
 
-/// A port of a node: a NIC, or what stands for one.
+/// A port of a node: a NIC, or an interface that takes its place.
 pub type PortId = (NodeName, IfaceName);
 
-/// The state of a thing that traffic passes through.
+/// The state of an element of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PathState {
     Down,
@@ -52,7 +52,7 @@ pub enum PortGrouping {
     Single,
     /// A bond of ports.
     Bond(BondRequirement),
-    /// Several ports that are no bond: which of them carries what is not known.
+    /// Several ports outside a single bond. It is unknown which of them carries the traffic.
     Several,
 }
 
@@ -60,35 +60,35 @@ pub enum PortGrouping {
 pub struct BondRequirement {
     pub bond: IfaceName,
     pub failover: Failover,
-    /// It carries nothing with fewer ports than this.
+    /// The bond carries no traffic with fewer ports than this.
     pub at_least: u32,
 }
 
-/// What a bond does about a port that keeps its carrier and passes nothing.
+/// How a bond handles a port that keeps its carrier but passes no traffic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failover {
-    /// Its partner is missed after 3 s.
+    /// LACP times out after 3 s.
     LacpFast,
-    /// Its partner is missed after 90 s.
+    /// LACP times out after 90 s.
     LacpSlow,
-    /// It goes by the carrier alone, and all goes over this port.
+    /// The bond checks only the carrier, and all traffic uses this port.
     ActivePort(Option<IfaceName>),
-    /// It goes by the carrier alone, or that is not known.
+    /// The bond checks only the carrier, or its behaviour is unknown.
     Blind,
 }
 
-/// One corosync address with all that it stands on.
+/// An address and the interfaces below it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stack {
     pub address: String,
-    /// The interfaces from the address down to the ports, these not among them.
+    /// The interfaces between the address and the ports, without the ports.
     pub through: Vec<IfaceName>,
     pub vlans: Vec<VlanId>,
     pub ports: Vec<IfaceName>,
     pub gathered: PortGrouping,
 }
 
-/// The reason why nothing is known of what an address stands on.
+/// The reason why the stack of an address is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoStack {
     #[error("{node} is silent, so the ports of its corosync link {link} are unknown")]
@@ -109,9 +109,10 @@ pub enum NoStack {
 
 #[derive(Debug, Clone, Default)]
 pub struct Topology {
-    /// Of every node of the nodelist and each of its corosync links.
+    /// The stack of each corosync link of each node in the nodelist.
     pub stacks: BTreeMap<(NodeName, LinkNumber), Result<Stack, NoStack>>,
-    /// Stacks of all addresses of a node, corosync's or not: a way to the qdevice may be among them.
+    /// The stacks of all addresses of a node, corosync's or not. Any of them may lead to the
+    /// qdevice.
     pub others: BTreeMap<NodeName, Vec<Stack>>,
     pub ports: BTreeMap<PortId, Port>,
     pub switches: BTreeMap<SwitchId, Switch>,
@@ -145,13 +146,14 @@ impl Topology {
         topology
     }
 
-    /// The switch behind a port, as far as it is known.
+    /// Returns the switch behind a port, as far as it is known.
     pub fn switch_of(&self, node: &NodeName, port: &IfaceName) -> &SwitchOf {
         let port = self.ports.get(&(node.clone(), port.clone()));
         port.map_or(&SwitchOf::Unknown, |port| &port.switch)
     }
 
-    /// Every port of a node that is heard, whether corosync uses it or not; no ends of pairs that lead to containers.
+    /// Collects all ports of the reporting nodes, whether corosync uses them or not. Veth
+    /// interfaces that lead to containers are left out.
     fn ports(&mut self, cluster: &Cluster, now: Now) {
         for fresh in cluster.fresh(now) {
             let name = fresh.name();
@@ -173,7 +175,7 @@ impl Topology {
     }
 }
 
-/// What each running corosync link of a node stands on, by itself; `None` if that is not known of one of them.
+/// Returns the stack of each running corosync link of a node, or `None` if any is unknown.
 pub fn stacks_of_links(fresh: &FreshNode<'_>) -> Option<Vec<Stack>> {
     let links = fresh.corosync()?.links.as_ref()?;
     let stack = |link: &LinkStatus| {
@@ -183,7 +185,8 @@ pub fn stacks_of_links(fresh: &FreshNode<'_>) -> Option<Vec<Stack>> {
     links.iter().map(stack).collect()
 }
 
-/// The ports under a corosync link, if all of them have lost their carrier. Corosync needs seconds to notice that.
+/// Returns the ports below a corosync link if all of them have lost their carrier. Corosync needs
+/// seconds to notice that.
 pub(crate) fn dark_ports(fresh: &FreshNode<'_>, link: &LinkStatus) -> Option<Vec<IfaceName>> {
     let dark = fresh
         .links()?
@@ -197,12 +200,12 @@ pub(crate) fn dark_ports(fresh: &FreshNode<'_>, link: &LinkStatus) -> Option<Vec
     (!ports.is_empty() && ports.iter().all(is_dark)).then_some(ports)
 }
 
-/// What every address of a node stands on by which others may be reached.
+/// Returns the stacks of all global addresses of a node.
 pub fn stacks_of_addresses(fresh: &FreshNode<'_>) -> Vec<Stack> {
     stack::of_all_addresses(fresh)
 }
 
-/// What people call the switch behind a port, if it is certain: as declared, else by LLDP.
+/// Returns the display name of the switch behind a port: as declared, else from LLDP.
 pub fn switch_label(fresh: &FreshNode<'_>, site: &Site, port: &IfaceName) -> Option<String> {
     let declared = site.switch_of(fresh.name(), port);
     let declared = declared.map(|switch| switch.name.clone());
@@ -212,7 +215,7 @@ pub fn switch_label(fresh: &FreshNode<'_>, site: &Site, port: &IfaceName) -> Opt
     })
 }
 
-/// A bond knows more of its port than the carrier tells.
+/// Returns a port's state. The bond's MII status is more precise than the carrier alone.
 fn standing(fresh: &FreshNode<'_>, link: &Link) -> PathState {
     use facts::bond::MiiStatus;
     let bonds = fresh.bonds().into_iter().flatten();
@@ -230,7 +233,7 @@ fn standing(fresh: &FreshNode<'_>, link: &Link) -> PathState {
     }
 }
 
-/// Of what corosync reads on the nodes that are heard, the newest version.
+/// Returns the newest local corosync.conf among the reporting nodes.
 pub(crate) fn newest_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
     let confs = nodes
         .iter()
@@ -240,7 +243,7 @@ pub(crate) fn newest_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a Corosync
 
 type Addresses = BTreeMap<LinkNumber, String>;
 
-/// The nodelist of the newest configuration that is heard; what a running corosync says of itself comes before it.
+/// Returns each node's corosync addresses, from its running corosync or else the newest nodelist.
 fn corosync_addresses(nodes: &[FreshNode<'_>]) -> BTreeMap<NodeName, Addresses> {
     let mut all: BTreeMap<NodeName, Addresses> = BTreeMap::new();
     for node in newest_conf(nodes).into_iter().flat_map(|conf| &conf.nodes) {
@@ -259,7 +262,7 @@ fn corosync_addresses(nodes: &[FreshNode<'_>]) -> BTreeMap<NodeName, Addresses> 
             .filter_map(|link| Some((link.link, link.address.clone()?)))
             .collect();
         if !running.is_empty() {
-            // A name is worth less than the address that the file may have for it.
+            // If corosync reports a host name, prefer the address in the file.
             let is_address = |text: &String| text.parse::<core::net::IpAddr>().is_ok();
             let filed = all.remove(fresh.name()).unwrap_or_default();
             for (link, address) in &mut running {

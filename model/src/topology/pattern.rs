@@ -1,6 +1,7 @@
-//! Which ports a declaration means: `pve-0[1-8]/eno1`, `*/enp65s0f?`.
+//! Port patterns in declarations: `pve-0[1-8]/eno1`, `*/enp65s0f?`.
 //!
-//! Two patterns, of a node and of an interface, with `/` between them; no sign in them reaches over the `/`.
+//! A node pattern and an interface pattern are separated by `/`. No wildcard matches across the
+//! `/`.
 
 use std::fmt;
 
@@ -17,7 +18,7 @@ pub enum BadPortPattern {
     Pattern(#[from] pattern::BadPattern),
 }
 
-/// A pattern that ports match or do not.
+/// A pattern that matches ports by node and interface name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct PortPattern {
@@ -85,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_match_by_letters_sets_and_stars() {
+    fn matches_literals_sets_and_wildcards() {
         check(
             "pve-0[1-8]/eno1",
             &[("pve-01", "eno1"), ("pve-08", "eno1")],
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_port_is_refused() {
+    fn rejects_invalid_patterns() {
         for bad in [
             "pve-01",
             "/eno1",

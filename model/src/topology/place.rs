@@ -1,8 +1,9 @@
-//! Where the qdevice and the collector run: as it is declared, or as it is found.
+//! Locates the qdevice and the collector, by declaration or by detection.
 //!
-//! A qnetd is found by its address: a node's own, or that of a guest, whose node looks for it (`Guests::with_qnetd`). The
-//! collector is found by its boot id, which is a node's own when it runs on the node or in a container of it, and by its
-//! hardware addresses, which are a guest's. Who is not found may be anywhere: nobody is external for that.
+//! A qnetd is found by its address, which belongs to a node or to a guest; the guest's node checks
+//! for that (`Guests::with_qnetd`). The collector is found by its boot id, which equals a node's if
+//! it runs on that node or in one of its containers, or by a guest's hardware address. A service
+//! that is not found can be anywhere, so it is not assumed to be external.
 
 use core::net::IpAddr;
 
@@ -12,7 +13,7 @@ use facts::guests::Guest;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
-/// External, or the node that takes it along; `None`: not known.
+/// Returns the node that hosts the service, `External`, or `None` if that is unknown.
 pub fn place(
     cluster: &Cluster,
     now: Now,
@@ -22,14 +23,14 @@ pub fn place(
     if let Some(place @ (ServicePlace::External | ServicePlace::Node(_))) = site.place_of(service) {
         return Some(place.clone());
     }
-    // Two that say the same are none: a guest on its way, or a copy of one.
+    // Two claims are ambiguous: the guest is migrating, or was cloned.
     match claims(cluster, now, site, service).as_slice() {
         [one] => Some(ServicePlace::Node(one.clone())),
         _ => None,
     }
 }
 
-/// The nodes that say to have it: it may be on each of them.
+/// Returns the nodes that appear to host the service. It can be on any of them.
 pub fn claims(cluster: &Cluster, now: Now, site: &Site, service: SharedService) -> Vec<NodeName> {
     match (site.place_of(service), service) {
         (Some(ServicePlace::External), _) => Vec::new(),
@@ -51,7 +52,7 @@ fn those(cluster: &Cluster, now: Now, is_one: impl Fn(&FreshNode<'_>) -> bool) -
     those.map(|fresh| fresh.name().clone()).collect()
 }
 
-/// Those that are this machine, or have it as a guest.
+/// Returns the nodes that are this machine or run it as a guest.
 fn hosts_of(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<NodeName> {
     if *machine == CollectorMachine::default() {
         return Vec::new();
@@ -66,7 +67,7 @@ fn hosts_of(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<Node
     those(cluster, now, is_it)
 }
 
-/// Those whose own address, or name, corosync.conf has as that of qnetd, or whose guest has it.
+/// Returns the nodes whose address, name or guest matches the qnetd host in corosync.conf.
 fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
     let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
     let device = newest_conf(&nodes).and_then(|conf| conf.quorum.device.as_ref());
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_qnetd_on_a_node_is_found_by_the_nodes_address_and_by_its_name() {
+    fn finds_qnetd_by_node_address_or_name() {
         let mut world = World::healthy();
         let nothing = Site::default();
         assert_eq!(found(&world, &nothing), None);
@@ -150,7 +151,7 @@ mod tests {
     const CARD: &str = "02:00:00:00:00:07";
 
     #[test]
-    fn a_declared_guest_is_where_it_runs_and_nowhere_while_two_nodes_have_it() {
+    fn locates_declared_guest_unless_on_two_nodes() {
         let mut world = World::healthy();
         let site = Site {
             dependencies: vec![Dependency {
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_qnetd_in_a_guest_is_where_one_node_found_it() {
+    fn locates_qnetd_guest_unless_on_two_nodes() {
         let mut world = World::healthy();
         qnetd_at(&mut world, "192.0.2.7");
         has(&mut world, "pve-02", guest(105, CARD), Some(105));
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_collector_is_where_its_boot_id_or_its_card_is_and_otherwise_not_known() {
+    fn finds_collector_by_boot_id_or_mac() {
         let mut world = World::healthy();
         let machine = |boot_id: &str, card: &str| Site {
             machine: CollectorMachine {
@@ -214,7 +215,7 @@ mod tests {
             found(&world, &elsewhere),
             Some(ServicePlace::Node(name("pve-03")))
         );
-        // Copies of guests have the same card.
+        // Cloned guests share a hardware address.
         assert_eq!(found(&world, &in_guest), None);
     }
 }

@@ -1,4 +1,4 @@
-//! What no node can tell: what the operator declares of his site, and which machine the collector runs on.
+//! Site information that no node reports: the operator's declarations and the collector's machine.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -28,7 +28,7 @@ pub struct CollectorMachine {
     pub hardware_addresses: BTreeSet<HardwareAddress>,
 }
 
-/// A switch by a name of the operator's, with the ports of nodes that are plugged into it.
+/// A switch that the operator named, with the node ports that are plugged into it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredSwitch {
@@ -36,7 +36,7 @@ pub struct DeclaredSwitch {
     pub ports: Vec<PortPattern>,
 }
 
-/// A service that the cluster leans on, and the place where it runs.
+/// A service that the cluster depends on, and the place where it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Dependency {
@@ -64,7 +64,7 @@ impl fmt::Display for SharedService {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum ServicePlace {
-    /// Nothing of the cluster takes it along.
+    /// Outside the cluster: no node failure takes it down.
     External,
     /// On this node, or in a guest of it.
     Node(NodeName),
@@ -97,7 +97,7 @@ impl From<ServicePlace> for String {
 }
 
 impl Site {
-    /// The first whose patterns fit.
+    /// Returns the first declared switch whose patterns match the port.
     pub fn switch_of(&self, node: &NodeName, iface: &IfaceName) -> Option<&DeclaredSwitch> {
         self.switches_of(node, iface).next()
     }
@@ -111,7 +111,7 @@ impl Site {
         self.switches.iter().filter(fits)
     }
 
-    /// `None`: nobody declared it.
+    /// Returns the declared place of a service, if any.
     pub fn place_of(&self, service: SharedService) -> Option<&ServicePlace> {
         let rows = self.dependencies.iter();
         rows.filter(|row| row.service == service)

@@ -1,4 +1,4 @@
-//! From an address down to the ports.
+//! Follows an address down to its ports.
 
 use core::net::IpAddr;
 
@@ -10,9 +10,9 @@ use facts::name::{IfaceName, LinkNumber, VlanId};
 use facts::ovs::{OvsBond, OvsBondMode, OvsBridge, OvsInterfaceKind, OvsLacpStatus, OvsPort};
 use facts::report::Facts as _;
 
-/// Interfaces that may stand on each other; the kernel itself allows eight.
+/// The maximum depth of stacked interfaces. The kernel itself allows eight.
 const MAX_DEPTH: usize = 16;
-/// Addresses of one node that are followed.
+/// The maximum number of addresses followed per node.
 const MAX_ADDRESSES: usize = 64;
 
 pub(super) fn of_address(
@@ -38,7 +38,7 @@ pub(super) fn of_address(
     })
 }
 
-/// The stacks of all addresses by which others may be reached.
+/// Returns the stacks of all global addresses.
 pub(super) fn of_all_addresses(fresh: &FreshNode<'_>) -> Vec<Stack> {
     let links = fresh.links().into_iter().flatten();
     let reaching = links.flat_map(|link| {
@@ -49,7 +49,7 @@ pub(super) fn of_all_addresses(fresh: &FreshNode<'_>) -> Vec<Stack> {
     reaching.take(MAX_ADDRESSES).collect()
 }
 
-/// Nothing that is known to stand on something else, and nothing of a guest or of the kernel alone.
+/// Returns whether the link can be a NIC: not a stacked, guest or purely virtual interface.
 pub(super) fn is_port(link: &Link) -> bool {
     let is_ether = link
         .link_type
@@ -72,7 +72,8 @@ pub(super) fn is_port(link: &Link) -> bool {
     is_ether && !is_made && link.vlan.is_none() && link.name.as_str() != "lo"
 }
 
-/// One end of a pair: to a container, or what stands for a NIC where the node itself is one.
+/// Returns whether the link is a veth. It leads to a container, or acts as the NIC if the node
+/// itself is a container.
 pub(super) fn is_veth(link: &Link) -> bool {
     link.kind.as_deref() == Some("veth")
 }
@@ -83,11 +84,11 @@ struct StackSearch {
     vlans: Vec<VlanId>,
     ports: Vec<IfaceName>,
     bonds: Vec<BondRequirement>,
-    /// Something has several things below it that are no bond.
+    /// Some interface has several lower interfaces that do not form a known bond.
     forks: bool,
 }
 
-/// `None` if it leads to no port.
+/// Returns the stack below `top`, or `None` if it leads to no port.
 fn below(fresh: &FreshNode<'_>, address: &str, top: &Link) -> Option<Stack> {
     let mut found = StackSearch::default();
     descend(fresh, top, &mut found, 0);
@@ -128,7 +129,7 @@ fn descend(fresh: &FreshNode<'_>, link: &Link, found: &mut StackSearch, depth: u
             let ports = links().filter(|port| port.master.as_ref() == Some(&link.name));
             let mut leading: Vec<&Link> =
                 ports.filter(|port| leads_out(fresh, port, depth)).collect();
-            // Beside a NIC or a bond, the ends of veth pairs belong to containers.
+            // If the bridge also has a NIC or a bond, its veth ports belong to containers.
             if leading.iter().any(|port| !is_veth(port)) {
                 leading.retain(|port| !is_veth(port));
             }
@@ -152,7 +153,7 @@ fn descend(fresh: &FreshNode<'_>, link: &Link, found: &mut StackSearch, depth: u
                     .collect(),
             };
             found.ports.extend(ports);
-            // Of a bond that tells nothing of itself it is not known with how few ports it goes on.
+            // Without details of the bond, its minimum number of ports is unknown.
             if bond.is_some() || link.bond.is_some() {
                 found.bonds.push(gathering(&link.name, bond, link));
             } else {
@@ -171,9 +172,9 @@ fn descend(fresh: &FreshNode<'_>, link: &Link, found: &mut StackSearch, depth: u
     }
 }
 
-/// A bridge's port that is a way out of the node, and not to a guest.
+/// Returns whether a bridge port leads out of the node rather than to a guest.
 fn leads_out(fresh: &FreshNode<'_>, port: &Link, depth: usize) -> bool {
-    // The other end of a veth pair in this namespace is something of the node itself.
+    // A veth whose peer is in the same namespace stays inside the node.
     let is_inner = is_veth(port) && port.link.is_some();
     if is_inner {
         return false;
@@ -211,7 +212,7 @@ fn gathering(name: &IfaceName, bond: Option<&Bond>, link: &Link) -> BondRequirem
     }
 }
 
-/// The bridge and the port of Open vSwitch that this interface of the node is.
+/// Returns the Open vSwitch bridge and internal port with this interface name.
 fn ovs_port<'a>(
     fresh: &'a FreshNode<'_>,
     name: &IfaceName,
@@ -269,7 +270,7 @@ fn ovs_gathering(name: &IfaceName, bond: Option<&OvsBond>) -> BondRequirement {
     let speaks_lacp =
         bond.and_then(|bond| bond.lacp_status.as_ref()) == Some(&OvsLacpStatus::Negotiated);
     let failover = match mode {
-        // The database does not say how fast, and slow is what it does by itself.
+        // The database does not report the rate, and slow is the default.
         _ if speaks_lacp => Failover::LacpSlow,
         Some(OvsBondMode::ActiveBackup) => {
             let active = bond.and_then(|bond| bond.active_member.clone());

@@ -1,7 +1,7 @@
-//! Which switch a port is plugged into: as declared, else by LLDP, else by the system that answers LACP.
+//! Identifies the switch behind a port: by declaration, else by LLDP, else by its LACP system.
 //!
-//! Two switches of an MLAG pair answer LACP as one system. Where LLDP shows two chassis behind one system they are told
-//! apart; a port of which only the system is known may be in any of them.
+//! The two switches of an MLAG pair answer LACP as one system. LLDP can tell them apart by their
+//! chassis. A port with only a known LACP system can be in either of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,13 +27,13 @@ impl fmt::Display for SwitchId {
 pub enum SwitchBasis {
     Declared,
     Lldp,
-    /// It may be one switch or a pair that calls itself one.
+    /// An LACP system, which can be one switch or an MLAG pair.
     Lacp,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Switch {
-    /// What people call it: the declared name, the name in LLDP, or the id.
+    /// The display name: the declared name, the LLDP name, or the id.
     pub label: String,
     pub basis: SwitchBasis,
     /// Every port that is certainly plugged into it, or into its LACP system.
@@ -44,9 +44,9 @@ pub struct Switch {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SwitchOf {
     Known(SwitchId),
-    /// Only the LACP system is known, and these are switches of it; there may be others.
+    /// Only the port's LACP system is known. These switches belong to it, and there may be others.
     OneOf(Vec<SwitchId>),
-    /// Only the LACP system is known, and no switch of it by itself.
+    /// Only the port's LACP system is known, and none of its switches.
     System(SwitchId),
     Unknown,
 }
@@ -120,7 +120,7 @@ fn certain(port: &SwitchNames) -> Option<SwitchId> {
     port.declared.as_ref().or(chassis).cloned().map(SwitchId)
 }
 
-/// A name in LLDP stands for a chassis as long as no other has it.
+/// Maps each chassis to its LLDP name, unless another chassis has the same name.
 fn labels(heard: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
     let chassis = || heard.values().filter_map(|port| port.chassis.as_ref());
     let mut named: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -137,7 +137,7 @@ fn labels(heard: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
     chassis().filter_map(alone).collect()
 }
 
-/// The switch that is heard on the port, or was before it lost its carrier.
+/// Returns the port's LLDP chassis, or the last one seen if the port has lost its carrier.
 pub(super) fn chassis(
     fresh: &FreshNode<'_>,
     iface: &IfaceName,
@@ -152,7 +152,7 @@ pub(super) fn chassis(
     chassis_on(here, iface).or_else(past)
 }
 
-/// The system that answers LACP on the port, or did while it was up.
+/// Returns the port's LACP partner, or the last one seen.
 fn system(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
     let mut slaves = fresh
         .bonds()

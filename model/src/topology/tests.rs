@@ -1,4 +1,4 @@
-//! Stacks and switches of eight ordinary nodes, and of odd ones.
+//! Tests of stacks and switches, on ordinary and unusual nodes.
 
 use super::*;
 use crate::cluster::testing::{World, iface, name, value};
@@ -28,7 +28,7 @@ fn known(id: &str) -> SwitchOf {
 }
 
 #[test]
-fn an_address_stands_on_its_bridge_its_bond_and_its_ports() {
+fn stack_has_bridge_bond_and_ports() {
     let topology = topology(&World::healthy());
     let stack = topology.stacks[&(name("pve-03"), 0)].as_ref().unwrap();
     assert_eq!(stack.through, [iface("vmbr0"), iface("bond0")]);
@@ -40,7 +40,7 @@ fn an_address_stands_on_its_bridge_its_bond_and_its_ports() {
 }
 
 #[test]
-fn a_container_on_the_bridge_is_no_way_out_of_the_node() {
+fn container_veth_is_not_an_uplink() {
     let mut world = World::healthy();
     world.edit("pve-03", |report| {
         value(&mut report.links).push(Link {
@@ -62,7 +62,7 @@ fn a_container_on_the_bridge_is_no_way_out_of_the_node() {
 }
 
 #[test]
-fn lldp_tells_the_two_switches_of_an_mlag_pair_apart() {
+fn lldp_distinguishes_mlag_switches() {
     let topology = topology(&World::healthy());
     assert_eq!(
         *topology.switch_of(&name("pve-03"), &iface("eno1")),
@@ -77,7 +77,7 @@ fn lldp_tells_the_two_switches_of_an_mlag_pair_apart() {
 }
 
 #[test]
-fn a_node_without_lldp_is_in_one_of_the_switches_of_its_lacp_system() {
+fn port_without_lldp_falls_back_to_lacp_system() {
     let mut world = World::healthy();
     world.edit("pve-08", |report| value(&mut report.lldp).clear());
     let topology = topology(&world);
@@ -90,7 +90,7 @@ fn a_node_without_lldp_is_in_one_of_the_switches_of_its_lacp_system() {
 }
 
 #[test]
-fn a_port_that_is_down_keeps_the_lacp_system_that_it_had() {
+fn down_port_keeps_its_lacp_system() {
     let mut world = World::healthy();
     world.edit_all(|_, report| value(&mut report.lldp).clear());
     world.edit("pve-01", |report| {
@@ -105,7 +105,7 @@ fn a_port_that_is_down_keeps_the_lacp_system_that_it_had() {
 }
 
 #[test]
-fn a_declaration_comes_first_and_is_noted_where_lldp_contradicts_it() {
+fn declaration_takes_precedence_over_lldp() {
     let world = World::healthy();
     let site = declared(&[("left", "*/eno1"), ("right", "*/eno[23]")]);
     let topology = Topology::from_cluster(&world.cluster, world.now, &site);
@@ -122,7 +122,7 @@ fn contradicted(world: &World, site: &Site) -> Vec<String> {
 }
 
 #[test]
-fn declarations_that_lldp_contradicts_are_told_once_each() {
+fn reports_each_contradiction_once() {
     let world = World::healthy();
     let site = declared(&[("left", "*/eno[12]"), ("right", "*/eno3")]);
     expect!["switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&contradicted(&world, &site).join("\n"));
@@ -134,7 +134,7 @@ fn declarations_that_lldp_contradicts_are_told_once_each() {
 }
 
 #[test]
-fn a_cable_in_the_wrong_switch_is_told_of_the_switch_that_it_was_declared_for() {
+fn miscabled_port_is_reported_under_its_declared_switch() {
     let mut world = World::healthy();
     world.edit("pve-03", |report| {
         let neighbours = value(&mut report.lldp);
@@ -154,7 +154,7 @@ fn a_cable_in_the_wrong_switch_is_told_of_the_switch_that_it_was_declared_for() 
 }
 
 #[test]
-fn an_address_of_no_interface_and_a_silent_node_have_no_stack() {
+fn unassigned_address_and_silent_node_have_no_stack() {
     let mut world = World::healthy();
     world.edit("pve-01", |report| {
         value(&mut report.links).retain(|link| link.name != iface("eno3"));

@@ -1,4 +1,4 @@
-//! What the quorum machine says of some members of a membership, asked once for each question.
+//! Asks the quorum machine about a subset of a membership, and caches the answers.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use quorum::event::{Event, QdeviceState};
 use quorum::forecast::Forecast;
 use quorum::partition::QuorumReason;
 
-/// Answers that are kept; beyond it each question is played anew.
+/// The cache size. Further answers are computed each time.
 const MAX_KEPT: usize = 100_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +32,8 @@ pub(crate) struct Ballot {
 }
 
 impl Ballot {
-    /// Of the membership at this place, these members are left, with or without the qdevice's votes.
+    /// Returns the vote if only `members` remain of the membership at this index, with or without
+    /// the qdevice's votes.
     pub(crate) fn ask(
         &mut self,
         present: &Present,

@@ -1,5 +1,7 @@
-//! The topology, compiled: every corosync address of every node as an endpoint, every thing that can fail as an item that
-//! knows which endpoints stand on it.
+//! The topology as a dependency graph.
+//!
+//! Each corosync address of each node is an endpoint. Each part that can fail is an item, which
+//! lists the endpoints that depend on it.
 
 use std::collections::BTreeMap;
 
@@ -15,17 +17,17 @@ pub(crate) type ItemId = usize;
 pub(crate) struct GraphItem {
     pub(crate) part: Part,
     pub(crate) label: String,
-    /// The place of a node.
+    /// The node's index, if the item is a node.
     pub(crate) place: Option<usize>,
-    /// The endpoints that it may make a difference to.
+    /// The endpoints that a failure of this item can affect.
     pub(crate) endpoints: Vec<usize>,
 }
 
-/// What stands on switches, as the items see it.
+/// The switch item that a port is plugged into.
 #[derive(Debug, Clone)]
 enum Plug {
     Into(ItemId),
-    /// One of these, or another one of the same system.
+    /// One of these switches, or another one of the same LACP system.
     OneOf(Vec<ItemId>),
     System(ItemId),
     Unknown,
@@ -38,12 +40,12 @@ struct Leg {
     standing: PathState,
 }
 
-/// Which of a node's ways an endpoint is.
+/// The role of an endpoint's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EndpointKind {
-    /// The link at this place of [`Present::links`].
+    /// The corosync link at this index of [`Present::links`].
     Link(usize),
-    /// Any address: a way to the qdevice may be over it.
+    /// Any address. It may be the route to the qdevice.
     Other,
 }
 
@@ -51,9 +53,9 @@ pub(crate) enum EndpointKind {
 pub(crate) struct Endpoint {
     pub(crate) node: usize,
     pub(crate) way: EndpointKind,
-    /// All of these, besides the ports.
+    /// The items that must all work, in addition to the ports.
     needs: Vec<ItemId>,
-    /// Without any, nothing is known of what it stands on.
+    /// The ports. Empty if the stack is unknown.
     legs: Vec<Leg>,
     gathered: PortGrouping,
 }
@@ -63,20 +65,20 @@ pub(crate) struct Graph {
     pub(crate) items: Vec<GraphItem>,
     index: BTreeMap<Part, ItemId>,
     pub(crate) endpoints: Vec<Endpoint>,
-    /// LACP with the fast rate is quicker than totem's token.
+    /// Fast-rate LACP times out before totem's token does.
     pub(crate) fast_is_in_time: bool,
 }
 
-/// Endpoints that stand or fall by the hypothesis.
+/// The endpoints that a hypothesis affects.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AffectedEndpoints {
-    /// By the place of the link.
+    /// Indexed by link.
     pub(crate) down: [NodeMask; MAX_LINKS],
     pub(crate) unknown: [NodeMask; MAX_LINKS],
     /// Nodes with an address that is down, or may be.
     pub(crate) ways_down: NodeMask,
     pub(crate) ways_unknown: NodeMask,
-    /// Nodes one of whose endpoints goes on with less than it had.
+    /// Nodes with an endpoint that stays up with less redundancy.
     pub(crate) thinner: NodeMask,
 }
 
@@ -144,7 +146,7 @@ impl Graph {
         id
     }
 
-    /// An address of this node, which stands on these besides what its stack says.
+    /// Builds an endpoint of this node that depends on its stack and on `needs`.
     pub(crate) fn endpoint(
         &mut self,
         topology: &Topology,
@@ -210,7 +212,7 @@ impl Graph {
         }
     }
 
-    /// Tells the items which endpoints look at them.
+    /// Records in each item the endpoints that depend on it.
     fn connect(&mut self) {
         let is_switch = |item: &GraphItem| {
             matches!(
@@ -246,7 +248,7 @@ impl Graph {
         }
     }
 
-    /// A part by its name, or a switch by its label.
+    /// Finds a part by its name, or a switch by its label.
     pub(crate) fn find(&self, part: &Part) -> Option<ItemId> {
         if let Some(id) = self.index.get(part) {
             return Some(*id);
@@ -259,7 +261,7 @@ impl Graph {
         self.items.iter().position(has_label)
     }
 
-    /// Nodes and the links of corosync that can carry nothing for them as it is: no port that the address stands on has a link.
+    /// Returns the (node, link) pairs that are already down because their ports have no carrier.
     pub(crate) fn dark(&self) -> impl Iterator<Item = (usize, usize)> {
         let endpoints = self.endpoints.iter();
         let dark = endpoints.filter(|endpoint| self.standing(endpoint, &[]) == PathState::Down);
@@ -269,7 +271,7 @@ impl Graph {
         })
     }
 
-    /// What the failures make of the endpoints.
+    /// Computes the effect of the failures on the endpoints.
     pub(crate) fn strike(&self, failed: &[(ItemId, FailureMode)]) -> AffectedEndpoints {
         let mut affected = AffectedEndpoints::default();
         let items = failed.iter().filter_map(|(id, _)| self.items.get(*id));
@@ -348,7 +350,7 @@ impl Graph {
         }
     }
 
-    /// A bond that goes on, one of whose ports passes nothing.
+    /// Returns the state of a bond that is up, but has a port that passes no traffic.
     fn with_a_mute_leg(&self, failover: &Failover, legs: &[(ItemId, LegState)]) -> PathState {
         match failover {
             Failover::LacpFast if self.fast_is_in_time => PathState::Up,
@@ -426,7 +428,7 @@ impl Graph {
 }
 
 impl AffectedEndpoints {
-    /// No address is lost, and none may be.
+    /// Returns whether no corosync address is down or possibly down.
     pub(crate) fn is_nothing(&self) -> bool {
         let mut masks = self.down.iter().chain(&self.unknown);
         masks.all(NodeMask::is_empty)

@@ -1,6 +1,6 @@
-//! A set of the cluster's nodes, by their places in the order of node ids.
+//! A set of nodes, as a bit mask. A node's place is its index in the order of node ids.
 
-/// Up to 256 nodes ([`crate::cluster::MAX_NODES`]); places beyond are in no set.
+/// Holds up to 256 nodes ([`crate::cluster::MAX_NODES`]). Higher places are ignored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct NodeMask([u64; 4]);
 
@@ -73,7 +73,7 @@ impl NodeMask {
         })
     }
 
-    /// The lowest places of it, as many as that.
+    /// Returns the `many` lowest places of the set.
     #[must_use]
     pub(crate) fn lowest(&self, many: usize) -> Self {
         Self::from_places(self.iter().take(many))
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mask_is_a_set_of_places() {
+    fn mask_behaves_as_a_set() {
         let mask = NodeMask::from_places([0, 63, 64, 255, 300]);
         assert_eq!(mask.iter().collect::<Vec<_>>(), [0, 63, 64, 255]);
         assert_eq!((mask.len(), mask.has(64), mask.has(65)), (4, true, false));

@@ -1,10 +1,13 @@
-//! What would happen if these things failed now: who is left with whom, who has quorum, who resets itself.
+//! Simulates failures: which nodes stay together, which have quorum, and which fence themselves.
 //!
-//! The topology is compiled once ([`graph`]); a [`Hypothesis`] then strikes addresses ([`graph::Graph::strike`]), falls apart
-//! into groups ([`reach`]), and each group is put before the quorum machine ([`ballot`]), which goes on from the present.
-//! An empty hypothesis is the present. What is down stays down; what is not known makes unknown what depends on it.
+//! The topology is compiled once ([`graph`]). A [`Hypothesis`] takes addresses down
+//! ([`graph::Graph::strike`]), the nodes split into groups ([`reach`]), and the quorum machine
+//! decides for each group ([`ballot`]), starting from the current state. An empty hypothesis gives
+//! the current state. Parts that are down stay down, and an unknown input makes the results that
+//! depend on it unknown.
 //!
-//! Taken for granted: switches stay connected with each other, and whatever is named fails at once.
+//! The simulation assumes that switches stay connected to each other, and that all named parts fail
+//! at once.
 
 mod ballot;
 mod graph;
@@ -35,14 +38,15 @@ pub use rank::{Risk, RiskEffect};
 use graph::{EndpointKind, Graph, ItemId};
 use present::Present;
 
-/// An armed node resets itself no sooner than this after corosync reports the loss, unless that takes over 15 s.
+/// The earliest time at which an armed node resets itself after corosync reports the loss, if the
+/// report takes at most 15 s.
 pub const FENCES_AFTER_S: u32 = 45;
-/// After so long without a renewal the watchdog is not served any more.
+/// The watchdog expires after this long without a renewal.
 pub const WATCHDOG_MS: u64 = 60_000;
-/// LACP with the fast rate misses its partner after three seconds.
+/// The timeout of fast-rate LACP.
 const LACP_FAST_MS: u64 = 3_000;
 
-/// The present, ready to be asked.
+/// The failure simulator, initialised with the cluster's current state.
 #[derive(Debug, Clone)]
 pub struct WhatIf {
     present: Present,
@@ -54,7 +58,7 @@ pub struct WhatIf {
     reforming_warning_ms: u64,
 }
 
-/// Is it so?
+/// A yes-or-no answer that can be unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Certainty {
     No,
@@ -63,7 +67,7 @@ pub enum Certainty {
 }
 
 impl WhatIf {
-    /// `reforming_warning_ms`: how long forming anew may take until it is told as a danger.
+    /// Regrouping that takes longer than `reforming_warning_ms` is reported as dangerous.
     pub fn new(
         cluster: &Cluster,
         now: Now,
@@ -92,19 +96,19 @@ impl WhatIf {
         &self.topology
     }
 
-    /// Every thing that can be asked about.
+    /// Returns all parts that a hypothesis can name.
     pub fn parts(&self) -> impl Iterator<Item = &Part> {
         self.graph.items.iter().map(|item| &item.part)
     }
 
-    /// The outcome of a hypothesis; one about a thing that is not there is refused by its name.
+    /// Simulates a hypothesis. Fails if it names a part that does not exist.
     pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
         let failed = self.failed(hypothesis)?;
         let played = self.played(&failed);
         Ok(self.outcome(&played))
     }
 
-    /// Every address of a node that carries something now, and what becomes of it.
+    /// Returns each address of a node that is not down now, with its state under the hypothesis.
     pub(crate) fn addresses(
         &mut self,
         node: &NodeName,
@@ -113,7 +117,7 @@ impl WhatIf {
         let failed = self.failed(hypothesis)?;
         let mut addresses = Vec::new();
         for stack in self.topology.others.get(node).into_iter().flatten() {
-            // What shares its interface with corosync goes with corosync's network.
+            // An address that shares its interface with a corosync link fails with that network.
             let corosyncs = self.topology.stacks.iter().filter(|((of, _), it)| {
                 let it = it.as_ref().ok();
                 of == node

@@ -1,4 +1,4 @@
-//! The outcome of a hypothesis, in names and finished sentences.
+//! The outcome of a hypothesis, with node names and complete sentences.
 
 use super::mask::NodeMask;
 use super::play::PlayResult;
@@ -6,12 +6,12 @@ use super::{Certainty, FENCES_AFTER_S, WATCHDOG_MS, WhatIf};
 use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeName};
 
-/// The severity of an outcome, the best first.
+/// The severity of an outcome, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rank {
     Nothing,
     RedundancyLost,
-    /// Quorum is kept, and the next vote that goes costs it.
+    /// Quorum is kept, with no vote to spare.
     NoMargin,
     QuorumLostForSome,
     Fencing,
@@ -22,12 +22,12 @@ pub enum Rank {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
     pub nodes: Vec<NodeName>,
-    /// The qdevice's included.
+    /// Includes the qdevice's votes.
     pub votes: u32,
     pub expected: u32,
     pub needed: u32,
     pub quorate: Certainty,
-    /// `7 of 8 votes, 5 needed`; or why it is not known.
+    /// `7 of 8 votes, 5 needed`, or the reason why quorum is unknown.
     pub reason: String,
 }
 
@@ -36,9 +36,10 @@ pub struct Partition {
 pub struct Fencing {
     pub node: NodeName,
     pub armed: Armed,
-    /// The soonest, after corosync reports the loss.
+    /// The earliest time, counted from when corosync reports the loss.
     pub after_s: u32,
-    /// It is sure to lose its quorum. If not, it may, or forming anew may take too long.
+    /// The node is known to be armed and certain to lose quorum. Otherwise it only might be fenced,
+    /// for example because regrouping takes too long.
     pub is_certain: bool,
 }
 
@@ -47,43 +48,43 @@ pub struct Fencing {
 pub struct NetworkLoss {
     pub link: LinkNumber,
     pub nodes: Vec<NodeName>,
-    /// Of these it is not known.
+    /// The nodes that might lose it.
     pub perhaps: Vec<NodeName>,
 }
 
-/// Forming anew after a node is lost without a word.
+/// The time that corosync needs to regroup after a node fails without notice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reforming {
-    /// Token and consensus: nobody can write to `/etc/pve` for so long.
+    /// The token and consensus timeouts together. Nobody can write to `/etc/pve` during this time.
     pub ms: u64,
-    /// So long that armed nodes may reset themselves although quorum is kept.
+    /// Regrouping takes so long that armed nodes may reset themselves although quorum is kept.
     pub is_dangerous: bool,
-    /// Two losses in a row take longer than the watchdog waits.
+    /// Two losses in a row take longer than the watchdog timeout.
     pub twice_outlasts_the_watchdog: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
-    /// In one sentence.
+    /// The outcome in one sentence.
     pub sentence: String,
     /// The first part of the sentence: `switch sw-a dies`, or `nothing fails`.
     pub premise: String,
     /// The second part of the sentence: `quorum is kept: 8 of 8 votes, 5 needed`.
     pub consequence: String,
-    /// As far as it is certain.
+    /// The rank that is certain.
     pub rank: Rank,
-    /// If all that is unknown turns out badly.
+    /// The rank if every unknown turns out badly.
     pub worst: Rank,
     pub camps: Vec<Partition>,
-    /// Nodes that do not run any more.
+    /// The nodes that no longer run.
     pub gone: Vec<NodeName>,
     pub networks: Vec<NetworkLoss>,
     pub fencing: Vec<Fencing>,
-    /// `None`: no membership changes, or nobody told how long it takes.
+    /// `None` if no membership changes, or if no node reports the timeouts.
     pub reforming: Option<Reforming>,
-    /// Why, in finished sentences.
+    /// The explanation, in complete sentences.
     pub trace: Vec<String>,
-    /// What is not known and would have to be, each with what to do about it.
+    /// The missing information, each item with advice on how to provide it.
     pub unknown: Vec<String>,
 }
 
@@ -145,7 +146,7 @@ impl WhatIf {
             .collect()
     }
 
-    /// The nodes that run and lose the link at this place, or may lose it.
+    /// Returns the surviving nodes that lose the link at `index`, or with `perhaps`, might lose it.
     pub(super) fn losing(&self, played: &PlayResult, index: usize, perhaps: bool) -> NodeMask {
         let affected = &played.affected;
         let masks = if perhaps {
@@ -191,14 +192,15 @@ impl WhatIf {
         fencing
     }
 
-    /// The watchdog runs out a minute after the network died, which corosync reports only when it has formed anew.
+    /// The watchdog expires a minute after the network failed, but corosync reports the failure
+    /// only after it has regrouped.
     pub(super) fn fences_after_s(&self) -> u32 {
         let reported_ms = self.present.reforming_ms.unwrap_or_default();
         let left_s = WATCHDOG_MS.saturating_sub(reported_ms) / 1_000;
         u32::try_from(left_s).map_or(FENCES_AFTER_S, |left_s| left_s.min(FENCES_AFTER_S))
     }
 
-    /// Only if somebody is lost from a membership that goes on.
+    /// Returns `None` unless a surviving membership loses a member.
     pub(super) fn reforming(&self, played: &PlayResult) -> Option<Reforming> {
         let loses_members = played.camps.iter().any(|camp| {
             let before = self.present.memberships.get(camp.membership);

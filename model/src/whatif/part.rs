@@ -1,4 +1,4 @@
-//! What can fail, and how it is named.
+//! The parts that can fail, and their names.
 
 use std::fmt;
 
@@ -6,20 +6,20 @@ use serde::{Deserialize, Serialize};
 
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
-/// A thing that can fail.
+/// A part of the cluster that can fail.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Part {
     Node(NodeName),
-    /// A port, bond, bridge or VLAN interface that a corosync address stands on.
+    /// A port, bond, bridge or VLAN interface below a corosync address.
     Iface(NodeName, IfaceName),
-    /// By its id, or by what people call it.
+    /// A switch, by its id or its label.
     Switch(String),
     /// All switches that answer LACP as this one system.
     System(String),
-    /// All switches that are behind ports of which no switch is known, as if they were one.
+    /// All unknown switches, treated as one.
     UnknownSwitches,
-    /// On every node and in the network.
+    /// A VLAN, on every node and in the network.
     Vlan(VlanId),
     /// A corosync network: link N of all nodes.
     Network(LinkNumber),
@@ -32,7 +32,7 @@ pub enum Part {
 pub enum FailureMode {
     /// The carrier is lost.
     Dark,
-    /// The carrier is kept, and nothing passes.
+    /// The carrier stays up, but no traffic passes.
     Mute,
 }
 
@@ -63,7 +63,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// All of these fail at once.
+/// A set of failures that happen at once.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hypothesis {
     pub failures: Vec<Failure>,
@@ -77,7 +77,8 @@ impl Hypothesis {
 }
 
 impl Part {
-    /// Returns the kind and the name: `("node", "pve-03")`. The name is empty for a part that exists only once.
+    /// Returns the kind and the name: `("node", "pve-03")`. The name is empty for a part that
+    /// exists only once.
     pub(super) fn kind_and_name(&self) -> (&'static str, String) {
         match self {
             Self::Node(node) => ("node", node.to_string()),

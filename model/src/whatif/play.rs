@@ -1,4 +1,4 @@
-//! One hypothesis, played: in places and masks, before anything is put into words.
+//! Simulates one hypothesis on node indices and masks. Names and sentences are added later.
 
 use std::collections::BTreeSet;
 
@@ -14,17 +14,17 @@ use facts::ha::Armed;
 use facts::name::NodeId;
 use quorum::qnetd;
 
-/// Nodes that end together, and what they decide.
+/// Nodes that end up in one partition, and their vote.
 #[derive(Debug, Clone)]
 pub(crate) struct RawPartition {
     pub(crate) membership: usize,
     pub(crate) nodes: NodeMask,
     pub(crate) vote: Vote,
-    /// Something of the membership is gone, or the qdevice may be.
+    /// The membership has changed, or the qdevice's vote may have.
     pub(crate) is_changed: bool,
-    /// It has quorum now.
+    /// Whether the membership had quorum before the failures.
     pub(crate) had_quorum: Option<bool>,
-    /// Why its answer is unknown, if it is not the quorum machine that says so.
+    /// The reason why the vote is unknown, unless the quorum machine itself is uncertain.
     pub(crate) doubt: Option<UnknownReason>,
 }
 
@@ -41,13 +41,13 @@ pub(crate) struct PlayResult {
     pub(crate) removed: NodeMask,
     pub(crate) affected: AffectedEndpoints,
     pub(crate) camps: Vec<RawPartition>,
-    /// As far as it is certain.
+    /// The rank that is certain.
     pub(crate) rank: Rank,
-    /// If all that is unknown turns out badly.
+    /// The rank if every unknown turns out badly.
     pub(crate) worst: Rank,
 }
 
-/// Does the qdevice vote for a group?
+/// Whether the qdevice votes for a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DeviceVote {
     Votes,
@@ -59,7 +59,7 @@ impl WhatIf {
     pub(crate) fn played(&mut self, failed: &[(ItemId, FailureMode)]) -> PlayResult {
         let mut removed = NodeMask::default();
         for (id, _) in failed {
-            // Who is in no membership is not lost once more.
+            // A node outside all memberships cannot be lost again.
             let is_in = |place: &usize| {
                 let mut memberships = self.present.memberships.iter();
                 memberships.any(|it| it.members.has(*place))
@@ -105,7 +105,7 @@ impl WhatIf {
         };
         let (members, had_quorum) = (together.members, together.quorate);
         let device_now = !together.with_qdevice.is_empty();
-        // Of fewer nodes then never more is said than of all of them.
+        // Without a tie breaker, a subset of nodes never does better than the whole set.
         let counts_votes_alone = self.present.config.auto_tie_breaker.is_none();
         let mut camp = |nodes: NodeMask, vote: Vote, doubt: Option<UnknownReason>| {
             let device_changes = device
@@ -151,7 +151,7 @@ impl WhatIf {
                     ReachableGroup::Broken(_) => UnknownReason::NoClique,
                     _ => UnknownReason::WhoReachesWhom,
                 };
-                // More votes than all of them have together nobody of them can have.
+                // No subset can have more votes than the whole group.
                 let at_best = if device == DeviceVote::DoesNot {
                     device
                 } else {
@@ -203,7 +203,7 @@ impl WhatIf {
         let Some(config) = self.present.config.qdevice.as_ref() else {
             return DeviceVote::DoesNot;
         };
-        // What does not vote now does not begin to.
+        // A qdevice that does not vote now is assumed not to start.
         if together.with_qdevice.is_empty() {
             return DeviceVote::DoesNot;
         }
@@ -260,7 +260,7 @@ impl WhatIf {
         }
     }
 
-    /// How bad it is for certain, and how bad it may be.
+    /// Returns the certain rank and the worst possible rank.
     fn rank(&self, played: &PlayResult) -> (Rank, Rank) {
         let mut rank = Rank::Nothing;
         let had = self

@@ -1,5 +1,5 @@
-//! The cluster as it is now, as far as hypotheses start from it: who is with whom, who hears whom over which link, who
-//! would fence, and how long forming anew takes.
+//! The current state that hypotheses start from: memberships, connectivity per link, armed
+//! watchdogs and the time to regroup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,10 +20,10 @@ use quorum::observed::ObservedMembership;
 /// An LRM writes every 10 s or so as long as its node is quorate.
 const LRM_IS_OLD_S: i64 = 60;
 
-/// Links that corosync can have.
+/// The maximum number of links in corosync.
 pub(crate) const MAX_LINKS: usize = 8;
 
-/// The reason why nothing at all can be said.
+/// The reason why no simulation is possible.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotKnown {
     #[error("the nodes and their votes are unknown: no node reports its corosync.conf")]
@@ -41,10 +41,10 @@ pub(crate) struct Membership {
     pub(crate) votes: u32,
     pub(crate) expected: u32,
     pub(crate) needed: u32,
-    /// `None`: they do not agree, or did not say.
+    /// `None` if the members disagree or do not report it.
     pub(crate) quorate: Option<bool>,
     pub(crate) with_qdevice: NodeMask,
-    /// The quorum machine in this state, or why it cannot be put there.
+    /// The quorum machine in this state, or the reason why it cannot reach this state.
     pub(crate) voters: Result<Voters, String>,
     /// All members are alike for the quorum machine, so that only their number counts.
     pub(crate) is_uniform: bool,
@@ -61,15 +61,15 @@ pub(crate) struct Reachability {
 #[derive(Debug, Clone)]
 pub(crate) struct Present {
     pub(crate) config: QuorumConfig,
-    /// In the order of their ids.
+    /// Sorted in ascending order. `names` and `armed` use the same order.
     pub(crate) ids: Vec<NodeId>,
     pub(crate) names: Vec<NodeName>,
     pub(crate) memberships: Vec<Membership>,
     pub(crate) links: Vec<Reachability>,
     pub(crate) armed: Vec<Armed>,
-    /// The token's time-out and the one for consensus together.
+    /// The sum of the token and consensus timeouts.
     pub(crate) reforming_ms: Option<u64>,
-    /// After so long without a token a membership forms anew; the shortest that is told.
+    /// The shortest token timeout that any node reports. When it expires, the membership regroups.
     pub(crate) token_ms: Option<u64>,
 }
 
@@ -102,7 +102,7 @@ impl Present {
         if present.memberships.is_empty() {
             return Err(NotKnown::NoMembership);
         }
-        // A link that nobody tells of is a link all the same.
+        // Include configured links that no node reports.
         let configured = conf.nodes.iter().flat_map(|node| node.addresses.keys());
         present.hear(cluster, now, configured.copied().collect());
         Ok(present)
@@ -134,7 +134,7 @@ impl Present {
             }
             let mut said = vec![corosync];
             let mut agree = true;
-            // Who is in two memberships at once is on the way from one to the other.
+            // A node in two memberships at once is moving from one to the other.
             groups.retain(|(others, theirs, agreed)| {
                 let apart = others.and(&members).is_empty();
                 if !apart {
@@ -230,8 +230,10 @@ impl Present {
         ))
     }
 
-    /// The kernel tells at once of ports that went dark, corosync seconds later of a link over them. What it still calls connected
-    /// meanwhile carries nothing: nothing may rest on it, and that it is gone is not said by both yet.
+    /// Marks a node's connections over a link as unknown, because its ports have no carrier.
+    ///
+    /// The kernel reports a lost carrier at once, corosync only seconds later. In between the link
+    /// cannot be relied on, but corosync has not yet confirmed that it is down.
     pub(crate) fn doubt(&mut self, node: usize, link: usize) {
         let Some(hears) = self.links.get_mut(link) else {
             return;
@@ -255,7 +257,8 @@ impl Present {
         }
     }
 
-    /// A link carries if one end says so and the other does not deny it.
+    /// Computes the reachability. A link is up if one end reports that and the other does not deny
+    /// it.
     fn hear(&mut self, cluster: &Cluster, now: Now, configured: BTreeSet<LinkNumber>) {
         let many = self.names.len();
         let none = |link| (link, Vec::<(usize, usize, bool)>::new());
@@ -302,7 +305,7 @@ impl Present {
     }
 }
 
-/// The node's own word, else that of a peer.
+/// Returns whether the node has the qdevice's vote, by its own report or else by a peer's.
 fn has_qdevice(id: NodeId, said: &[&Corosync]) -> bool {
     let own = said.iter().find(|it| it.node_id == Some(id.get()));
     if let Some(votes) = own.and_then(|it| it.qdevice.as_ref()?.votes) {
@@ -326,7 +329,8 @@ fn reforming(fresh: &FreshNode<'_>) -> Option<u64> {
     Some(token.saturating_add(consensus))
 }
 
-/// By what a node that is quorate now reads in `/etc/pve`, the node itself first, and only if it was written lately.
+/// Returns whether the node's watchdog is armed, according to `/etc/pve` on a quorate node. The
+/// node itself is preferred, and the LRM status must be recent.
 fn armed(heard: &[FreshNode<'_>], node: &NodeName) -> Armed {
     let own = heard.iter().filter(|fresh| fresh.name() == node);
     let others = heard.iter().filter(|fresh| fresh.name() != node);

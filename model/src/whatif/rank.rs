@@ -1,4 +1,4 @@
-//! What the ranking of risks asks for: ranks without words.
+//! The simulator's interface for ranking risks.
 
 use facts::name::NodeName;
 
@@ -9,16 +9,16 @@ use super::{Rank, WhatIf};
 use crate::topology::SwitchOf;
 use crate::whatif::Failure;
 
-/// A failure by the place of its part in [`WhatIf::parts`].
+/// A failure, identified by the index of its part in [`WhatIf::parts`].
 pub(crate) type Known = (usize, FailureMode);
 
-/// One failure, or a pair that is worse than either of its two.
+/// One failure, or a pair that is worse than each of its failures alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risk {
     pub failures: Vec<Failure>,
-    /// As far as it is certain.
+    /// The rank that is certain.
     pub rank: Rank,
-    /// If all that is unknown turns out badly.
+    /// The rank if every unknown turns out badly.
     pub worst: Rank,
     /// The failures and their consequence in one sentence.
     pub sentence: String,
@@ -41,7 +41,8 @@ struct PartitionEffect {
     votes: u32,
     needed: u32,
     doubt: Option<UnknownReason>,
-    /// Empty if it keeps quorum: the survivors differ for each node that fails, but the effect is the same.
+    /// Empty if it keeps quorum: the survivors differ for each node that fails, but the effect is
+    /// the same.
     nodes: Vec<NodeName>,
 }
 
@@ -50,7 +51,7 @@ impl WhatIf {
         self.graph.find(part)
     }
 
-    /// How bad it may be, and how bad it is for certain.
+    /// Returns the worst possible rank and the certain rank.
     pub(crate) fn rank_of(&mut self, failed: &[Known]) -> (Rank, Rank) {
         let played = self.played(failed);
         (played.worst, played.rank)
@@ -90,7 +91,7 @@ impl WhatIf {
         }
     }
 
-    /// Ports that corosync's addresses stand on, and of which no switch is known.
+    /// Counts the ports below corosync addresses whose switch is unknown.
     pub(crate) fn unknown_ports(&self) -> usize {
         let stacks = self.topology.stacks.iter();
         let known = stacks.filter_map(|((node, _), stack)| Some((node, stack.as_ref().ok()?)));
@@ -102,8 +103,8 @@ impl WhatIf {
         unknown.collect::<std::collections::BTreeSet<_>>().len()
     }
 
-    /// The members of the largest quorate membership, those with the most votes first; where the qdevice runs before
-    /// its equals.
+    /// Returns the members of the largest quorate membership, those with the most votes first.
+    /// Among equals, the qdevice's host comes first.
     pub(crate) fn nodes_by_votes(&self) -> Vec<Part> {
         let quorate = self.present.memberships.iter();
         let quorate = quorate.filter(|it| it.quorate == Some(true));
