@@ -1,4 +1,5 @@
-//! Ports of one LACP bond that are up and in different aggregators: only one aggregator carries traffic, the others wait.
+//! Finds LACP bonds whose ports are up but in different aggregators. Only one aggregator carries
+//! traffic; the others are idle.
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
@@ -33,7 +34,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let outside = lacp::outside(bond);
-    // Other systems and other speeds cannot be in one aggregator, and have a rule each.
+    // Ports with different partners or speeds cannot share an aggregator. Both cases have their own
+    // rule.
     if outside.is_empty() || lacp::partners(bond).len() > 1 || !lacp::lesser(bond).is_empty() {
         return None;
     }
@@ -75,7 +77,7 @@ mod tests {
     use facts::bond::MiiStatus;
 
     #[test]
-    fn a_port_beside_the_active_aggregator_is_told() {
+    fn reports_port_outside_the_active_aggregator() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {
@@ -87,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_down_slower_or_of_unknown_aggregator_is_not_told_here() {
+    fn ignores_down_slower_and_unknown_ports() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];

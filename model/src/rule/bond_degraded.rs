@@ -1,4 +1,5 @@
-//! A bond that goes on with fewer ports than it has: the next port costs more, or all.
+//! Finds bonds that run with some ports down. The next port failure reduces them further, or takes
+//! them down.
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
@@ -88,7 +89,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_bond_with_one_port_down_is_degraded() {
+    fn one_port_down_is_degraded() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(MiiStatus::Down);
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_healthy_bond_and_a_dead_one_are_not_degraded() {
+    fn ignores_healthy_and_dead_bonds() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_old_reading_says_is_not_said_of_now() {
+    fn ignores_a_silent_node() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(MiiStatus::Down);

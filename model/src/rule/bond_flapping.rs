@@ -1,4 +1,4 @@
-//! A bond that loses its link and finds it again, over and over: all that stands on it is cut each time.
+//! Finds bonds that repeatedly lose their link. Each loss interrupts everything on top of the bond.
 
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
@@ -49,7 +49,7 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
         .map(|port| Thing::Iface(name.clone(), port.name.clone()))
         .collect();
     let subject = Thing::Iface(name.clone(), bond.name.clone());
-    // The only port of a bond is why the bond flaps, and not the other way round.
+    // If a bond has only one port, that port causes the flapping, not the other way round.
     let symptoms = ports
         .iter()
         .cloned()
@@ -67,7 +67,7 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
     Some(found)
 }
 
-/// One port at a time is in use, and it is another one each time.
+/// Finds a bond whose active port keeps changing.
 fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
     let past = node.node.past.bonds.get(&bond.name)?;
     let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
@@ -94,7 +94,7 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         "packets are lost each time",
     );
     let subject = Thing::Iface(name.clone(), bond.name.clone());
-    // A port that flaps is why.
+    // If a port flaps, that port is the cause.
     let symptoms = if because.is_empty() {
         vec![subject.clone()]
     } else {
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bond_that_comes_and_goes_is_told_until_it_is_calm() {
+    fn reports_flapping_bond_until_it_is_stable() {
         let mut world = World::healthy();
         bounce(&mut world, 3, 2);
         assert!(world.found(RULE).is_empty());
@@ -140,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn a_port_of_it_that_flaps_alone_is_not_the_bond() {
+    fn ignores_a_single_flapping_port() {
         let mut world = World::healthy();
         bounce(&mut world, 0, 3);
         assert!(world.found(RULE).is_empty());
     }
 
     #[test]
-    fn a_bond_that_changes_its_port_over_and_over_is_told_although_its_link_stays_up() {
+    fn reports_repeated_active_port_changes() {
         use crate::cluster::testing::iface;
         let mut world = World::healthy();
         for port in ["eno1", "eno2"].repeat(4) {

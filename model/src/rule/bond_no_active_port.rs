@@ -1,6 +1,7 @@
-//! A bond that carries nothing: none of its ports is up.
+//! Finds bonds that carry no traffic because none of their ports is up.
 //!
-//! The kernel keeps `MII Status: up` of a bond that was taken down by hand, so the ports decide, not the bond.
+//! The kernel keeps `MII Status: up` for a bond that was taken down by hand, so the rule checks the
+//! ports, not the bond.
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
@@ -87,7 +88,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_bond_whose_ports_are_all_down_is_dead_whatever_it_says_of_itself() {
+    fn all_ports_down_overrides_the_bond_status() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             for port in &mut value(&mut report.bonds)[0].slaves {
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_of_which_nothing_is_known_is_not_down() {
+    fn unknown_port_is_not_down() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {

@@ -1,5 +1,5 @@
-//! A port, or all of a bond, that speaks LACP and is not answered: the switch's port is not in a group, or the group
-//! there is static.
+//! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a group,
+//! or the group is static.
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
@@ -24,7 +24,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "LACP is answered again",
 });
 
-/// A switch that comes back answers on one bond after the other, and with the slow rate only every 30 s.
+/// A returning switch answers one bond after another, and at the slow rate only every 30 s.
 const SETTLES_MS: u64 = 35_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -43,7 +43,7 @@ fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
         .copied()
         .filter(|port| lacp::is_unanswered(port))
         .collect();
-    // A reader without CAP_NET_ADMIN learns the partner of the bond, and not those of the ports.
+    // Without CAP_NET_ADMIN, a reader sees the bond's partner but not the partners of its ports.
     let are_ports_told = up.iter().any(|port| port.partner_mac.is_some());
     let is_bond_alone =
         !are_ports_told && bond.partner_mac.as_ref().is_some_and(|mac| mac.is_zero());
@@ -126,7 +126,7 @@ mod tests {
     const NOBODY: &str = "00:00:00:00:00:00";
 
     #[test]
-    fn one_port_without_a_partner_is_named_itself() {
+    fn reports_single_unanswered_port() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bond_that_nobody_answers_is_told_once() {
+    fn reports_unanswered_bond_once() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             for port in &mut value(&mut report.bonds)[0].slaves {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_down_or_has_just_come_and_a_bond_without_lacp_have_nobody_to_miss() {
+    fn ignores_down_settling_and_non_lacp_ports() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             let port = &mut value(&mut report.bonds)[0].slaves[1];

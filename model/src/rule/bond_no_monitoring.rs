@@ -1,4 +1,5 @@
-//! A bond that does not watch its links: with `miimon 0` and no ARP targets a port that dies goes on being used.
+//! Finds bonds without link monitoring. With `miimon 0` and no ARP targets, a dead port stays in
+//! use.
 
 use super::NodeThresholds;
 use crate::cluster::FreshNode;
@@ -31,7 +32,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let watches_arp = bond.arp_polling_ms.is_some_and(|every| every > 0);
-    // With one port there is nothing to change over to.
+    // With one port there is nothing to fail over to.
     if bond.mii_polling_ms != Some(0) || watches_arp || bond.slaves.len() < 2 {
         return None;
     }
@@ -62,7 +63,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_bond_that_watches_nothing_is_told() {
+    fn reports_bond_without_monitoring() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {
@@ -72,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn arp_targets_one_port_only_or_an_unknown_interval_are_nothing() {
+    fn ignores_arp_monitoring_single_port_and_unknown_interval() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];

@@ -1,5 +1,5 @@
-//! Ports of one LACP bond that hear different systems: a cable in the wrong switch, or two switches that should be one
-//! MLAG pair and are not, or not any more.
+//! Finds LACP bonds whose ports have different partners. Either a cable is in the wrong switch, or
+//! two switches do not work as one MLAG pair.
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
@@ -80,7 +80,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn ports_that_hear_two_systems_are_told() {
+    fn reports_two_lacp_partners() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_hears_nobody_hears_no_other_system() {
+    fn ignores_port_without_a_partner() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac("00:00:00:00:00:00"));

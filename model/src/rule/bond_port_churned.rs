@@ -1,6 +1,8 @@
-//! A port of an LACP bond that cannot agree with its partner: churned, and its state says that nothing passes.
+//! Finds LACP ports that cannot agree with their partner: the port is churned, and its state shows
+//! that no frames pass.
 //!
-//! Churned alone proves nothing: the kernel keeps the word after the two have agreed.
+//! The churned state alone proves nothing, because the kernel keeps it after both sides have
+//! agreed.
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
@@ -62,7 +64,7 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     Some(found)
 }
 
-/// Whose state is bad, and what it is.
+/// Returns which side has a bad port state, and that state.
 fn bad_state(node: &FreshNode<'_>, port: &BondPort) -> Option<(&'static str, u32)> {
     let links = node.links().into_iter().flatten();
     let details = links
@@ -98,12 +100,12 @@ mod tests {
     }
 
     #[test]
-    fn a_churned_port_whose_partner_does_not_pass_frames_is_told() {
+    fn reports_churned_port_with_bad_partner_state() {
         expect!["warning pve-03/eno2: eno2 of bond0 of pve-03 cannot agree with its LACP partner: it is churned, and its partner's port state is 7 (63 or 61 is good)"].assert_eq(&with_state(Churn::Churned, Some(7)));
     }
 
     #[test]
-    fn churned_with_a_good_state_and_a_bad_state_without_churn_are_nothing() {
+    fn needs_both_churn_and_a_bad_state() {
         for (churn, state) in [
             (Churn::Churned, Some(63)),
             (Churn::Churned, Some(61)),

@@ -1,5 +1,5 @@
-//! A bond that has fewer ports than its node's configuration names, or than it had: a port that never came is not down,
-//! so nothing else tells of it.
+//! Finds bonds with fewer ports than configured, or than they had before. A port that never
+//! appeared is not down, so no other rule reports it.
 
 use super::{NodeThresholds, configured, lacp, stack};
 use crate::cluster::{FreshNode, RememberedValue};
@@ -39,7 +39,7 @@ fn fewer(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     }
 }
 
-/// The ports that the configuration in force names one by one.
+/// Returns the bond's ports in the current configuration, if it lists them by name.
 fn ports_named<'a>(node: &'a FreshNode<'_>, bond: &Bond) -> Option<Vec<&'a str>> {
     let conf = node.interfaces()?.current.as_ref()?;
     let interface = conf.interface(bond.name.as_str())?;
@@ -120,7 +120,8 @@ fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Findin
     })
 }
 
-/// Without a configuration to ask, the bond's own past. That no port at all is left has its own rule.
+/// Without configured ports, compares the bond with its own history. A bond with no ports left has
+/// its own rule.
 fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let had = node.node.past.bonds.get(&bond.name)?.most_ports;
     let has = bond.slaves.len();
@@ -152,7 +153,7 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
             "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \
              `ifquery -a -c` compares the running network with the configuration.",
         ));
-    // What stands on a bond without any port is lost for the same reason.
+    // If the bond has no port at all, this also explains the loss of everything on top of it.
     if ports.is_empty() {
         found.takes(stack::taken_with(node, &bond.name))
     } else {
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_never_came_is_missed_by_the_configuration() {
+    fn reports_missing_configured_port() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| configure(report, &["eno1", "eno2"]));
         assert!(world.found(RULE).is_empty());
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bond_with_one_port_on_purpose_and_a_port_by_its_other_name_are_nothing() {
+    fn ignores_intended_single_port_and_altnames() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             configure(report, &["eno1"]);
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_configuration_the_past_is_asked() {
+    fn falls_back_to_history_without_configuration() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves.pop();

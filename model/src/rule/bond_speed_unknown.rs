@@ -1,5 +1,5 @@
-//! A port of a bond that is up and whose speed the driver does not tell, though it normally does: the link came up badly,
-//! and LACP cannot group a port of unknown speed.
+//! Finds bond ports that are up but whose driver unexpectedly reports no speed. The link came up
+//! badly, and LACP cannot aggregate a port of unknown speed.
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
@@ -20,7 +20,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the port reports its speed again",
 });
 
-/// Drivers of network cards that know the speed of a link which is up. Virtual ones mostly do not.
+/// NIC drivers that report the speed of a link that is up. Most virtual ones do not.
 const TELLING: &[&str] = &[
     "ixgbe",
     "i40e",
@@ -52,7 +52,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
     let mut links = node.links().into_iter().flatten();
     let link = links.find(|link| link.name == port.name)?;
-    // The driver says it now, whatever the bond remembers.
+    // The driver's current speed takes precedence over what the bond has stored.
     if !port.speed_unknown || link.speed_mbps.is_some() || link.carrier == Some(false) {
         return None;
     }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_up_and_has_lost_its_speed_is_told() {
+    fn reports_port_that_lost_its_speed() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| forget_speed(report, "ixgbe"));
@@ -109,11 +109,11 @@ mod tests {
     }
 
     #[test]
-    fn a_driver_that_never_tells_is_nothing_and_one_that_always_does_is_told() {
+    fn without_history_the_driver_decides() {
         for (driver, findings) in [("virtio_net", 0), ("somebodys_nic", 0), ("i40e", 1)] {
             let mut world = World::healthy();
             world.edit("pve-03", |report| forget_speed(report, driver));
-            // A collector that has just begun has no past of it.
+            // A collector that has just started has no history of the port.
             let node = world.cluster.nodes.values_mut().nth(2).unwrap();
             std::sync::Arc::make_mut(node).past = crate::cluster::NodePast::default().into();
             assert_eq!(world.found(RULE).len(), findings, "{driver}");

@@ -1,5 +1,5 @@
-//! Ports of one bond that run at different speeds, or one of them at half duplex: the group is as bad as its worst port,
-//! or LACP leaves that one out.
+//! Finds bonds whose ports differ in speed or duplex. The bond is as slow as its worst port, or
+//! LACP leaves that port out.
 
 use super::{NodeThresholds, lacp};
 use crate::cluster::FreshNode;
@@ -74,7 +74,7 @@ mod tests {
     use facts::bond::{BondMode, Duplex, MiiStatus};
 
     #[test]
-    fn a_slow_or_half_duplex_port_in_a_bond_is_told() {
+    fn reports_slow_or_half_duplex_port() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slower_spare_port_and_a_port_that_is_down_or_unknown_are_nothing() {
+    fn ignores_slower_standby_down_and_unknown_ports() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             let bond = &mut value(&mut report.bonds)[0];

@@ -1,4 +1,5 @@
-//! No agent at all is heard: the collector, or its network, is the likelier cause than eight nodes at once.
+//! Reports that all agents are silent. The collector or its network is a likelier cause than a
+//! failure of all nodes at once.
 
 use super::Scene;
 use super::node_silent::{SETTLES_MS, is_silent};
@@ -45,7 +46,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let evidence = |found: Finding, node: &&Node| {
         found.seen_in(&node.name, Family::Agent, "its agent stopped reporting")
     };
-    // Any of them that speaks again ends it.
+    // The incident ends as soon as any agent reports again.
     let found = found.settles_in(SETTLES_MS).is_over_by_any();
     vec![expected.iter().fold(found, evidence)]
 }
@@ -58,7 +59,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn all_agents_silent_are_one_finding_that_takes_their_silence() {
+    fn all_agents_silent_is_one_finding() {
         let mut world = World::with_nodes(3);
         for node in ["pve-01", "pve-02", "pve-03"] {
             assert!(world.found(RULE).is_empty());
@@ -72,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_node_is_no_cluster_to_lose_sight_of() {
+    fn ignores_a_single_node() {
         let mut world = World::with_nodes(1);
         world.hearing("pve-01", Hearing::Silent);
         assert!(world.found(RULE).is_empty());

@@ -1,19 +1,19 @@
-//! What a node's configuration names and what runs, held against each other: interfaces may be named by another of their
-//! names there.
+//! Compares a node's network configuration with its running interfaces. The configuration can refer
+//! to an interface by an alternative name.
 
 use crate::cluster::FreshNode;
 use facts::interfaces::Interface;
 use facts::link::Link;
 use facts::report::Facts as _;
 
-/// The interface that is called so, or has this as another of its names.
+/// Finds an interface by its name or one of its alternative names.
 pub(super) fn called<'a>(links: &'a [Link], name: &str) -> Option<&'a Link> {
     let is_called =
         |link: &&Link| link.name.as_str() == name || link.altnames.iter().any(|alt| alt == name);
     links.iter().find(is_called)
 }
 
-/// What the configuration in force says; empty where it is not known.
+/// Returns the interfaces of the current configuration, or none if it is unknown.
 pub(super) fn interfaces<'a>(node: &'a FreshNode<'_>) -> &'a [Interface] {
     let current = node
         .interfaces()
@@ -21,7 +21,7 @@ pub(super) fn interfaces<'a>(node: &'a FreshNode<'_>) -> &'a [Interface] {
     current.map_or(&[], |conf| &conf.interfaces)
 }
 
-/// What is to come up by itself and is not there at all.
+/// Returns the configured `auto` interfaces that do not exist.
 pub(super) fn not_there<'a>(
     node: &'a FreshNode<'_>,
     is_wanted: impl Fn(&Interface) -> bool,

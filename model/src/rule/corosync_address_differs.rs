@@ -1,4 +1,5 @@
-//! Corosync runs on another address than its file has: the file was changed, and corosync kept the old one.
+//! Finds nodes whose corosync runs on a different address than its file lists. The file was
+//! changed, and corosync kept the old address.
 
 use core::net::IpAddr;
 
@@ -56,7 +57,7 @@ fn differing(node: &FreshNode<'_>) -> Option<Vec<String>> {
         .iter()
         .find(|entry| entry.node_id == corosync.node_id)?;
     let differ = corosync.links.iter().flatten().filter_map(|link| {
-        // A name in the file is not compared: what it resolves to is not known here.
+        // Host names in the file are skipped, because they cannot be resolved here.
         let runs: IpAddr = link.address.as_ref()?.parse().ok()?;
         let file: IpAddr = own.addresses.get(&link.link)?.parse().ok()?;
         (runs != file).then(|| format!("link {} runs on {runs}, the file has {file}", link.link))
@@ -71,7 +72,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn another_address_than_in_the_file_is_told() {
+    fn reports_address_that_differs_from_the_file() {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         world.edit("pve-02", |report| {

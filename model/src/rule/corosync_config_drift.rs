@@ -1,4 +1,5 @@
-//! corosync.conf is not the same everywhere. It bites at the next restart: corosync there goes its own way, or exits.
+//! Finds nodes whose corosync.conf differs from the others. At its next restart, corosync on such a
+//! node splits off or exits.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync.conf is the same as on the others again",
 });
 
-/// A change of the file arrives on one node after the other, and corosync takes it over after that.
+/// A changed file reaches the nodes one after another, and corosync reloads it after that.
 const SETTLES_MS: u64 = 60_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -39,7 +40,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// The copy that most nodes have, if at least three have it and more than half do.
+/// Returns the copy that most nodes have, if those are at least three and more than half.
 fn shared<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
     let copies: Vec<&CorosyncConf> = nodes
         .iter()
@@ -130,7 +131,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_node_with_another_copy_is_named_with_what_differs() {
+    fn reports_differing_copy_with_its_differences() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-06", |report| {
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn corosync_that_runs_with_an_older_file_is_told() {
+    fn reports_outdated_running_version() {
         let mut world = World::with_nodes(2);
         world.edit("pve-02", |report| {
             value(&mut report.corosync).config_version = Some(7)

@@ -1,4 +1,4 @@
-//! An even number of votes, and nothing that decides between two halves.
+//! Finds an even number of votes with no tie breaker for a split into two halves.
 
 use super::Scene;
 use super::membership::nodelist;
@@ -56,12 +56,12 @@ mod tests {
     use facts::corosync_conf::DeviceSection;
 
     #[test]
-    fn eight_votes_have_two_halves() {
+    fn reports_eight_votes_without_a_tie_breaker() {
         expect!["info the cluster: 8 votes and no qdevice: if the network splits 4 to 4, both halves lose quorum"].assert_eq(&World::healthy().sentences(RULE));
     }
 
     #[test]
-    fn an_odd_number_and_a_qdevice_decide() {
+    fn ignores_odd_votes_and_a_qdevice() {
         assert!(World::with_nodes(3).found(RULE).is_empty());
         let mut world = World::healthy();
         world.edit_all(|_, report| {

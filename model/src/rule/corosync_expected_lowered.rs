@@ -1,5 +1,5 @@
-//! Fewer votes are expected than the nodelist has: somebody said `pvecm expected`, and a part of the cluster counts as
-//! all of it.
+//! Finds expected votes that are lower than the nodelist's total. Somebody ran `pvecm expected`, so
+//! a part of the cluster counts as the whole.
 
 use super::Scene;
 use super::membership::nodelist;
@@ -30,7 +30,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let quorum = &conf.quorum;
-    // With these corosync lowers it by itself, or the file does.
+    // With these options, corosync or the file lowers the expected votes on purpose.
     if quorum.last_man_standing == Some(true)
         || quorum.allow_downscale == Some(true)
         || quorum.expected_votes.is_some()
@@ -78,7 +78,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn fewer_votes_than_the_nodelist_has_are_by_hand() {
+    fn detects_manually_lowered_expected_votes() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-02", |report| {

@@ -1,4 +1,4 @@
-//! A link of corosync whose packets take too long. Those that share a node or a network are one finding.
+//! Finds corosync links with high latency. Links that share a node or a network are one finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync's latency is normal again",
 });
 
-/// It is sampled twice a minute, and a node that is busy for a moment is no slow network.
+/// Latency is sampled twice a minute, and a briefly busy node is not a slow network.
 const SETTLES_MS: u64 = 90_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -87,7 +87,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found.collect()
 }
 
-/// The higher of what both sides measure.
+/// Returns the latency of each pair: the higher of the two sides' measurements.
 fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
     let mut told = BTreeMap::new();
     let Some((_, conf)) = nodelist(nodes) else {
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_slow_together_is_one_finding() {
+    fn groups_slow_links_by_network_or_node() {
         assert!(takes(|_, _| 300).found(RULE).is_empty());
         expect!["warning corosync network 1: corosync network 1 is slow between all nodes: 2.5 ms on average"].assert_eq(&takes(|_, _| 2_500).sentences(RULE));
         expect!["critical pve-03: link 1 of pve-03 is slow to all its peers: 6.0 ms on average"]

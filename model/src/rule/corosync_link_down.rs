@@ -1,5 +1,5 @@
-//! Links of corosync that are down on both sides, but not all of their network. Those that share a node are one
-//! finding.
+//! Finds corosync links that are down on both sides while the rest of their network is up. Links
+//! that share a node are one finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +30,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the corosync link is up again",
 });
 
-/// Corosync's pings miss a link on one pair after the other: until then it is not known whether all of a node's links, or of
-/// a network's, are down.
+/// Corosync's pings detect a failure one pair at a time. Only after this time is it clear whether
+/// all links of a node or of a network are down.
 pub(super) const SETTLES_MS: u64 = 7_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -54,7 +54,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect();
     let waits_ms = SETTLES_MS.saturating_add(reforming_ms(&nodes));
     let found = groups(&down, &known).into_iter().filter_map(|group| {
-        // A node without any link leaves the membership next, and that is then what is told.
+        // A node without any link is about to leave the membership. Wait, so that this is reported
+        // instead.
         let is_cut_off =
             matches!(&group, FaultGroup::Node(node, links) if has_no_more(node, links.len(), &known));
         let (found, about) = finding(group, &known, &dark)?;
@@ -75,7 +76,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// A corosync link of a node whose ports have all lost their carrier.
 struct DarkLink {
     ports: Vec<IfaceName>,
-    /// The loss was seen just now: the cause is certain, and nobody has to wait for corosync.
+    /// The carrier was lost just now. The cause is certain, so there is no need to wait for
+    /// corosync.
     is_news: bool,
 }
 
@@ -108,7 +110,7 @@ fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool
     links.len() == down
 }
 
-/// The finding, and the links that it is about.
+/// Returns the finding and the links that it covers.
 fn finding(
     group: FaultGroup,
     known: &BTreeSet<NodePair>,
@@ -119,7 +121,7 @@ fn finding(
                       switch ports, VLANs and the firewall (UDP 5405 and up)."
         .to_owned();
     let (subject, text, about) = match group {
-        // It has a rule of its own.
+        // A whole network that is down has its own rule.
         FaultGroup::Network(_) => return None,
         FaultGroup::Node(node, links) => {
             let dark: Vec<&DarkLink> = links
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_between_two_nodes_is_told_of_the_pair() {
+    fn reports_single_link_for_its_pair() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         cut(&mut world, 2, 5);
@@ -246,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_reaches_nobody_over_a_network_is_one_finding() {
+    fn all_links_of_a_node_are_one_finding() {
         let mut world = World::healthy();
         for other in [1, 2, 4, 5, 6, 7, 8] {
             cut(&mut world, 3, other);
@@ -256,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_fell_in_two_is_one_finding() {
+    fn split_network_is_one_finding() {
         let mut world = World::with_nodes(4);
         for (one, other) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
             cut(&mut world, one, other);
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_one_side_still_has_is_for_another_rule() {
+    fn ignores_one_way_link() {
         let mut world = World::healthy();
         world.edit("pve-01", |report| {
             value(&mut report.corosync).links.as_mut().unwrap()[1]

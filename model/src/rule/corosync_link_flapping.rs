@@ -1,4 +1,4 @@
-//! A link of corosync that goes down and comes back again and again. Told once, as long as it does.
+//! Finds corosync links that repeatedly go down and come back. One finding covers the whole period.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +74,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found.collect()
 }
 
-/// The pairs that flap with the number of changes, and all pairs that are told of.
+/// Returns the flapping pairs with their number of changes, and all reported pairs.
 fn flapping(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
@@ -99,7 +99,7 @@ fn flapping(
             let Some((name, number)) = ids.filter(|(name, _)| name != node.name()) else {
                 continue;
             };
-            // A node that is restarted takes its links down and brings them back: that is told as a restart.
+            // A reboot takes a node's links down and up again. Those changes are not flapping.
             let peer = scene.cluster.nodes.get(&name).map(|peer| &peer.past);
             let boots = [Some(&node.node.past), peer].into_iter().flatten();
             let boots: usize = boots
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_comes_and_goes_is_told_once_and_ends_with_the_calm() {
+    fn reports_flapping_link_until_it_is_stable() {
         let mut world = World::with_nodes(4);
         for _ in 0..3 {
             assert!(world.found(RULE).is_empty());
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_restarted_again_and_again_is_no_flapping_link() {
+    fn repeated_reboots_are_not_flapping() {
         let mut world = World::with_nodes(4);
         connected(&mut world, 2, 1);
         for _ in 0..4 {

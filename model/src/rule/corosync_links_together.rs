@@ -1,4 +1,5 @@
-//! All of corosync's links of a node stand on one thing: they are several in the nodelist and one where it counts.
+//! Finds nodes whose corosync links all use the same ports or the same switch, and so give no
+//! redundancy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync's links take separate paths",
 });
 
-/// The thing that all links of a node have in common.
+/// The part that all links of a node share.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Common {
     Ports,
@@ -42,7 +43,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// `None` if the links have nothing in common, or if that is not known of one of them.
+/// Returns `None` if the links share nothing, or if the path of one of them is unknown.
 fn common(node: &FreshNode<'_>, site: &Site) -> Option<Common> {
     let stacks = stacks_of_links(node)?;
     let [first, others @ ..] = stacks.as_slice() else {
@@ -99,12 +100,12 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn links_on_two_switches_have_nothing_in_common() {
+    fn ignores_links_on_two_switches() {
         assert!(World::healthy().found(RULE).is_empty());
     }
 
     #[test]
-    fn links_over_ports_of_one_switch_are_told_as_one() {
+    fn links_on_one_switch_are_one_finding() {
         let mut world = World::with_nodes(3);
         world.edit_all(|_, report| {
             let seen = value(&mut report.lldp);
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn two_networks_on_one_bond_are_told_and_a_port_whose_switch_is_unknown_is_not() {
+    fn reports_shared_bond_but_not_unknown_switches() {
         let mut world = World::with_nodes(3);
         world.edit("pve-02", |report| {
             let links = value(&mut report.links);

@@ -1,4 +1,5 @@
-//! A cluster that needs every vote that it has, by the way it is built. What is left after a failure stands with that.
+//! Finds clusters that by design need every vote. A margin reduced by a failure is reported with
+//! that failure instead.
 
 use super::Scene;
 use crate::cluster::FreshNode;
@@ -18,13 +19,13 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the cluster has a spare vote",
 });
 
-/// While nodes join, one after the other says how many votes are there.
+/// While nodes join, they update their vote counts one after another.
 const SETTLES_MS: u64 = 10_000;
 
 /// The votes and the margin that one quorate node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct VoteMargin {
-    /// That may be lost.
+    /// The number of votes that can be lost.
     pub(super) margin: u32,
     pub(super) total: u32,
     needed: u32,
@@ -79,7 +80,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_small_cluster_at_full_strength_is_as_it_was_built() {
+    fn reports_complete_cluster_without_a_spare_vote() {
         assert!(World::with_nodes(1).found(RULE).is_empty());
         assert!(World::with_nodes(3).found(RULE).is_empty());
         expect!["info the cluster: no node can fail without an outage: all 2 votes are needed"]

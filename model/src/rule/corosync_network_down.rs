@@ -1,4 +1,5 @@
-//! A network of corosync that is down between all nodes: a switch, a VLAN or an address range, not eight cables.
+//! Finds corosync networks that are down between all nodes. The cause is a switch, a VLAN or an
+//! address range rather than every cable.
 
 use std::collections::BTreeSet;
 
@@ -95,7 +96,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_network_that_no_pair_has_is_one_finding() {
+    fn network_down_for_all_pairs_is_one_finding() {
         let mut world = World::with_nodes(4);
         assert!(world.found(RULE).is_empty());
         world.edit_all(|_, report| {
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn one_pair_that_has_it_is_enough_for_the_network_to_be_there() {
+    fn one_connected_side_keeps_the_network_up() {
         let mut world = World::with_nodes(4);
         world.edit_all(|name, report| {
             if name.as_str() != "pve-01" {

@@ -1,5 +1,5 @@
-//! A node of the nodelist that its peers do not have in the membership. Its peers say so, not the node: one that is
-//! off says nothing.
+//! Finds nodes of the nodelist that are missing from their peers' membership. The rule relies on
+//! the peers, because a node that is off reports nothing.
 
 use std::collections::BTreeSet;
 
@@ -50,8 +50,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             found.push(left.takes([Thing::Node(name)]));
             continue;
         };
-        // It lives: what else is wrong with it may be the cause of this, and stays in sight.
-        // Only with those that miss it: with others it may share a part.
+        // The node still runs, so its other findings may be the cause and must stay visible. Claim
+        // only its links to the peers that miss it: it may share a partition with others.
         let is_missed = |link: &Thing| matches!(link, Thing::Knet { from, to, .. } if peers.contains(&from) || peers.contains(&to));
         let mut links = between(conf, &BTreeSet::from([name.clone()]));
         links.retain(is_missed);
@@ -60,7 +60,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         } else {
             links.clone()
         };
-        // Where it tells itself that it has no quorum, that is what its links are filed under.
+        // If the node itself reports no quorum, its links belong to that finding.
         let tells_itself = itself
             .corosync()
             .is_some_and(|corosync| corosync.quorate == Some(false));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_no_peer_has_is_out() {
+    fn reports_node_missing_from_all_peers() {
         let mut world = World::with_nodes(3);
         leaves(&mut world, 3);
         world.hearing("pve-03", Hearing::Silent);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_only_silent_or_that_one_peer_still_has_is_not_out() {
+    fn ignores_node_that_is_still_a_member() {
         let mut world = World::healthy();
         world.hearing("pve-03", Hearing::Silent);
         assert!(world.found(RULE).is_empty());

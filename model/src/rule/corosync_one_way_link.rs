@@ -1,5 +1,7 @@
-//! A hears B over a link, and B does not hear A. knet sends over a link only while it is up on its own side, so such a
-//! pair can be in one membership and still lose its token.
+//! Finds corosync links that work in one direction only.
+//!
+//! knet sends over a link only while it is up on the sender's side, so such a pair can share a
+//! membership and still lose the token.
 
 use std::collections::BTreeSet;
 
@@ -27,10 +29,10 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the link works both ways again",
 });
 
-/// The two ends of a link find out at different moments that it is down, or up again.
+/// The two ends of a link notice a change at different times.
 const SETTLES_MS: u64 = 12_000;
 
-/// `from` does not hear `to` over this link, and `to` hears `from`.
+/// On this link, `from` reports `to` as disconnected, while `to` reports `from` as connected.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct OneWay {
     from: NodeName,
@@ -87,7 +89,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// Whether `from` says that this link to `to` is connected.
+/// Returns whether `from` reports this link to `to` as connected.
 fn connected(from: &FreshNode<'_>, to: &FreshNode<'_>, link: LinkNumber) -> Option<bool> {
     let id = to.corosync()?.node_id?;
     let links = from.corosync()?.links.as_ref()?;
@@ -206,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_one_side_has_and_the_other_has_not_is_one_way() {
+    fn reports_link_down_on_one_side() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         cut(&mut world, "pve-01", 2);
@@ -214,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_is_down_on_both_sides_is_not_one_way() {
+    fn ignores_link_down_on_both_sides() {
         let mut world = World::healthy();
         cut(&mut world, "pve-01", 2);
         cut(&mut world, "pve-02", 1);

@@ -1,5 +1,5 @@
-//! A network of corosync that runs over bonds which notice a mute switch late (LACP at the slow rate: 90 s) or send one
-//! direction another way than the other (the balance modes).
+//! Finds corosync networks on risky bonds: slow-rate LACP needs 90 s to notice a hung switch, and
+//! the balance modes can send each direction over a different path.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ enum BondTrait {
     Balances,
 }
 
-/// A node, and its bond under the network.
+/// A node and the bond that carries the network there.
 type Bonded<'a> = (&'a FreshNode<'a>, &'a IfaceName);
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -80,7 +80,7 @@ fn weakness(bond: &Bond) -> Option<BondTrait> {
     }
 }
 
-/// Each address of corosync on the node with the bond that it stands on, if it stands on one.
+/// Returns each corosync link of the node, with the bond below it if there is one.
 fn bonds_under<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>)> {
     let (Some(corosync), Some(links), Some(bonds)) = (node.corosync(), node.links(), node.bonds())
     else {
@@ -104,7 +104,7 @@ fn bonds_under<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>
     statuses.filter_map(of).collect()
 }
 
-/// The interface and all that carry it: ports of a bridge, what a VLAN stands on.
+/// Returns the interface and all interfaces below it, such as bridge ports and VLAN parents.
 fn under<'a>(links: &'a [Link], top: &'a IfaceName) -> BTreeSet<&'a IfaceName> {
     let mut all = BTreeSet::from([top]);
     loop {
@@ -180,7 +180,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn slow_lacp_under_one_of_two_networks_is_worth_knowing() {
+    fn slow_lacp_on_one_of_two_networks_is_info() {
         let mut world = World::with_nodes(2);
         assert!(world.found(RULE).is_empty());
         world.edit("pve-01", |report| {
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_balance_mode_under_the_only_network_is_a_warning() {
+    fn balance_mode_on_the_only_network_is_a_warning() {
         let mut world = World::with_nodes(2);
         world.edit_all(|_, report| {
             value(&mut report.bonds)[0].mode = Some(BondMode::BalanceRr);

@@ -1,4 +1,4 @@
-//! A qdevice that is configured and casts no vote: the cluster looks complete and stands on fewer votes.
+//! Finds a configured qdevice that casts no vote. The cluster looks complete but has fewer votes.
 
 use super::Scene;
 use super::membership::{listed, nodelist, reforming_ms};
@@ -55,13 +55,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let words = |found: Finding, (name, why): &(&NodeName, String)| {
         found.seen_in(name, Family::Corosync, why.clone())
     };
-    // A device that goes with its node is missed before the node is.
+    // If the qdevice fails with its host, its loss is noticed before the node's.
     let found = silent
         .iter()
         .fold(found, words)
         .settles_in(SETTLES_MS.saturating_add(reforming_ms(&nodes)))
         .takes([Thing::Qdevice]);
-    // With the node that it runs on it is gone, and that is told of the node.
+    // If the qdevice's host is gone, this finding is a symptom of that.
     let host = match place(scene.cluster, scene.now, scene.site, SharedService::Qdevice) {
         Some(ServicePlace::Node(node)) => Some(node),
         _ => None,
@@ -73,7 +73,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }]
 }
 
-/// In corosync's own flags: `A` alive, `V` voting, `NA`, `NV` not, `NR` not registered.
+/// Explains why the qdevice does not vote, from corosync's flags: `A` alive, `V` voting, `NA` not
+/// alive, `NV` not voting, `NR` not registered.
 fn why(corosync: &Corosync, is_configured: bool) -> Option<String> {
     let device = corosync.qdevice.as_ref();
     let members = corosync.members.iter().flatten();
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_qdevice_that_is_there_and_does_not_vote_is_told() {
+    fn reports_registered_qdevice_without_a_vote() {
         let mut world = World::with_nodes(2);
         assert!(world.found(RULE).is_empty());
         device(&mut world, 1, "A,V,NMW");

@@ -1,5 +1,7 @@
-//! The cluster, or a part of it, has no quorum. Said once for each part that another one goes on without, and once for
-//! all of them where none is quorate.
+//! Finds a cluster or a partition without quorum.
+//!
+//! If the rest of the cluster may be quorate, each partition without quorum is one finding. If no
+//! partition is quorate, there is one finding for the whole cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,9 +27,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "quorum is back",
 });
 
-/// Nodes do not tell of it at the same moment.
+/// The nodes do not all report the loss at the same moment.
 const SETTLES_MS: u64 = 1_000;
-/// A corosync that is restarted leaves, is alone, and joins again.
+/// A restarted corosync leaves, is alone for a while, and joins again.
 const REJOINS_MS: u64 = 10_000;
 
 /// The membership and votes that nodes of one partition report alike.
@@ -52,10 +54,10 @@ impl ReportedPartition {
 
 type Partitions<'a> = BTreeMap<ReportedPartition, Vec<&'a NodeName>>;
 
-/// The state of the nodes that do not say that they have no quorum.
+/// The state of the nodes that do not report a loss of quorum.
 enum OtherNodes<'a> {
     Quorate,
-    /// Corosync does not answer there, and they have votes enough.
+    /// Corosync does not answer on these nodes, and they have enough votes for quorum.
     Unknown(Vec<&'a NodeName>),
     Nobody,
 }
@@ -84,8 +86,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let text = Text::new(format!("{} {whose} no quorum", listed(&heard)), votes).and(&rest);
         let of_part = nodes.iter().filter(|node| heard.contains(&node.name()));
         let text = with_resets(scene, text, of_part);
-        // A corosync that is restarted is alone at first; and a part that has just fallen silent said last that it
-        // is quorate.
+        // Wait, because a restarted corosync is alone at first, and a partition that has just gone
+        // silent last reported that it was quorate.
         let silent = silent(&nodes, &partition);
         let found = lost(Thing::Node(first), text, &heard)
             .settles_in(REJOINS_MS)
@@ -142,7 +144,7 @@ fn quorate(node: &FreshNode<'_>) -> Option<bool> {
     node.corosync()?.quorate
 }
 
-/// As the nodelist gives them; without it, the one that every node has unless it is told otherwise.
+/// Returns a node's votes from the nodelist, or the default of one.
 fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
     let entry = nodelist(nodes).and_then(|(_, conf)| {
         let mut entries = conf.nodes.iter();
@@ -151,7 +153,7 @@ fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
     entry.and_then(|entry| entry.votes).unwrap_or(1).into()
 }
 
-/// What takes all links between the parts takes the quorum.
+/// Marks the finding as a symptom of whatever took down all links between the partitions.
 fn because_of(found: Finding, links: &BTreeSet<Thing>) -> Finding {
     if links.is_empty() {
         found
@@ -170,7 +172,7 @@ fn partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
     })
 }
 
-/// The links between these parts and all others.
+/// Returns the links between these partitions and all other nodes.
 fn cut_links<'a>(
     nodes: &[FreshNode<'_>],
     partitions: impl IntoIterator<Item = &'a ReportedPartition>,
@@ -191,7 +193,7 @@ fn cut_links<'a>(
         .collect()
 }
 
-/// The members of a part that are not heard: the loss of the quorum is theirs too.
+/// Returns the silent members of a partition. They have lost quorum too.
 fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Thing> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
@@ -203,7 +205,7 @@ fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Thing> 
         .collect()
 }
 
-/// The nodes that are not heard: that they are not there is why the others have no quorum.
+/// Returns the silent nodes. Their absence is why the others have no quorum.
 fn outside(nodes: &[FreshNode<'_>]) -> Vec<Thing> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
@@ -248,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn the_part_without_quorum_is_named_once() {
+    fn reports_minority_partition_once() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         without_quorum(&mut world, &[7, 8]);
@@ -256,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn of_nodes_whose_corosync_does_not_answer_nothing_is_claimed() {
+    fn makes_no_claim_about_unresponsive_nodes() {
         let mut world = World::with_nodes(4);
         without_quorum(&mut world, &[3]);
         for node in ["pve-01", "pve-02", "pve-04"] {
@@ -266,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_none_of_its_nodes_calls_quorate_has_lost_it_once() {
+    fn no_quorum_anywhere_is_one_finding() {
         let mut world = World::with_nodes(2);
         without_quorum(&mut world, &[1]);
         without_quorum(&mut world, &[2]);

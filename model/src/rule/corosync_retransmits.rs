@@ -1,4 +1,5 @@
-//! Totem sends messages again: they are lost or late on the way. For months that costs nothing, and then a membership.
+//! Finds totem retransmits, which mean that messages are lost or late. They can be harmless for
+//! months and then break a membership.
 
 use super::Scene;
 use super::membership::listed;
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_that_rises_is_told_and_one_that_stands_high_is_not() {
+    fn reports_rising_counter_but_not_a_high_one() {
         let mut world = World::with_nodes(3);
         sent_again(&mut world, 90_000);
         sent_again(&mut world, 90_050);

@@ -1,5 +1,5 @@
-//! A corosync link shares its ports with what can fill them: storage, backups, migrations. Corosync needs little, and
-//! needs it in time.
+//! Finds corosync links that share ports with storage, backup or migration traffic. Corosync needs
+//! little bandwidth, but low latency.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync has dedicated ports",
 });
 
-/// Who shares a link, by node: `storage nas1`, `migrations`.
+/// For each link, the traffic that shares it (`storage nas1`, `migrations`) and on which nodes.
 type Sharing = BTreeMap<LinkNumber, BTreeMap<String, BTreeSet<NodeName>>>;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -50,7 +50,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     vec![finding(&sharing, &nodes, is_free)]
 }
 
-/// Which of its corosync links share their ports, and with what. `links` learns of all of them.
+/// Returns the node's corosync links that share their ports, and with what. Adds all of its links
+/// to `links`.
 fn of_node(
     node: &FreshNode<'_>,
     links: &mut BTreeSet<LinkNumber>,
@@ -86,8 +87,8 @@ fn of_node(
     shared
 }
 
-/// What can fill a port, with the node's own addresses in the network that it goes over. A server behind a router is
-/// reached by a way that is not looked at.
+/// Returns the traffic that can saturate a port, with the node's addresses in its network. Servers
+/// behind a router are not covered.
 fn loads(node: &FreshNode<'_>) -> Vec<(String, Vec<IpAddr>)> {
     let configured = node
         .storage()
@@ -145,7 +146,7 @@ fn cidr(text: &str) -> Option<(IpAddr, u8)> {
     Some((address.parse().ok()?, prefix.parse().ok()?))
 }
 
-/// A prefix of no length is no network.
+/// Returns whether both addresses are in one network. A prefix length of zero never matches.
 fn shares_network(one: IpAddr, other: IpAddr, prefix: u8) -> bool {
     prefix > 0 && IpNet::new(one, prefix).is_ok_and(|network| network.contains(&other))
 }
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn storage_on_the_ports_of_one_link_is_told_for_information() {
+    fn storage_on_one_link_is_info() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         give_storage(&mut world, "10.0.0.200");
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn with_no_link_left_for_itself_it_is_a_warning() {
+    fn no_dedicated_link_is_a_warning() {
         let mut world = World::with_nodes(3);
         give_storage(&mut world, "10.0.0.200");
         world.edit_all(|_, report| {

@@ -1,4 +1,4 @@
-//! Corosync has one network only: whatever takes it takes the cluster apart.
+//! Finds clusters with only one corosync network. Its failure breaks up the cluster.
 
 use super::Scene;
 use super::membership::nodelist;
@@ -52,7 +52,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn one_address_a_node_is_one_link() {
+    fn reports_nodelist_with_one_address_per_node() {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         world.edit_all(|_, report| {

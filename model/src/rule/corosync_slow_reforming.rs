@@ -1,5 +1,7 @@
-//! How long the cluster takes to form anew after an unclean loss: token and consensus, as corosync runs with them. All
-//! that time nothing can be written to `/etc/pve`, and two losses in a row can outlast the watchdogs.
+//! Finds clusters that regroup slowly after a crash, from the running token and consensus timeouts.
+//!
+//! Nothing can be written to `/etc/pve` during that time, and two crashes in a row can outlast the
+//! watchdogs.
 
 use super::Scene;
 use crate::cluster::FreshNode;
@@ -71,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_cluster_with_the_old_coefficient_is_slow() {
+    fn reports_large_cluster_with_the_old_coefficient() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         runs_with(&mut world, 6_900, 8_280);

@@ -1,4 +1,5 @@
-//! `corosync-quorumtool` counts other votes than corosync's libraries tell the agent: one of the two is wrong.
+//! Finds nodes where `corosync-quorumtool` and corosync's libraries report different votes. One of
+//! the two is wrong.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +26,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pvecm and corosync agree again",
 });
 
-/// The tool is asked once a minute, and the libraries speak at once.
+/// The tool runs once a minute, while the libraries report changes at once.
 const SETTLES_MS: u64 = 180_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
@@ -50,7 +51,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     vec![found]
 }
 
-/// `3 of 4 votes, 3 needed, members 1 2 4`; `None` if one of them is not known.
+/// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
 fn words(said: &Corosync) -> Option<String> {
     let members = said.members.as_ref()?.iter();
     let members: BTreeSet<u32> = members.map(|member| member.node_id).collect();
@@ -71,7 +72,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_tool_that_misses_a_member_is_told() {
+    fn reports_tool_that_misses_a_member() {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         world.edit("pve-02", |report| {

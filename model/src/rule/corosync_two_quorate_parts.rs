@@ -1,4 +1,4 @@
-//! Two nodes that both call themselves quorate, and neither has the other as a member: two halves that both write.
+//! Finds a split brain: two quorate nodes with no member in common, so both halves write.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let parts: Vec<(&NodeName, BTreeSet<u32>)> = nodes.iter().filter_map(part).collect();
-    // While a membership changes, an older word still has the other's members: only parts without a common one count.
+    // While a membership changes, an older report still lists the other side's members. So only
+    // partitions without a common member count.
     let apart = parts
         .iter()
         .enumerate()
@@ -79,7 +80,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn two_quorate_halves_are_told_and_a_change_under_way_is_not() {
+    fn reports_split_brain_but_not_a_membership_change() {
         let mut world = World::with_nodes(4);
         let sees = |world: &mut World, node: &str, ids: &[u32]| {
             let ids = ids.to_vec();

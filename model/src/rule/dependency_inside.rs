@@ -1,4 +1,5 @@
-//! The qdevice or the collector runs on a node of the cluster that leans on it: it goes with that node.
+//! Finds a qdevice or collector that runs on a node of the cluster it serves, and so fails with
+//! that node.
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
@@ -20,7 +21,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let on = |service| match place(scene.cluster, scene.now, scene.site, service) {
-        // What runs on a node of another cluster is outside of this one.
+        // A node of another cluster counts as external.
         Some(ServicePlace::Node(node)) => scene.node(&node).is_some().then_some(node),
         _ => None,
     };
@@ -76,13 +77,13 @@ mod tests {
     }
 
     #[test]
-    fn a_qdevice_outside_or_of_which_nothing_is_known_is_silent() {
+    fn ignores_external_or_unlocated_qdevice() {
         assert!(world("192.0.2.7").found(RULE).is_empty());
         assert!(World::healthy().found(RULE).is_empty());
     }
 
     #[test]
-    fn a_qdevice_and_a_collector_on_a_node_are_told_of() {
+    fn reports_qdevice_and_collector_on_a_node() {
         let mut world = world("10.0.0.3");
         let on = ServicePlace::Node(name("pve-01"));
         world.site.dependencies = vec![Dependency {

@@ -1,4 +1,4 @@
-//! Somebody has disarmed HA in the whole cluster, and it is easily forgotten.
+//! Reports that HA is disarmed in the whole cluster, which is easy to forget.
 
 use super::Scene;
 use super::ha_view::best;
@@ -46,7 +46,7 @@ mod tests {
     use facts::ha::{Disarm, FencingState};
 
     #[test]
-    fn a_cluster_without_fencing_is_told_of() {
+    fn reports_disarmed_cluster() {
         let mut world = World::with_nodes(3);
         with_ha(&mut world);
         assert!(world.found(RULE).is_empty());

@@ -1,5 +1,5 @@
-//! A local resource manager that has lost its lock and goes on with an armed watchdog: it resets its node unless it gets
-//! the lock back.
+//! Finds a local resource manager (LRM) that has lost its lock while its watchdog is armed. The
+//! node resets itself unless the LRM gets the lock back.
 
 use super::NodeThresholds;
 use super::outage::resets_at;
@@ -51,7 +51,7 @@ mod tests {
     use facts::ha::LrmState;
 
     #[test]
-    fn a_lost_lock_is_told_by_the_node_itself() {
+    fn reports_lock_lost_on_the_node_itself() {
         let mut world = World::with_nodes(3);
         with_ha(&mut world);
         assert!(world.found(RULE).is_empty());

@@ -1,5 +1,5 @@
-//! A local resource manager that does not write any more while its node is in the membership. Its services are not
-//! watched, and its watchdog may run out.
+//! Finds a local resource manager (LRM) that has stopped writing its status while its node is
+//! quorate. Its services are not monitored, and its watchdog may expire.
 
 use super::NodeThresholds;
 use super::membership::is_quorate;
@@ -27,14 +27,15 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the HA manager runs again",
 });
 
-/// By the node's own word and clock. Without a pmxcfs it has none: that is another finding.
+/// Uses the node's own report and clock. Without pmxcfs there is no status, which is another
+/// finding.
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let name = node.name();
     let Some(ha) = node.ha().filter(|ha| ha.has_services()) else {
         return Vec::new();
     };
     let is_old = ha.lrm.get(name).and_then(|lrm| lrm.is_old) == Some(true);
-    // Without quorum nobody writes, and after a boot the old word stands until the manager is started.
+    // No LRM writes without quorum, and after a boot the old status remains until the LRM starts.
     let boots = node
         .power()
         .is_some_and(|power| power.state == PowerState::Booting);
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn an_lrm_that_stopped_writing_is_told_with_what_it_would_do() {
+    fn reports_stopped_lrm_with_its_reset_time() {
         let mut world = World::with_nodes(3);
         with_ha(&mut world);
         assert!(world.found(RULE).is_empty());
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_word_says_nothing_of_a_node_without_quorum_or_that_boots() {
+    fn ignores_inquorate_or_booting_node() {
         for edit in [
             (|report| value(&mut report.corosync).quorate = Some(false)) as fn(&mut NodeReport),
             |report| {

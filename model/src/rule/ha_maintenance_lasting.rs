@@ -1,4 +1,5 @@
-//! HA is disarmed, or a node is in maintenance, for longer than anybody does that on purpose without saying so.
+//! Finds HA left disarmed, or a node left in HA maintenance, for longer than is plausible without a
+//! lease.
 
 use super::Scene;
 use super::ha_view::best;
@@ -22,7 +23,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    // What was not seen to begin is counted from when it was seen first.
+    // If the start was not observed, the duration counts from the first observation.
     let Some((reader, _)) = best(&nodes) else {
         return Vec::new();
     };
@@ -73,7 +74,7 @@ mod tests {
     use facts::ha::{Disarm, FencingState, HaNodeState};
 
     #[test]
-    fn a_maintenance_is_told_after_an_hour() {
+    fn reports_maintenance_after_an_hour() {
         let mut world = World::with_nodes(3);
         with_ha(&mut world);
         let state = |world: &mut World, state: HaNodeState| {
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_stays_disarmed_is_told_after_an_hour() {
+    fn reports_disarmed_cluster_after_an_hour() {
         let mut world = World::with_nodes(3);
         with_ha(&mut world);
         world.edit_all(|_, report| {

@@ -1,4 +1,5 @@
-//! No HA manager leads the cluster: services are told as started, and nobody moves, starts or recovers any.
+//! Finds a cluster without an HA master. Services still show as started, but nothing moves, starts
+//! or recovers them.
 
 use super::Scene;
 use super::ha_view::{best, has_master};
@@ -20,7 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "HA has a master again",
 });
 
-/// After a crash of the master, or a power cut of all nodes, another one takes over when its lock has run out: in two minutes.
+/// After a crash of the master, or a power cut of all nodes, another node takes over when the lock
+/// expires, which takes two minutes.
 const TAKEN_OVER_WITHIN_MS: u64 = 180_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -52,7 +54,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_manager_status_that_nobody_writes_is_told_where_there_are_services() {
+    fn reports_stale_manager_status_only_with_services() {
         let mut world = World::with_nodes(3);
         let grow_old = |world: &mut World| {
             world.edit_all(|_, report| {

@@ -1,4 +1,5 @@
-//! A service that the HA manager has given up: it does nothing more for it until somebody clears the error.
+//! Finds HA services in the error state. The HA manager ignores them until somebody clears the
+//! error.
 
 use super::Scene;
 use super::ha_view::best;
@@ -63,7 +64,7 @@ mod tests {
     use facts::ha::ServiceState;
 
     #[test]
-    fn a_service_in_error_is_told_once() {
+    fn reports_service_in_error_once() {
         let mut world = World::with_nodes(3);
         with_ha(&mut world);
         assert!(world.found(RULE).is_empty());

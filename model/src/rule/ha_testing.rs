@@ -1,4 +1,4 @@
-//! HA for the world of the tests: every LRM active with one service, the manager on pve-01.
+//! HA setup for the test cluster: every LRM is active with one service, and pve-01 is the master.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The HA manager, as the node that knows it best has it: one that is quorate now, because without quorum `/etc/pve`
-//! reads as yesterday.
+//! Selects the most reliable view of the HA manager. It comes from a quorate node, because
+//! `/etc/pve` is stale without quorum.
 
 use jiff::Timestamp;
 
@@ -17,7 +17,10 @@ pub(crate) fn best<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a 
     told.max_by_key(|(_, ha)| newest(ha))
 }
 
-/// Why pmxcfs gives no answer on this node. The list of members is made by it, from memory; while the node boots it is not there yet.
+/// Returns the error if pmxcfs does not answer on this node.
+///
+/// The member list is the probe, because pmxcfs generates it from memory. It does not exist yet
+/// while the node boots.
 pub(super) fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a ReadError> {
     if node
         .power()
@@ -28,12 +31,14 @@ pub(super) fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a ReadErro
     node.fact(Family::Members)?.standing().failed
 }
 
-/// One that has died has left the others. One that hangs is still waited for.
+/// Returns whether pmxcfs hangs. A dead pmxcfs has left its peers, but they still wait for one that
+/// hangs.
 pub(crate) fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
     pmxcfs_failure(node).is_some_and(|error| error.kind == ReadErrorKind::Timeout)
 }
 
-/// Does a living manager lead the cluster? Of its own restart, and of a pmxcfs that hangs, the master's node knows first.
+/// Returns whether a live master leads the cluster. The master's own node is the first to know of
+/// its restart or of a hanging pmxcfs.
 pub(crate) fn has_master(nodes: &[FreshNode<'_>]) -> Option<bool> {
     let (_, ha) = best(nodes)?;
     let master = ha.manager.as_ref()?.master_node.as_ref();

@@ -1,5 +1,5 @@
-//! watchdog-mux says that a client is about to be too late, or was: the node resets itself. The last word of this boot's
-//! journal counts.
+//! Finds nodes that are about to reset because watchdog-mux logged that a client is almost or
+//! already too late. The last such message of the current boot counts.
 
 use super::NodeThresholds;
 use super::ha_view::pmxcfs_failure;
@@ -26,14 +26,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the HA watchdog alarm ended",
 });
 
-/// Whoever lives on for so long after the alarm is not reset any more, whatever the clocks differ by.
+/// A node that still runs this long after the alarm will not reset, even allowing for clock skew.
 const OVER_AFTER_MS: i64 = 600_000;
 
 pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let Some(journal) = node.journal() else {
         return Vec::new();
     };
-    // Why it runs out is told already, and when.
+    // Another finding already reports why and when the watchdog expires.
     if node.node.past.lost_quorum_ms.is_some() || pmxcfs_failure(node).is_some() {
         return Vec::new();
     }
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_word_of_the_watchdog_counts() {
+    fn last_watchdog_message_counts() {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         let late = r#""meaning": "watchdog_near""#;
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_lived_on_is_not_about_to_reset_itself() {
+    fn alarm_expires_if_the_node_keeps_running() {
         let mut world = World::with_nodes(3);
         let now = jiff::Timestamp::from_millisecond(world.now.unix_ms).unwrap();
         let json = format!(

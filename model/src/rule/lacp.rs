@@ -1,7 +1,7 @@
-//! What the rules of bonds ask of a bond, said once: which of its ports are up, which are answered, which stand apart.
+//! Helpers for the bond rules: which ports are up, have an LACP partner, or differ from the rest.
 //!
-//! Of several things that are wrong with one port only the first is told: nobody answers, the partners differ, the
-//! speeds differ, the aggregators differ, the port is churned. Each of them makes those behind it.
+//! If a port has several faults, only the first of these is reported, because each causes the later
+//! ones: no partner, different partners, different speeds, different aggregators, churn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,13 +18,13 @@ pub(super) fn up(bond: &Bond) -> impl Iterator<Item = &BondPort> {
     bond.slaves.iter().filter(|port| port.is_up())
 }
 
-/// It hears nobody, and has had the minute that LACP takes to find that out.
+/// Returns whether the port has no partner after the minute that LACP needs to establish that.
 pub(super) fn is_unanswered(port: &BondPort) -> bool {
     let is_settling = [&port.actor_churn, &port.partner_churn].contains(&&Some(Churn::Monitoring));
     port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero()) && !is_settling
 }
 
-/// The systems that the ports which are up hear, each with its ports.
+/// Groups the ports that are up by their LACP partner.
 pub(super) fn partners(bond: &Bond) -> BTreeMap<&HardwareAddress, Vec<&BondPort>> {
     let mut partners: BTreeMap<&HardwareAddress, Vec<&BondPort>> = BTreeMap::new();
     for port in up(bond) {
@@ -35,8 +35,8 @@ pub(super) fn partners(bond: &Bond) -> BTreeMap<&HardwareAddress, Vec<&BondPort>
     partners
 }
 
-/// The ports that are up and not in the aggregator that carries the traffic. A port that nobody answers is in one of
-/// its own by rights, and is not among them.
+/// Returns the ports that are up but outside the active aggregator. Ports without a partner are
+/// left out: each is expected to have its own aggregator.
 pub(super) fn outside(bond: &Bond) -> Vec<&BondPort> {
     let answered =
         || up(bond).filter(|port| !port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero()));
@@ -61,8 +61,8 @@ pub(super) fn outside(bond: &Bond) -> Vec<&BondPort> {
         .collect()
 }
 
-/// The ports that are up and slower, or less than full duplex, beside one that is not. A spare port may be slower: where
-/// one port at a time carries the traffic, only the duplex counts.
+/// Returns the ports that are up and slower than another port, or half duplex next to a full-duplex
+/// one. In active-backup mode a standby port can be slower, so only the duplex counts.
 pub(super) fn lesser(bond: &Bond) -> Vec<&BondPort> {
     let speed = |port: &BondPort| {
         port.speed_mbps

@@ -1,5 +1,7 @@
-//! What happened while nobody heard of it. Facts tell of now, and never find it: it is built of journal lines as they
-//! arrive, by [`crate::incident::late`].
+//! Reports what happened while the collector was not receiving.
+//!
+//! Facts describe only the present, so this rule finds nothing itself. [`crate::incident::late`]
+//! builds its findings from journal lines as they arrive.
 
 use super::Scene;
 use crate::finding::Finding;

@@ -1,4 +1,5 @@
-//! A lease was taken from whoever held it: he may still be at it, and nobody is kept back any more.
+//! Reports a lease that was ended by force. Its holder may still be working, and nothing blocks
+//! other maintenance any more.
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
@@ -16,7 +17,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the warning about `maintenance break` expired",
 });
 
-/// So long it is told, for those who look at what is wrong now; the list of leases has it for ever.
+/// How long the finding lasts. The list of leases keeps the record permanently.
 const TOLD_FOR_MS: i64 = 600_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -51,7 +52,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_lease_that_was_broken_is_told_for_ten_minutes() {
+    fn reports_broken_lease_for_ten_minutes() {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         let (by, reason) = ("anna".to_owned(), "ben went home".to_owned());

@@ -1,4 +1,4 @@
-//! A maintenance takes longer than it was planned to. Its lease goes on keeping everybody else back.
+//! Reports a maintenance that takes longer than planned. Its lease still blocks everybody else.
 
 use super::Scene;
 use super::membership::{between, nodelist};
@@ -30,7 +30,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("the maintenance of {names} takes longer than planned"),
         "it blocks other maintenance",
     );
-    // That its nodes are away goes on being the same one thing.
+    // The absence of the leased nodes stays part of this one finding.
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let links = nodelist(&heard).map(|(_, conf)| between(conf, &lease.grant.nodes));
     let nodes = lease.grant.nodes.iter().cloned().map(Thing::Node);
@@ -56,7 +56,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_lease_is_told_when_its_time_is_over() {
+    fn reports_overdue_lease() {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         assert!(world.found(RULE).is_empty());

@@ -1,4 +1,4 @@
-//! Somebody took the lease although the verdict was against it: all who are at it should know.
+//! Reports a lease that was taken against the verdict, so that everybody involved knows.
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
@@ -50,7 +50,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_lease_that_was_taken_against_the_verdict_is_told_as_long_as_it_is_held() {
+    fn reports_forced_lease_while_it_is_held() {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         assert!(world.found(RULE).is_empty());

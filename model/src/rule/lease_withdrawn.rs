@@ -1,4 +1,4 @@
-//! What a lease was granted on is not so any more, and its nodes have not left: they must stay.
+//! Reports a lease whose conditions no longer hold while its nodes are still up. They must stay up.
 
 use super::Scene;
 use crate::finding::{Finding, Severity, Thing};
@@ -47,7 +47,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_lease_without_its_ground_is_told() {
+    fn reports_withdrawn_lease() {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         assert!(world.found(RULE).is_empty());

@@ -1,6 +1,7 @@
-//! A port on which frames arrive damaged, or cannot be sent: a bad cable, transceiver or port. The link stays up.
+//! Finds ports with receive or transmit errors while the link stays up: a bad cable, transceiver or
+//! port.
 //!
-//! `rx_dropped` is not looked at: frames of unknown protocols raise it on healthy ports.
+//! `rx_dropped` is ignored, because frames of unknown protocols raise it on healthy ports.
 
 use super::{NodeThresholds, link_flapping, stack};
 use crate::cluster::FreshNode;
@@ -36,7 +37,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
 
 fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
     let past = node.node.past.ports.get(&link.name)?;
-    // Frames are lost while a link comes and goes, and that has its own rule.
+    // A flapping link also loses frames, and has its own rule.
     if link_flapping::times(node, link, tuned).is_some() {
         return None;
     }
@@ -82,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_frames_that_rise_are_told_until_they_rise_no_more() {
+    fn reports_errors_while_the_counter_rises() {
         let mut world = World::healthy();
         let mut statistics = Statistics {
             rx_crc_errors: Some(4_000),
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn few_errors_and_a_reset_counter_are_not_told() {
+    fn ignores_few_errors_and_a_counter_reset() {
         let mut world = World::healthy();
         let mut statistics = Statistics {
             rx_crc_errors: Some(90),

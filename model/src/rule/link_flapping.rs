@@ -1,6 +1,7 @@
-//! A port that loses its carrier and finds it again, over and over.
+//! Finds ports that repeatedly lose their carrier.
 //!
-//! What the collector saw is counted, and what the kernel counted: a port can come and go faster than anybody tells.
+//! The rule uses both the changes that the collector saw and the kernel's counter, because a port
+//! can flap faster than the agent reports.
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
@@ -32,7 +33,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
         .collect()
 }
 
-/// How often its carrier changed within the window, if that is flapping: `12 times`.
+/// Returns the number of carrier changes in the window (`12 times`) if that counts as flapping.
 pub(super) fn times(
     node: &FreshNode<'_>,
     link: &Link,
@@ -76,7 +77,7 @@ mod tests {
     use facts::link::Statistics;
 
     #[test]
-    fn a_port_that_comes_and_goes_is_told_with_the_number() {
+    fn reports_flapping_port_with_the_count() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         for carrier in [false, true, false, true, false, true] {
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_faster_than_the_reports_is_in_the_kernels_counter() {
+    fn kernel_counter_catches_fast_flapping() {
         let mut world = World::healthy();
         let count = |world: &mut World, changes| {
             world.edit("pve-03", |report| {
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_went_down_once_and_came_back_does_not_flap() {
+    fn ignores_a_single_outage() {
         let mut world = World::healthy();
         for carrier in [false, true] {
             world.edit("pve-03", |report| {

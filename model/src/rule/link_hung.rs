@@ -1,5 +1,7 @@
-//! A port whose card hangs: the kernel says so, the link stays up, and nothing leaves. Nothing else shows it on the node
-//! (e1000e's `Detected Hardware Unit Hang` and the transmit queue that timed out).
+//! Finds hung NICs: the link stays up, but nothing is sent.
+//!
+//! Only the kernel log shows this on the node, as e1000e's `Detected Hardware Unit Hang` or a
+//! transmit queue timeout.
 
 use std::collections::BTreeMap;
 
@@ -27,16 +29,16 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the card has stopped hanging",
 });
 
-/// What stands on a card is back so long after its reset.
+/// The time that everything on top of a card needs to recover after its reset.
 const RETURNS_MS: i64 = 60_000;
 
 #[derive(Default)]
 struct CardHang<'a> {
     times: u32,
     last: Option<&'a JournalEvent>,
-    /// The link came back, or the card was reset, after the last of them.
+    /// The link came back, or the card was reset, after the last hang.
     is_past: bool,
-    /// That was a moment ago: what it took with it is not back yet.
+    /// The card has only just recovered, so what depends on it is not back yet.
     is_just_past: bool,
 }
 
@@ -44,7 +46,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
     let Some(journal) = node.journal() else {
         return Vec::new();
     };
-    // The entries have the node's own time. So has the newest of them, and that is not later than now.
+    // The entries use the node's clock. The newest entry is a lower bound for the node's current
+    // time.
     let newest = journal.events.iter().filter_map(at_ms).max();
     let skew = node.node.seen.skew_ms;
     let told = skew.map(|ahead| node.now.unix_ms.saturating_add(ahead));
@@ -155,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_card_that_hangs_is_told_while_its_link_is_up() {
+    fn reports_hung_card_while_its_link_is_up() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         let events = vec![
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_hang_is_past() {
+    fn ignores_an_old_hang() {
         let mut world = World::healthy();
         let events = vec![event(&world, 4_000, Meaning::CardHung)];
         tell(&mut world, events);

@@ -1,7 +1,7 @@
-//! A port that runs slower than it once did: a bad cable, a bad pair, or a switch port that was set otherwise.
+//! Finds ports that run slower than before: a bad cable or wire pair, or a reconfigured switch
+//! port.
 //!
-//! Its own past comes first: a slow port that was always slow is what somebody bought. Where the collector has no past
-//! of it, nothing is said.
+//! A port that was always slow is not a fault. Without history of a port, the rule finds nothing.
 
 use super::NodeThresholds;
 use crate::cluster::{FreshNode, RememberedValue};
@@ -47,7 +47,7 @@ fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
         format!("it ran at {was} Mbps before"),
     );
     let subject = Thing::Iface(name.clone(), port.clone());
-    // In a bond the others follow from it: speeds that differ, an aggregator of its own.
+    // In a bond, this explains other findings: different speeds and a separate aggregator.
     let found = Finding::new(Severity::Warning, subject.clone(), text)
         .takes([subject]).identified_by([is])
         .recalls(name, RememberedValue::Speed { port: port.clone(), best_mbps: was })
@@ -65,7 +65,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_port_that_came_back_slower_is_told() {
+    fn reports_port_that_became_slower() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             value(&mut report.links)[0].speed_mbps = Some(100);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_without_carrier_has_no_speed_to_compare() {
+    fn ignores_port_without_carrier() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {

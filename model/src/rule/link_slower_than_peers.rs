@@ -1,7 +1,7 @@
-//! A port that runs slower than the port of the same name on its peers: same driver, same bond or bridge, and at least
-//! three that agree.
+//! Finds ports that run slower than the port of the same name on other nodes. The ports must have
+//! the same driver and the same bond or bridge, and at least three must agree.
 //!
-//! Its own past comes first: a port that is slower than it was has its own rule.
+//! A port that is slower than it was before has its own rule, which takes precedence.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the link is as fast as the others again",
 });
 
-/// Ports that can be held against each other.
+/// The key of comparable ports: name, driver and master.
 type Kin<'a> = (&'a IfaceName, &'a str, Option<&'a IfaceName>);
 
 struct LinkSpeed<'a> {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slow_port_among_alike_ports_is_told() {
+    fn reports_slow_port_among_comparable_ports() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         slow(&mut world, "pve-03");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn other_hardware_another_use_and_two_camps_are_nothing() {
+    fn ignores_incomparable_ports_and_no_majority() {
         let mut world = World::healthy();
         for node in ["pve-01", "pve-02"] {
             slow(&mut world, node);

@@ -1,4 +1,4 @@
-//! What several rules ask of corosync's nodelist, of the members and of the links that each node names.
+//! Helpers for the corosync rules: the nodelist, the members, and the links that each node reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ pub(crate) use facts::name_list::listed;
 use facts::report::Facts as _;
 pub(super) use facts::text::counted;
 
-/// The nodelist that corosync reads on a node that is heard: the newest version of it.
+/// Returns the newest nodelist among the reporting nodes, and the node that has it.
 pub(crate) fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a CorosyncConf)> {
     let copies = nodes.iter().filter_map(|node| {
         let conf = node.corosync_conf()?.local.as_ref()?;
@@ -32,21 +32,21 @@ pub(crate) fn name_of(conf: &CorosyncConf, id: u32) -> Option<NodeName> {
     NodeName::new(entry.name.clone()?).ok()
 }
 
-/// The names of the nodelist, in its order.
+/// Returns the ids and names in the nodelist, in its order.
 pub(crate) fn names(conf: &CorosyncConf) -> impl Iterator<Item = (u32, NodeName)> {
     conf.nodes
         .iter()
         .filter_map(|entry| Some((entry.node_id?, NodeName::new(entry.name.clone()?).ok()?)))
 }
 
-/// Whether `node` says that this id is a member with it.
+/// Returns whether `node` reports this id as a member.
 pub(crate) fn has_member(node: &FreshNode<'_>, id: u32) -> Option<bool> {
     let members = node.corosync()?.members.as_ref()?;
     Some(members.iter().any(|member| member.node_id == id))
 }
 
-/// Of all these nodes that are quorate, whether they have this one among their members; `None` if they do not agree, or
-/// nobody says.
+/// Returns whether the quorate nodes have this id as a member, or `None` if they disagree or none
+/// reports it.
 pub(crate) fn all_have(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
     let quorate = nodes.iter().filter(|node| is_quorate(node));
     let told: Vec<bool> = quorate.filter_map(|node| has_member(node, id)).collect();
@@ -58,11 +58,11 @@ pub(crate) fn is_quorate(node: &FreshNode<'_>) -> bool {
     node.corosync().and_then(|corosync| corosync.quorate) == Some(true)
 }
 
-/// One link of corosync between two nodes, whoever of them speaks of it.
+/// One corosync link between two nodes, without direction.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct NodePair {
     pub(super) link: LinkNumber,
-    /// The first by name.
+    /// The node whose name sorts first.
     pub(super) one: NodeName,
     pub(super) other: NodeName,
 }
@@ -109,7 +109,7 @@ impl NodePair {
     }
 }
 
-/// Both directions of every link between a node of `inside` and another of the nodelist.
+/// Returns both directions of every link between a node in `inside` and a node outside it.
 pub(super) fn between(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTreeSet<Thing> {
     let links: BTreeSet<LinkNumber> = conf
         .nodes
@@ -131,7 +131,7 @@ pub(super) fn between(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTree
     things
 }
 
-/// Every link between two nodes that one of them tells of, and whether it is down: no side has it connected.
+/// Returns every reported link, and whether it is down: neither side reports it as connected.
 pub(super) fn pairs(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, bool> {
     let mut pairs = BTreeMap::new();
     let Some((_, conf)) = nodelist(nodes) else {
@@ -157,7 +157,7 @@ pub(super) fn pairs(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, bool> {
     pairs
 }
 
-/// Whether anybody tells of a link that is down: where nobody does, there is nothing to put together.
+/// Returns whether any node reports a link as down. If not, the rules can skip grouping.
 pub(super) fn is_any_down(nodes: &[FreshNode<'_>]) -> bool {
     let links = nodes
         .iter()
@@ -166,7 +166,8 @@ pub(super) fn is_any_down(nodes: &[FreshNode<'_>]) -> bool {
     peers.any(|peer| peer.connected == Some(false))
 }
 
-/// How long the membership takes at most to follow what was lost: token and consensus, as corosync runs with them.
+/// Returns the longest time that the membership needs to reflect a loss: the running token and
+/// consensus timeouts together.
 pub(super) fn reforming_ms(nodes: &[FreshNode<'_>]) -> u64 {
     let times = nodes.iter().filter_map(|node| {
         let count = |key| node.cmap()?.count(key);
@@ -181,16 +182,16 @@ pub(super) fn reforming_ms(nodes: &[FreshNode<'_>]) -> u64 {
 /// Links between nodes that share a fault.
 #[derive(Debug)]
 pub(super) enum FaultGroup {
-    /// All pairs of the network, of at least three nodes.
+    /// All pairs of a network with at least three nodes.
     Network(LinkNumber),
     /// All links of one node to its peers, on these networks.
     Node(NodeName, BTreeMap<LinkNumber, BTreeSet<NodeName>>),
-    /// Many pairs of the network, without one node that is in all of them.
+    /// Many pairs of a network, with no node common to all of them.
     Part(LinkNumber, Vec<NodePair>),
     Pair(NodePair),
 }
 
-/// So many pairs of one network are told in one sentence.
+/// This many pairs of one network are reported as one group.
 const MANY: usize = 4;
 
 pub(super) fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Vec<FaultGroup> {
@@ -207,7 +208,7 @@ pub(super) fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Ve
                 .collect()
         };
         let (known, mut rest) = (on(known), on(bad));
-        // What one node alone tells of is the node's, as far as anybody knows.
+        // If all known pairs share one node, the fault counts as that node's, not the network's.
         let has_centre = known.first().is_some_and(|first| {
             let is_in_all = |node: &NodeName| known.iter().all(|pair| pair.has(node));
             is_in_all(&first.one) || is_in_all(&first.other)
@@ -223,7 +224,7 @@ pub(super) fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Ve
         for node in nodes {
             let of =
                 |pairs: &BTreeSet<NodePair>| pairs.iter().filter(|pair| pair.has(&node)).count();
-            // Only by all that is known of the node: a pair counts for the node that has nothing else.
+            // Blame a node only if all of its known pairs are bad.
             let all_bad = known
                 .iter()
                 .filter(|pair| pair.has(&node))
@@ -254,7 +255,7 @@ pub(super) fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Ve
     groups
 }
 
-/// Both directions of the links of one node.
+/// Returns both directions of the links of one node.
 pub(super) fn things_of(
     node: &NodeName,
     links: &BTreeMap<LinkNumber, BTreeSet<NodeName>>,

@@ -1,7 +1,8 @@
-//! The rules, one in each file. A file declares its [`Rule`] and has the function that evaluates it.
+//! The rules, one in each file. A file declares its [`Rule`] and has the function that evaluates
+//! it.
 //!
-//! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a missing finding does not
-//! prove that a fault is over: [`crate::incident`] decides that.
+//! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a
+//! missing finding does not prove that a fault is over: [`crate::incident`] decides that.
 
 mod configured;
 #[cfg(test)]
@@ -270,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_rule_has_a_page_with_all_that_a_page_must_say() {
+    fn every_rule_has_a_complete_page() {
         let mut names = BTreeSet::new();
         for rule in ALL {
             assert!(names.insert(rule.name), "{} stands twice", rule.name);
@@ -298,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn every_rule_is_tested_for_what_it_finds_and_for_where_it_is_silent() {
+    fn every_rule_has_positive_and_negative_tests() {
         // Late events are tested in `incident::late`.
         let has_findings = |rule: &RuleId| rule.input != RuleInput::LateEvents;
         for (name, _, file) in FILES.iter().filter(|(rule, ..)| has_findings(rule)) {

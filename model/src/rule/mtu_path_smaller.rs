@@ -1,5 +1,6 @@
-//! A network of corosync whose paths pass far smaller packets than its interfaces are set to: a switch between them does
-//! not pass jumbo frames. Corosync finds that out and makes its packets smaller; storage and migration do not.
+//! Finds corosync networks whose path MTU is far below the MTU of their interfaces, because a
+//! switch does not pass jumbo frames. Corosync adapts its packet size; storage and migration do
+//! not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,14 +27,15 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the path carries the full MTU again",
 });
 
-/// knet begins with small packets on a link that came up, and looks for what passes in steps (`pmtud_interval`, 60 s).
+/// knet starts with small packets on a new link, and probes the path MTU in steps
+/// (`pmtud_interval`, 60 s).
 const SETTLES_MS: u64 = 90_000;
-/// What knet's own headers, its encryption and IPv6 take of a packet is less than this: 103 of 1500 with Proxmox VE's
-/// encryption.
+/// An upper bound for the overhead of knet's headers, its encryption and IPv6. With Proxmox VE's
+/// encryption it is 103 of 1500 bytes.
 const HEADERS_BYTES: u32 = 200;
 
-/// So much knet takes for granted of a path that it has not measured yet, before its headers go off; no path that carries
-/// IP is so narrow. It measures one after the other, which can take minutes.
+/// The MTU that knet assumes for a path it has not measured yet, before subtracting its headers. No
+/// real IP path is this narrow. knet measures one path at a time, which can take minutes.
 const UNMEASURED_BYTES: u32 = 522;
 
 struct PathMtu<'a> {
@@ -96,7 +98,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// An operator may have set what knet sends at most (`totem.knet_mtu`); then its size says nothing of the path.
+/// Returns whether `totem.knet_mtu` is unset. If it is set, knet's MTU says nothing about the path.
 fn is_unlimited(node: &FreshNode<'_>) -> bool {
     let set = |key| node.cmap().and_then(|cmap| cmap.count(key)).unwrap_or(0);
     node.cmap().is_some() && set("runtime.config.totem.knet_mtu") == 0 && set("totem.knet_mtu") == 0
@@ -149,7 +151,7 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
             format!("link {link}: mtu {}", path.set),
         )
     };
-    // One path of each node is proof enough.
+    // One path per node is enough evidence.
     let mut named = BTreeSet::new();
     Some(
         small
@@ -159,7 +161,7 @@ fn finding(scene: &Scene<'_>, link: LinkNumber, paths: &[PathMtu<'_>]) -> Option
     )
 }
 
-/// The one node that all of these paths have at one end.
+/// Returns the node that is at one end of all these paths, if there is one.
 fn shared_end(scene: &Scene<'_>, small: &[&PathMtu<'_>]) -> Option<NodeName> {
     let id_of = |node: &FreshNode<'_>| node.corosync().and_then(|corosync| corosync.node_id);
     let is_at = |path: &PathMtu<'_>, node: &FreshNode<'_>| {
@@ -192,12 +194,12 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_jumbo_frames_that_passes_none_is_told_once() {
+    fn reports_blocked_jumbo_frames_once() {
         expect!["warning corosync network 1: corosync network 1 does not pass large frames: 56 of 56 paths pass at most 1397 bytes, though the interfaces at both ends are set to 9000"].assert_eq(&world(9_000, 1_397, 0).sentences(RULE));
     }
 
     #[test]
-    fn paths_of_one_node_name_it() {
+    fn names_the_node_common_to_all_paths() {
         let mut world = world(9_000, 8_885, 0);
         assert!(world.found(RULE).is_empty());
         world.edit_all(|name, report| {
@@ -212,10 +214,10 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_headers_a_limit_by_hand_and_a_small_other_end_are_nothing() {
+    fn ignores_overhead_manual_limit_and_smaller_peer() {
         assert!(world(1_500, 1_397, 0).found(RULE).is_empty());
         assert!(world(9_000, 1_397, 1_397).found(RULE).is_empty());
-        // What knet begins with, with encryption, until it has measured.
+        // knet's initial value with encryption, before it has measured the path.
         assert!(world(9_000, 469, 0).found(RULE).is_empty());
         let mut world = world(9_000, 8_885, 0);
         world.edit("pve-03", |report| {

@@ -1,7 +1,7 @@
-//! A node whose interface in a network has another MTU than those of its peers in the same network.
+//! Finds interfaces whose MTU differs from that of their peers in the same network.
 //!
-//! The same network is the same prefix. Networks that are each node's own (the bridge of a container engine) have the
-//! same address on several nodes, and are left out.
+//! A network is identified by its prefix. Node-local networks, such as a container engine's bridge,
+//! have the same address on several nodes and are skipped.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                     continue;
                 };
                 let ports = networks.entry(network).or_default();
-                // Of two interfaces of a node in one network the first speaks for it.
+                // If a node has two interfaces in one network, the first one counts.
                 if ports.last().is_none_or(|last| last.node != node.name()) {
                     ports.push(PeerMtu {
                         node: node.name(),
@@ -67,7 +67,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             }
         }
     }
-    // An interface is often in two networks, of IPv4 and IPv6, and is told once.
+    // An interface is often in an IPv4 and an IPv6 network. Report it once.
     let mut told = BTreeMap::new();
     for (network, ports) in networks.iter().filter(|(_, ports)| is_shared(ports)) {
         for found in differing(*network, ports) {
@@ -160,7 +160,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn the_node_with_another_mtu_in_a_network_is_told() {
+    fn reports_node_with_a_different_mtu() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit_all(|_, report| value(&mut report.links)[2].mtu_bytes = Some(9_000));
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn half_and_half_other_networks_and_networks_of_each_nodes_own_are_nothing() {
+    fn ignores_even_split_and_node_local_networks() {
         let mut world = World::healthy();
         for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
             world.edit(node, |report| {

@@ -1,6 +1,8 @@
-//! A bond, bridge or VLAN with a larger MTU than what it stands on: what fits above is dropped below, without a word.
+//! Finds a bond, bridge or VLAN with a larger MTU than the interface below it, which silently drops
+//! large frames.
 //!
-//! The other way round is harmless and usual: a bridge at 1500 on a bond at 9000 whose VLAN carries the storage.
+//! The reverse is harmless and common: a bridge at 1500 on a bond at 9000 whose VLAN carries the
+//! storage traffic.
 
 use super::{NodeThresholds, stack};
 use crate::cluster::FreshNode;
@@ -84,7 +86,7 @@ mod tests {
     use facts::link::Link;
 
     #[test]
-    fn a_bridge_that_is_larger_than_its_bond_is_told() {
+    fn reports_mtu_larger_than_the_lower_interface() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| {
@@ -100,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_bridge_on_a_large_bond_and_a_guests_small_port_are_nothing() {
+    fn ignores_smaller_bridge_and_guest_ports() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| {
             let links = value(&mut report.links);

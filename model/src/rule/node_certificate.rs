@@ -1,5 +1,5 @@
-//! A certificate of Proxmox VE that runs out soon, or has. That of the cluster's authority is the same on all nodes and
-//! told once.
+//! Finds Proxmox VE certificates that have expired or expire soon. The cluster's CA certificate is
+//! the same on all nodes and is reported once.
 
 use super::Scene;
 use super::membership::{counted, listed};
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_told_two_weeks_before() {
+    fn reports_certificate_two_weeks_before_expiry() {
         let mut world = World::with_nodes(2);
         expires(&mut world, "pve-ssl.pem", 14);
         assert!(world.found(RULE).is_empty());
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_authority_is_told_once() {
+    fn reports_ca_certificate_once() {
         let mut world = World::with_nodes(3);
         expires(&mut world, "pve-root-ca.pem", -2);
         expect!["warning the cluster: a certificate of the cluster needs renewal: pve-root-ca.pem has expired"].assert_eq(&world.sentences(RULE));

@@ -1,5 +1,5 @@
-//! A node whose clock is not that of the others. Where all nodes agree, and the collector does not, it is the
-//! collector's.
+//! Finds nodes whose clock differs from the others. If the nodes agree and the collector does not,
+//! the collector's clock is reported.
 
 use super::Scene;
 use crate::cluster::FreshNode;
@@ -26,7 +26,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .filter_map(|node| Some((node.node.seen.skew_ms?, node)))
         .collect();
     told.sort_by_key(|(skew, _)| *skew);
-    // Three and more know better than the collector what time it is.
+    // With three or more nodes, their median is a better reference than the collector's clock.
     let middle = told.get(told.len() / 2).map_or(0, |(skew, _)| *skew);
     let truth = if told.len() >= 3 { middle } else { 0 };
     let mut found: Vec<Finding> = told
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_differs_from_its_peers_is_named() {
+    fn reports_the_node_whose_clock_differs() {
         assert!(skewed(&[0, 900, -900]).found(RULE).is_empty());
         expect!["warning pve-02: the clock of pve-02 is 5.2 s behind those of the other nodes"]
             .assert_eq(&skewed(&[0, -5_200, 10]).sentences(RULE));
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn where_all_nodes_agree_it_is_the_collector() {
+    fn blames_the_collector_if_all_nodes_agree() {
         expect!["warning the cluster: the collector's clock is 30.0 s behind the clocks of its 3 nodes: they agree among themselves"].assert_eq(&skewed(&[30_000, 30_010, 29_990]).sentences(RULE));
     }
 }

@@ -1,4 +1,5 @@
-//! Nodes whose kernels do not hold their clocks for synchronised. One server that is gone is one finding.
+//! Finds nodes whose kernel reports an unsynchronised clock. All are one finding, because one lost
+//! time server affects them all.
 
 use super::Scene;
 use super::membership::listed;
@@ -61,7 +62,7 @@ mod tests {
     use facts::clock::Clock;
 
     #[test]
-    fn clocks_that_say_so_are_unsynchronised_and_told_together() {
+    fn unsynchronised_clocks_are_one_finding() {
         let mut world = World::with_nodes(3);
         let mut found = |node: &str, synchronised| {
             world.edit(node, |report| {

@@ -1,4 +1,4 @@
-//! A node whose lease is held: that it is away, and what goes with it, is by plan.
+//! Reports nodes under a lease. Their absence and its consequences are planned.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +54,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_lease_is_told_as_long_as_it_excuses_its_node() {
+    fn reports_lease_while_it_excuses_the_node() {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         take(&mut world, "pve-02");
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_withdrawn_excuses_nothing() {
+    fn withdrawn_lease_excuses_nothing() {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         let why = "pve-03 left".to_owned();
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn that_it_leaves_its_peers_goes_under_it_and_that_another_does_not() {
+    fn explains_only_the_leased_node_leaving() {
         let mut world = World::with_nodes(5);
         take(&mut world, "pve-02");
         world.leave(2).leave(4);

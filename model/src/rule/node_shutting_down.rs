@@ -1,4 +1,5 @@
-//! A node that is on its way down, or was told to go down at a time. It keeps its vote until corosync stops.
+//! Finds nodes that are shutting down or have a shutdown scheduled. Such a node keeps its vote
+//! until corosync stops.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +27,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the shutdown is over",
 });
 
-/// A shutdown and a start take so long at most. Until then that the node is away is no news; after that it is.
+/// The longest time that a shutdown and a boot take. After that, the node's absence is unexpected.
 const RETURNS_WITHIN_MS: u64 = 900_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -39,7 +40,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
-    // Of a node that is off it is its last word, or what was written down of that.
+    // For a node that is off, use its last report or the shutdown restored from the ledger.
     let power = power(node);
     let down = node.going_down();
     let state = match power {
@@ -85,15 +86,15 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         found = found.recalls(name, RememberedValue::GoingDown(down.clone()));
     }
     if is_announced(power) {
-        // It is certain, and soon nobody can tell it any more.
+        // The shutdown is certain, and the node will soon be unable to report it.
         found = found.settles_in(0);
     }
     if state == PowerState::ShuttingDown {
-        // That it leaves its peers, and falls silent, is what a shutdown is.
+        // The shutdown explains that the node leaves its peers and goes silent.
         let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
         let links =
             nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([name.clone()])));
-        // With a lease that is by plan, and otherwise nobody's doing but its own.
+        // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
         if !lease.is_some_and(Lease::excuses) {
             found = found.is_loss_of([]);
         }
@@ -104,7 +105,7 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     Some(found)
 }
 
-/// The nodes that the quorate part missed before this one went.
+/// Returns the nodes that the quorate partition had already lost before this shutdown.
 fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&heard) else {
@@ -118,13 +119,13 @@ fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
     names(conf).filter(is_away).map(|(_, name)| name).collect()
 }
 
-/// The sentence of a node on its way down; nothing once it has been away for too long to be called that.
+/// Describes a shutdown, or returns `None` once the node has been away too long for one.
 fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let (name, down) = (&node.name, node.going_down());
     let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
     let has_lease = lease_of(scene, node).is_some_and(|lease| lease.covers(name, kind));
-    // Where which leases are held cannot be read, nobody is said to have none.
+    // If the leases cannot be read, do not claim that the node has none.
     let is_unplanned = scene.leases.is_some() && !has_lease && is_announced(power(node));
     let kind = match kind {
         ShutdownKind::Unknown => String::new(),
@@ -139,7 +140,7 @@ fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
         };
         return Some(Text::new(going, "its vote still counts"));
     }
-    // One that was not heard since the collector started has been away since it was written down.
+    // If the node has not reported since the collector started, count from the recorded shutdown.
     let silent_ms = node.silent_for_ms(scene.now).unwrap_or_else(|| {
         u64::try_from(scene.now.unix_ms.saturating_sub(since_ms)).unwrap_or_default()
     });
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_on_its_way_down_is_told_and_a_running_one_is_not() {
+    fn reports_shutdown_but_not_a_running_node() {
         let mut world = World::with_nodes(3);
         power(&mut world, PowerState::Running);
         assert!(world.found(RULE).is_empty());
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn who_announced_it_and_has_no_lease_is_told_so() {
+    fn reports_announced_shutdown_without_a_lease() {
         let mut world = World::with_nodes(3);
         announce(&mut world, ShutdownMode::Reboot);
         expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
@@ -226,18 +227,18 @@ mod tests {
     }
 
     #[test]
-    fn with_a_lease_for_it_nothing_new_is_told() {
+    fn shutdown_covered_by_a_lease_is_planned() {
         let mut world = World::with_nodes(3);
         take(&mut world, "pve-02");
         announce(&mut world, ShutdownMode::Reboot);
         expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
             .assert_eq(&world.sentences(RULE));
-        // A lease of a reboot is none for staying away.
+        // A lease for a reboot does not cover a power-off.
         announce(&mut world, ShutdownMode::PowerOff);
         expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
     }
 
-    /// What the list of maintenance shows, once all that was found is written down.
+    /// Records the current findings as incidents, and returns what the maintenance list shows.
     fn unplanned(
         world: &World,
         watch: &mut IncidentWatch,
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_listed_until_another_kernel_speaks_also_by_a_collector_that_starts_anew() {
+    fn stays_listed_across_collector_restart_until_reboot() {
         let (mut world, mut incidents) = (World::with_nodes(3), Incidents::default());
         let mut watch = IncidentWatch::waiting(0);
         power(&mut world, PowerState::Running);
@@ -268,7 +269,7 @@ mod tests {
         world.advance_s(7_200);
         assert_eq!(unplanned(&world, &mut watch, &mut incidents), listed);
 
-        // Nothing is left of what was seen, but what the ledger has.
+        // Simulate a collector restart: only the ledger's contents remain.
         world.cluster = Cluster::default();
         world.hearing("pve-02", Hearing::NeverHeard);
         world.cluster.nodes.remove(&name("pve-02"));

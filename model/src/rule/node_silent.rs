@@ -1,5 +1,5 @@
-//! A node whose agent is not heard although its peers still have it in the membership. One that they miss is down or cut off:
-//! that is another finding.
+//! Finds nodes whose agent is silent while their peers still have them as members. A node that the
+//! peers miss is down or cut off, which is another finding.
 
 use super::Scene;
 use super::membership::{all_have, id_of, nodelist, reforming_ms};
@@ -22,14 +22,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "its agent reports again",
 });
 
-/// A collector that has just started has not heard anybody yet.
+/// The time that agents have to connect after the collector starts.
 const START_MS: u64 = 120_000;
 
-/// An agent that is updated, or whose connection broke and that finds another way, is back after that.
+/// An agent that is upgraded, or that reconnects over another path, is back within this time.
 pub(super) const SETTLES_MS: u64 = 10_000;
-/// How long corosync takes to drop a dead node, where nobody tells its settings.
+/// The minimum time assumed for corosync to drop a dead node, also if its timeouts are unknown.
 const REFORMS_MS: u64 = 9_000;
-/// And until the others have told that.
+/// Additional time for the peers to report the loss.
 const MISSED_MS: u64 = 5_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -63,7 +63,7 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
         (Severity::Critical, text)
     } else {
         let (_, conf) = nodelist(fresh)?;
-        // What its peers said before they would have missed it tells no more than the silence.
+        // A peer's report proves nothing if it is from before the peer could have missed the node.
         let missed_ms = reforming_ms(fresh).max(REFORMS_MS) + MISSED_MS;
         let heard_at_ms = node.seen.heard_at_ms;
         let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
@@ -90,7 +90,7 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
     Some(found)
 }
 
-/// Whether its corosync was read at this time or later.
+/// Returns whether the peer's corosync state was read at or after `at_ms`.
 fn has_told_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
     let held = peer.node.held(Family::Corosync);
     held.and_then(|held| u64::try_from(held.read_at_ms).ok())
@@ -105,7 +105,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn that_only_the_agent_is_gone_is_said_once_the_peers_would_know_better() {
+    fn reports_silent_agent_once_peers_confirm_the_node() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.hearing("pve-04", Hearing::Silent);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn where_all_fell_silent_at_once_nobody_knows_whether_a_node_runs() {
+    fn finds_nothing_if_all_agents_are_silent() {
         let mut world = World::healthy();
         world.hearing("pve-04", Hearing::Silent);
         world.now.mono_ms += 15_000;
@@ -126,14 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn a_revoked_node_is_not_waited_for() {
+    fn ignores_a_revoked_node() {
         let mut world = World::healthy();
         world.hearing("pve-04", Hearing::Revoked);
         assert!(world.found(RULE).is_empty());
     }
 
     #[test]
-    fn a_node_by_itself_has_no_peers_to_ask() {
+    fn silent_standalone_node_is_critical() {
         let mut world = World::with_nodes(1);
         world.hearing("pve-01", Hearing::Silent);
         expect![

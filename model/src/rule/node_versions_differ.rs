@@ -1,4 +1,5 @@
-//! Nodes with different major versions of Proxmox VE: an upgrade is under way, or was left halfway.
+//! Finds nodes with different major versions of Proxmox VE: an upgrade is in progress or
+//! unfinished.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +64,7 @@ mod tests {
     use facts::packages::Packages;
 
     #[test]
-    fn another_major_version_is_told_and_another_minor_one_is_not() {
+    fn reports_major_but_not_minor_differences() {
         let mut world = World::with_nodes(3);
         let runs = |world: &mut World, node: &str, version: &str| {
             let manager_version = Some(version.to_owned());

@@ -1,5 +1,5 @@
-//! What would make a node another one after its next boot, or keep it from booting: a network that waits, a port that is
-//! not there under its name, packages halfway, a disk that is full or read-only.
+//! Finds problems that would break or change a node at its next boot: a pending network change, a
+//! configured port that does not exist, half-installed packages, or a full or read-only disk.
 
 use super::NodeThresholds;
 use super::membership::listed;
@@ -27,7 +27,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 const FULL_PERCENT: u8 = 98;
-/// In the middle of an upgrade packages are halfway, and nobody need be told.
+/// Half-installed packages are normal during an upgrade, so wait this long before reporting them.
 const UPGRADE_MS: u64 = 1_800_000;
 
 type Reason = (Family, String);
@@ -70,7 +70,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     } else {
         found
     };
-    // Whoever says already that a bond lacks its ports says it all.
+    // If missing ports are the only reason, a finding about their bond or bridge explains this one.
     let owners = missing
         .iter()
         .filter_map(|(owner, _)| IfaceName::new(owner.clone()).ok());
@@ -82,7 +82,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }]
 }
 
-/// A prepared network applies at the next boot: only what cuts the node off stands against that.
+/// A pending network change applies at the next boot. It counts only if it would cut the node off
+/// or cannot be read.
 fn network(node: &FreshNode<'_>) -> Vec<Reason> {
     if let Some(prepared) = prepared_network(node) {
         let says = |fatal| {
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renamed_port_and_a_full_disk_are_named() {
+    fn reports_renamed_port_and_full_disk() {
         let mut world = World::with_nodes(3);
         world.edit("pve-02", |report| {
             report.interfaces = known(bridge_on("bond0"))
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_waits_and_cannot_be_read_is_told() {
+    fn reports_unreadable_pending_network_change() {
         let mut world = World::with_nodes(3);
         world.edit("pve-02", |report| {
             report.boot = known(Boot {

@@ -1,4 +1,4 @@
-//! What an outage means for the votes, for nodes that reset themselves, and for guests: words that several rules share.
+//! Shared wording for the effects of an outage on votes, fencing and guests.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,10 @@ use super::ha_view::best;
 use super::membership::{counted, listed};
 use crate::cluster::FreshNode;
 
-/// The watchdog of a node with HA services runs out so long after it lost quorum.
+/// The watchdog of a node with HA services expires this long after the node loses quorum.
 const RESETS_AFTER_MS: u64 = 60_000;
 
-/// `7 of 8 votes left, can lose 2 more`; `None` where no node is quorate.
+/// Returns `7 of 8 votes left, can lose 2 more`, or `None` if no node is quorate.
 pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
     let votes = nodes.iter().filter_map(VoteMargin::from_node).min()?;
     let can_lose = match votes.margin {
@@ -29,7 +29,8 @@ pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
     ))
 }
 
-/// `pve-01..03 will reset themselves at about 03:13:05 UTC`: the nodes without quorum whose HA watchdog is armed, of these.
+/// Describes which of these nodes have lost quorum with an armed HA watchdog: `pve-01..03 will
+/// reset themselves at about 03:13:05 UTC`.
 pub(super) fn resets<'a>(
     scene: &Scene<'_>,
     nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
@@ -52,7 +53,7 @@ pub(super) fn resets<'a>(
     Some(format!("{who} at about {at}"))
 }
 
-/// What becomes of the HA guests of a node that is gone; `None` where none of them is left there.
+/// Describes what happens to the HA guests of a lost node. Returns `None` if it has none left.
 pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<String> {
     let (_, ha) = best(nodes)?;
     let there = ha
@@ -61,7 +62,8 @@ pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<Stri
     let (mut waiting, mut moving) = (Vec::new(), 0_u64);
     for (id, service) in there {
         match &service.state {
-            // The master looks for a node at once: one that stays in recovery found none.
+            // The master looks for a new node at once, so a service that stays in recovery has
+            // found none.
             Some(ServiceState::Recovery) => waiting.push(id),
             Some(state) if runs(state) => moving += 1,
             _ => {}
@@ -81,7 +83,8 @@ pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<Stri
     }
 }
 
-/// The HA guests of a dead node for which no other node has memory, and what to do. The largest go first, to where most is free.
+/// Describes the HA guests of a dead node that fit on no other node, and the remedy. The largest
+/// guests are placed first, each on the node with the most free memory.
 pub(super) fn guests_without_room(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
@@ -104,7 +107,7 @@ pub(super) fn guests_without_room(
         .collect();
     wanted.sort();
     let mut free = Vec::new();
-    // Of a node that is not heard nobody knows how much it has.
+    // Give up if a node is silent, because its free memory is unknown.
     for name in scene.cluster.nodes.keys().filter(|name| *name != gone) {
         free.push((
             scene.node(name)?.host()?.memory.as_ref()?.available_bytes >> 20,
@@ -136,7 +139,7 @@ fn runs(state: &ServiceState) -> bool {
     !matches!(state, ServiceState::Stopped | ServiceState::Freeze)
 }
 
-/// `pve-03 resets itself at about 03:13:05 UTC`: so many seconds after a moment.
+/// Describes a reset `seconds` after a given time: `pve-03 resets itself at about 03:13:05 UTC`.
 pub(super) fn resets_at(node: &NodeName, since_unix_ms: Option<i64>, seconds: i64) -> String {
     match since_unix_ms {
         Some(since) => format!(

@@ -1,4 +1,5 @@
-//! A pmxcfs that hangs or has died: nobody can read or write `/etc/pve` on that node, its HA manager least of all.
+//! Finds nodes whose pmxcfs hangs or has died. Nothing on such a node can read or write `/etc/pve`,
+//! including its HA manager.
 
 use super::Scene;
 use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
@@ -27,12 +28,12 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "pmxcfs answers again",
 });
 
-/// An upgrade starts it anew within a second or two.
+/// An upgrade restarts pmxcfs within a second or two.
 const RESTARTS_WITHIN_MS: u64 = 8_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    // What the node itself wrote last is read on the others.
+    // Read the node's last LRM status from the other nodes.
     let armed = |node: &FreshNode<'_>| best(&nodes).map(|(_, ha)| ha.armed(node.name()));
     nodes
         .iter()
@@ -40,12 +41,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// For whoever just asked it in vain: its node may not have noticed yet.
+/// Builds the finding for a caller whose probe of pmxcfs just failed. The node may not have
+/// reported the hang yet.
 pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
     super::complete(RULE, hangs(node, error))
 }
 
-/// For whoever just asked the node, and heard nothing at all.
+/// Builds the finding for a caller that just probed the node and got no answer at all.
 pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
     let text = Text::new(
         format!("{node} does not answer at this moment"),
@@ -60,7 +62,8 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
 }
 
 fn hangs(name: &NodeName, error: &ReadError) -> Finding {
-    // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset itself.
+    // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset
+    // itself.
     let text = Text::new(
         format!("pmxcfs on {name} hangs, so do not reboot any node"),
         "/etc/pve would block everywhere, and HA would fence every node where it is \
@@ -118,12 +121,13 @@ mod tests {
     use facts::reading::Reading;
 
     #[test]
-    fn a_dead_pmxcfs_is_told_with_what_it_does_to_an_armed_node() {
+    fn reports_dead_or_hung_pmxcfs_and_its_effect() {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         let dies = |world: &mut World| {
             world.edit("pve-02", |report| {
-                // Only the kind tells a dead pmxcfs from a hanging one, whatever the detail says.
+                // Only the error kind distinguishes a dead pmxcfs from a hanging one, not the
+                // detail.
                 let error = ReadError::other("it did not answer");
                 report.members = Reading::Failed(error.clone());
                 report.ha = Reading::Failed(error);

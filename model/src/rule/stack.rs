@@ -1,5 +1,5 @@
-//! What stands on what, in one node: the way from a port up to bonds, bridges, VLANs and corosync's links, so that a
-//! cause can say what it takes with it.
+//! Follows a port up to the bonds, bridges, VLANs and corosync links that depend on it, so that a
+//! cause can list what fails with it.
 
 use std::collections::BTreeSet;
 
@@ -12,22 +12,23 @@ use facts::report::Facts as _;
 /// Deeper stacks than this are not followed.
 const MAX_DEPTH: usize = 8;
 
-/// A network card, or one function of it: what has no kind of its own, and is not the loopback.
+/// Returns whether the link is a NIC or a NIC function: it has no kind and is not the loopback.
 pub(super) fn is_nic(link: &Link) -> bool {
     link.kind.is_none() && link.link_type.as_deref() != Some("loopback")
 }
 
-/// What leads out of the node, and not to a guest: NICs, bonds and VLANs of them.
+/// Returns whether the link leads out of the node rather than to a guest: a NIC, bond or VLAN.
 pub(super) fn is_uplink(link: &Link) -> bool {
     is_nic(link) || matches!(link.kind.as_deref(), Some("bond" | "vlan"))
 }
 
-/// The interface, what stands on nothing but it, and the paths of corosync from and to the addresses there.
+/// Returns the interface, everything that depends only on it, and the corosync paths from and to
+/// their addresses.
 pub(super) fn taken_with(node: &FreshNode<'_>, iface: &IfaceName) -> BTreeSet<Thing> {
     taken_with_all(node, [iface])
 }
 
-/// The same of several at once.
+/// Like `taken_with`, for several interfaces at once.
 pub(super) fn taken_with_all<'a>(
     node: &'a FreshNode<'_>,
     ifaces: impl IntoIterator<Item = &'a IfaceName>,
@@ -65,16 +66,16 @@ fn stands_only_on(link: &Link, links: &[Link], lost: &BTreeSet<&IfaceName>) -> b
         let on_it = links
             .iter()
             .filter(|port| port.master.as_ref() == Some(&link.name));
-        // What a bond is made of leads out, whatever kind of card it is; a bridge has guests on it too.
+        // Every port of a bond is an uplink, whatever its kind. A bridge also has guest ports.
         let is_bond = link.kind.as_deref() == Some("bond");
         on_it.filter(move |port| is_bond || is_uplink(port))
     };
-    // A port without a carrier carries nothing, whatever took it.
+    // A port without carrier carries no traffic, whatever the cause.
     let mut carrying = ports().filter(|port| port.carrier != Some(false));
     ports().any(|port| is_lost(&port)) && carrying.all(|port| is_lost(&port))
 }
 
-/// Both directions of every path of corosync that begins at this address of the node.
+/// Returns both directions of every corosync path that starts at this address of the node.
 fn knet(node: &FreshNode<'_>, address: &str) -> Vec<Thing> {
     let own = node.name();
     let Some(corosync) = node.corosync() else {
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_two_ports_takes_only_itself_and_the_last_one_all_that_stands_on_it() {
+    fn only_the_last_port_takes_the_bond_down() {
         let mut world = World::with_nodes(2);
         assert_eq!(taken(&world, "eno1"), ["pve-01/eno1"]);
         world.edit("pve-01", |report| {
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_with_an_address_takes_the_corosync_link_there() {
+    fn port_with_an_address_takes_its_corosync_link() {
         let world = World::with_nodes(2);
         let all = [
             "pve-01/eno3",

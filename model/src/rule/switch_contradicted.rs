@@ -1,5 +1,5 @@
-//! A declaration of switches (`[[switch]]`) that LLDP contradicts: the cable is in another switch, or the declaration is
-//! wrong, and then forecasts about that switch are.
+//! Finds switch declarations (`[[switch]]`) that LLDP contradicts. Either a cable is in the wrong
+//! switch, or the declaration is wrong and so are the forecasts for that switch.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    // Of one switch all stands in one finding, so that it has one identity.
+    // Build one finding per switch, so that it has a single identity.
     let mut of_switch: BTreeMap<String, Vec<_>> = BTreeMap::new();
     for found in contradictions(scene.cluster, scene.now, scene.site) {
         of_switch
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_declaration_that_fits_or_that_nobody_contradicts_is_silent() {
+    fn ignores_matching_or_absent_declarations() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         declare(&mut world, &[("left", "*/eno1"), ("right", "*/eno[23]")]);
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_declaration_that_lldp_contradicts_is_one_finding_of_the_switch() {
+    fn contradicted_switch_is_one_finding() {
         let mut world = World::healthy();
         declare(&mut world, &[("left", "*/eno[12]"), ("right", "*/eno3")]);
         expect!["warning switch left: the cabling of switch left contradicts collector.toml: switch left is declared as one, but LLDP shows 2 chassis behind its ports: 00:1c:73:aa:01:10 at pve-01/eno1 and 7 more, 00:1c:73:aa:01:11 at pve-01/eno2 and 7 more"].assert_eq(&world.sentences(RULE));

@@ -1,8 +1,9 @@
-//! A switch that is down, or keeps its links up and passes nothing, or is the one thing that silent nodes have in common.
+//! Finds switches that are down, pass no traffic with their links up, or are the only thing that
+//! silent nodes have in common.
 //!
-//! No switch says so itself: all ports of nodes that are plugged into it do. Which switch that is, is remembered of each
-//! port (declared, LLDP, LACP), because a dark port hears nobody. Where it is not known, ports of several nodes that
-//! went dark at the same moment have one in common.
+//! The evidence comes from the node ports that are plugged into the switch. Each port's switch
+//! (declared, LLDP or LACP) is remembered, because a port without carrier has no neighbour. If the
+//! switch is unknown, ports of several nodes that lost carrier together are assumed to share one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,13 +34,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the links are back",
 });
 
-/// Ports that go dark within this time go together.
+/// Ports that lose carrier within this time count as one event.
 const TOGETHER_MS: u64 = 5_000;
-/// Nodes whose last words are so near to each other fell silent together.
+/// Nodes whose last messages are this close count as going silent together.
 const SILENT_TOGETHER_MS: u64 = 10_000;
-/// In the place of a switch's name.
+/// The placeholder for an unknown switch's name.
 const UNKNOWN: &str = "not known";
-/// So many nodes that lose a port together are no accident, also where other ports of the switch are well.
+/// If this many nodes lose a port together, it is no coincidence, even if other ports of the switch
+/// are up.
 const MANY: usize = 3;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
@@ -124,7 +126,8 @@ fn judged<'a>(
             silent.iter().map(|port| port.node.clone()).collect();
         let lost: Vec<SwitchPort<'a>> = lost.into_iter().chain(silent).collect();
         let found = finding(scene, switch, Severity::Critical, (what, details), &lost);
-        // More than the loss of a switch, also where that is by plan.
+        // Silent nodes are more than the loss of a switch, so a lease on the switch does not
+        // explain them.
         let silent = silent_nodes.into_iter().map(Thing::Node);
         let losses = silent.chain([Thing::Switch(switch.to_owned())]);
         return Some(found.is_loss_of(losses).settles_in(0));
@@ -199,7 +202,8 @@ fn speaks_lacp(port: &SwitchPort<'_>) -> bool {
     slaves.any(|slave| slave.name == *port.iface)
 }
 
-/// Those that went dark at about the same moment: of several such moments, the one with the most nodes.
+/// Returns the ports that lost carrier at about the same time. Of several such groups, the one with
+/// the most nodes wins.
 fn together<'a>(ports: &[SwitchPort<'a>]) -> Vec<SwitchPort<'a>> {
     let since = |port: &SwitchPort<'_>| match port.standing {
         PortSignal::Dark(since) => since,
@@ -248,7 +252,8 @@ fn also_silent(silent: &[SwitchPort<'_>]) -> String {
     }
 }
 
-/// Are these nodes all that are silent, and fell silent together, while others are heard?
+/// Returns whether exactly these nodes are silent, they went silent together, and others still
+/// report.
 fn are_the_silent(scene: &Scene<'_>, silent: &[SwitchPort<'_>]) -> bool {
     let behind: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
     let expected = || {
@@ -295,7 +300,7 @@ fn finding(
         let of = |node: &FreshNode<'_>| node.corosync().and_then(|corosync| corosync.quorate);
         heard.iter().any(|node| of(node) == Some(quorate))
     };
-    // That decides what is to be done, and how soon.
+    // A loss of quorum decides the remedy and its urgency.
     let has_no_quorum = says(false) && !says(true);
     let what = if has_no_quorum {
         format!("no quorum: {what}")
@@ -360,7 +365,7 @@ fn finding(
     found
 }
 
-/// The ports, what stands on nothing else, and the nodes that are silent behind it.
+/// Returns the ports, everything that depends only on them, and the silent nodes behind them.
 fn hidden_things(lost: &[SwitchPort<'_>]) -> BTreeSet<Thing> {
     let mut things = BTreeSet::new();
     let mut of_nodes: BTreeMap<&NodeName, Vec<&SwitchPort<'_>>> = BTreeMap::new();
@@ -377,7 +382,7 @@ fn hidden_things(lost: &[SwitchPort<'_>]) -> BTreeSet<Thing> {
     things
 }
 
-/// What a node loses with these ports.
+/// Returns everything that a node loses with these ports.
 pub(super) fn taken_at<'a>(
     node: &'a FreshNode<'_>,
     ports: impl IntoIterator<Item = &'a IfaceName>,
@@ -393,7 +398,7 @@ pub(super) fn taken_at<'a>(
     taken
 }
 
-/// The networks of corosync that lose every path between nodes that are heard.
+/// Returns the corosync networks that lose every path of the reporting nodes.
 fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name::LinkNumber> {
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&heard) else {
@@ -438,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_whose_every_port_is_dark_is_named_although_no_port_hears_it_any_more() {
+    fn names_dead_switch_from_remembered_lldp() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         world.edit_all(|_, report| dark(report, &[1, 2]));
@@ -446,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cable_or_a_node_without_power_is_no_switch() {
+    fn ignores_single_cables_and_dead_nodes() {
         let mut world = World::healthy();
         world.edit("pve-03", |report| dark(report, &[1, 2]));
         assert!(world.found(RULE).is_empty());
@@ -459,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_that_go_dark_at_once_have_a_switch_in_common_also_if_nobody_knows_which() {
+    fn simultaneous_carrier_losses_imply_an_unknown_switch() {
         let mut world = World::healthy();
         let forget = |world: &mut World| {
             for node in world.cluster.nodes.values_mut() {
@@ -480,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_that_answers_lacp_nowhere_any_more_is_mute() {
+    fn reports_switch_that_stopped_answering_lacp() {
         let mut world = World::healthy();
         world.edit_all(|_, report| {
             let port = &mut value(&mut report.bonds)[0].slaves[0];

@@ -1,4 +1,4 @@
-//! A switch whose lease is held: that it is down, and what goes with it, is by plan.
+//! Reports a switch under a lease. Its outage and the consequences are planned.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     vec![found]
 }
 
-/// The switch, its ports, and what stands on nothing else. That a node falls silent is by nobody's plan.
+/// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
+/// a silent node is never part of the plan.
 pub(super) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Thing> {
     let mut things = BTreeSet::from([Thing::Switch(switch.name.clone())]);
     for name in switch.nodes() {
@@ -82,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn that_the_switch_is_down_goes_under_its_lease() {
+    fn lease_explains_the_switch_outage() {
         let mut world = World::healthy();
         assert!(world.found(RULE).is_empty());
         take_switch(&mut world, "sw-b");
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn that_a_node_falls_silent_with_it_is_told() {
+    fn lease_does_not_explain_a_silent_node() {
         let mut world = World::healthy();
         take_switch(&mut world, "sw-b");
         goes_dark(&mut world);

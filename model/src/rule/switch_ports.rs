@@ -1,4 +1,4 @@
-//! Which ports of the nodes are plugged into which switch, and how each stands.
+//! Maps the nodes' ports to their switches, with the state of each port.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,17 +10,17 @@ use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Fact, Facts as _, Family};
 
-/// So long LACP may take to agree on a port that has its link back.
+/// The time that LACP gets to negotiate after a port regains its link.
 const AGREES_MS: u64 = 60_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PortSignal {
-    /// Since when, if that was seen.
+    /// No carrier. Holds the time of the loss, if it was observed.
     Dark(Option<u64>),
-    /// Up, and LACP is not answered any more.
+    /// The link is up, but LACP is no longer answered.
     Mute,
     Up,
-    /// Its node is not heard.
+    /// The port's node is silent.
     Silent,
 }
 
@@ -30,14 +30,14 @@ pub(super) struct SwitchPort<'a> {
     pub(super) fresh: Option<FreshNode<'a>>,
     pub(super) iface: &'a IfaceName,
     pub(super) standing: PortSignal,
-    /// It loses its link and finds it again, over and over.
+    /// The port repeatedly loses its link.
     pub(super) flaps: bool,
 }
 
-/// By the name of the switch, where it is known.
+/// Ports by the name of their switch, or `None` if it is unknown.
 pub(super) type Switches<'a> = BTreeMap<Option<String>, Vec<SwitchPort<'a>>>;
 
-/// The ports of all nodes that are plugged into this switch, also while they are dark.
+/// Returns all node ports that are plugged into this switch, including those without carrier.
 pub(crate) fn ports_at(scene: &Scene<'_>, switch: &str) -> BTreeSet<PortId> {
     let ports = switches(scene).remove(&Some(switch.to_owned()));
     let ports = ports.into_iter().flatten();
@@ -46,7 +46,7 @@ pub(crate) fn ports_at(scene: &Scene<'_>, switch: &str) -> BTreeSet<PortId> {
         .collect()
 }
 
-/// As nearly always: then nobody has to know which port is at which switch.
+/// Returns whether all ports are up and stable. This common case needs no mapping to switches.
 pub(super) fn are_all_up(scene: &Scene<'_>) -> bool {
     let mut ports = scene
         .cluster
@@ -74,7 +74,7 @@ pub(super) fn switches<'a>(scene: &Scene<'a>) -> Switches<'a> {
     switches
 }
 
-/// The ports of a node that have had a link, with what is known of them now.
+/// Returns the node's ports that have or had a link, with their current state.
 fn ports<'a>(
     scene: &Scene<'a>,
     node: &'a Node,
@@ -88,7 +88,7 @@ fn ports<'a>(
         Some(Fact::Links(links)) => links.known().map_or(&[][..], Vec::as_slice),
         _ => &[],
     };
-    // A NIC, and whatever else a switch is known to be behind: a card can be of any kind.
+    // Take NICs, and links of any other kind that are known to lead to a switch.
     let ports = links
         .iter()
         .filter(|link| link.admin_up != Some(false) && (stack::is_nic(link) || is_known(link)));
@@ -117,7 +117,8 @@ fn ports<'a>(
     ports.filter_map(port).collect()
 }
 
-/// LACP was answered there and is not any more; a port that has just come back is given the time to agree.
+/// Returns whether the port had an LACP partner and lost it. A port that has just come back gets
+/// time to negotiate.
 fn is_mute(node: &FreshNode<'_>, iface: &IfaceName, past: &PortPast) -> bool {
     let is_new = past
         .got_carrier_ms
@@ -136,7 +137,7 @@ fn is_mute(node: &FreshNode<'_>, iface: &IfaceName, past: &PortPast) -> bool {
     })
 }
 
-/// As declared, else as it called itself by LLDP, else as the system that answered LACP.
+/// Returns the name of a port's switch: as declared, else from LLDP, else its LACP system.
 fn switch_of(
     scene: &Scene<'_>,
     node: &Node,

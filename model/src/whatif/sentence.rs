@@ -1,4 +1,4 @@
-//! What an outcome is in words: written once, for the terminal, the page and the chat.
+//! The wording of an outcome, shared by the terminal, the page and chat messages.
 
 use super::mask::NodeMask;
 use super::outcome::Outcome;
@@ -10,13 +10,14 @@ use facts::ha::Armed;
 use facts::name::{NodeName, enumerated};
 use quorum::partition::QuorumReason;
 
-/// Names that are told one by one.
+/// The maximum number of nodes listed by name.
 const MOST_NAMES: usize = 4;
-/// Reasons of one kind that are told.
+/// The maximum number of reasons of one kind that are listed.
 const MOST_REASONS: usize = 8;
 
 impl WhatIf {
-    /// `If switch sw-a dies, all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
+    /// `If switch sw-a dies, all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5
+    /// needed.`
     pub(crate) fn sentence(&self, played: &PlayResult) -> String {
         let consequence = self.consequence(played);
         match played.failed.is_empty() {
@@ -215,7 +216,7 @@ impl WhatIf {
         }
     }
 
-    /// What decides a camp: the quorum machine's words, or why it cannot be asked.
+    /// Explains a partition's vote: the quorum machine's reason, or why the result is unknown.
     pub(super) fn reason(&self, camp: &RawPartition) -> String {
         match camp.doubt {
             None => camp.vote.reason.to_string(),

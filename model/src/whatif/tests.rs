@@ -1,4 +1,4 @@
-//! Hypotheses about eight ordinary nodes, and about odd clusters.
+//! Tests of hypotheses, on ordinary and unusual clusters.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +66,7 @@ fn qdevice_on(place: ServicePlace) -> Site {
     }
 }
 
-/// No node has the HA manager.
+/// Removes the HA manager from all nodes.
 pub(crate) fn without_ha(world: &mut World) {
     world.edit_all(|_, report| report.ha = Reading::Absent);
 }
@@ -130,7 +130,7 @@ pub(crate) fn token(world: &mut World, token_ms: u64, consensus_ms: u64) {
     world.edit_all(|_, report| report.cmap = known(Cmap::from_iter(BTreeMap::clone(&keys))));
 }
 
-/// Two nodes do not hear each other over this link.
+/// Disconnects two nodes from each other on one link.
 fn cut(world: &mut World, one: u32, other: u32, link: usize) {
     for (from, to) in [(one, other), (other, one)] {
         world.edit(&format!("pve-{from:02}"), |report| {
@@ -150,7 +150,7 @@ fn cut(world: &mut World, one: u32, other: u32, link: usize) {
 }
 
 #[test]
-fn an_empty_what_if_is_the_present() {
+fn empty_hypothesis_gives_the_current_state() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let outcome = play(&world, []);
@@ -163,7 +163,7 @@ fn an_empty_what_if_is_the_present() {
 }
 
 #[test]
-fn one_switch_of_an_mlag_pair_takes_what_hangs_on_it_alone() {
+fn one_mlag_switch_takes_only_unbonded_links() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let outcome = play(&world, [Failure::dark(switch("sw-a"))]);
@@ -176,7 +176,7 @@ fn one_switch_of_an_mlag_pair_takes_what_hangs_on_it_alone() {
 }
 
 #[test]
-fn both_switches_leave_every_node_alone_and_the_armed_ones_reset_themselves() {
+fn losing_both_switches_fences_armed_nodes() {
     let mut world = World::healthy();
     armed(&mut world, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
@@ -193,7 +193,7 @@ fn both_switches_leave_every_node_alone_and_the_armed_ones_reset_themselves() {
 }
 
 #[test]
-fn nodes_that_fail_take_their_votes_until_too_few_are_left() {
+fn node_failures_reduce_votes_until_quorum_is_lost() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let of = |many: u32| (1..=many).map(|id| Failure::dark(Part::Node(node_name(id))));
@@ -206,7 +206,7 @@ fn nodes_that_fail_take_their_votes_until_too_few_are_left() {
 }
 
 #[test]
-fn half_of_eight_behind_each_switch_cannot_go_on_without_the_other() {
+fn losing_half_the_nodes_to_a_switch_costs_quorum() {
     let mut world = World::healthy();
     without_ha(&mut world);
     corosync_only_over_link_0(&mut world);
@@ -220,7 +220,7 @@ fn half_of_eight_behind_each_switch_cannot_go_on_without_the_other() {
 }
 
 #[test]
-fn a_switch_that_carries_both_links_costs_everything() {
+fn switch_carrying_both_links_costs_quorum() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let site = declared(&[("core", &["*/*"])]);
@@ -230,7 +230,7 @@ fn a_switch_that_carries_both_links_costs_everything() {
 }
 
 #[test]
-fn what_is_no_clique_cannot_be_foretold_and_too_few_votes_are_too_few_all_the_same() {
+fn partial_connectivity_is_unknown_unless_votes_are_too_few() {
     let mut world = World::healthy();
     without_ha(&mut world);
     cut(&mut world, 1, 3, 0);
@@ -268,7 +268,7 @@ fn with_two_node_one_node_is_enough() {
 }
 
 #[test]
-fn a_qdevice_in_a_guest_goes_with_its_node() {
+fn qdevice_fails_with_its_host() {
     let mut world = World::with_nodes(4);
     without_ha(&mut world);
     with_qdevice(&mut world);
@@ -286,7 +286,7 @@ fn a_qdevice_in_a_guest_goes_with_its_node() {
 }
 
 #[test]
-fn a_qdevice_of_which_nobody_knows_where_it_runs_carries_nothing() {
+fn unlocated_qdevice_is_not_relied_on() {
     let mut world = World::with_nodes(4);
     without_ha(&mut world);
     with_qdevice(&mut world);
@@ -300,7 +300,7 @@ fn a_qdevice_of_which_nobody_knows_where_it_runs_carries_nothing() {
 }
 
 #[test]
-fn of_a_pair_that_only_lacp_shows_one_chassis_cannot_be_asked_about() {
+fn switch_known_only_by_lacp_gives_unknown() {
     let mut world = World::healthy();
     without_ha(&mut world);
     corosync_only_over_link_0(&mut world);
@@ -314,7 +314,7 @@ fn of_a_pair_that_only_lacp_shows_one_chassis_cannot_be_asked_about() {
 }
 
 #[test]
-fn one_node_without_lldp_is_doubtful_and_the_others_are_not() {
+fn only_the_node_without_lldp_is_uncertain() {
     let mut world = World::healthy();
     without_ha(&mut world);
     world.edit("pve-08", |report| value(&mut report.lldp).clear());
@@ -339,7 +339,7 @@ fn one_node_without_lldp_is_doubtful_and_the_others_are_not() {
 }
 
 #[test]
-fn a_mute_port_is_missed_by_lacp_and_never_by_the_carrier_alone() {
+fn only_lacp_detects_a_mute_port() {
     let mut world = World::healthy();
     without_ha(&mut world);
     corosync_only_over_link_0(&mut world);
@@ -365,9 +365,9 @@ fn a_mute_port_is_missed_by_lacp_and_never_by_the_carrier_alone() {
     assert_eq!(other.camps.len(), 1);
 }
 
-/// Between the kernel's word and corosync's lie seconds.
+/// Corosync reports a lost link seconds after the kernel does.
 #[test]
-fn nothing_rests_on_a_link_whose_ports_are_dark_whatever_corosync_still_says() {
+fn link_without_carrier_is_not_relied_on() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let other_network = || [Failure::dark(Part::Network(0))];
@@ -396,7 +396,7 @@ fn nothing_rests_on_a_link_whose_ports_are_dark_whatever_corosync_still_says() {
 }
 
 #[test]
-fn forming_anew_too_slowly_may_fence_although_quorum_is_kept() {
+fn slow_regrouping_may_fence_despite_quorum() {
     let mut world = World::healthy();
     armed(&mut world, 8);
     token(&mut world, 22_500, 27_000);
@@ -410,7 +410,7 @@ fn forming_anew_too_slowly_may_fence_although_quorum_is_kept() {
 }
 
 #[test]
-fn whose_watchdog_is_not_known_counts_as_armed() {
+fn unknown_watchdog_counts_as_armed() {
     let mut world = World::healthy();
     corosync_only_over_link_0(&mut world);
     let outcome = play(&world, [Failure::dark(port("pve-01", "bond0"))]);
@@ -420,7 +420,7 @@ fn whose_watchdog_is_not_known_counts_as_armed() {
 }
 
 #[test]
-fn a_node_that_is_silent_but_a_member_still_counts() {
+fn silent_member_keeps_its_vote() {
     let mut world = World::healthy();
     without_ha(&mut world);
     world.hearing("pve-08", Hearing::Silent);
@@ -433,7 +433,7 @@ fn a_node_that_is_silent_but_a_member_still_counts() {
 }
 
 #[test]
-fn a_node_that_is_down_is_not_lost_once_more() {
+fn down_node_is_not_lost_twice() {
     let mut world = World::with_nodes(4);
     without_ha(&mut world);
     world.hearing("pve-04", Hearing::Silent);
@@ -455,7 +455,7 @@ fn a_node_that_is_down_is_not_lost_once_more() {
 }
 
 #[test]
-fn a_thing_that_is_not_there_is_refused_with_the_nearest_names() {
+fn unknown_part_is_rejected_with_suggestions() {
     let world = World::healthy();
     let mut what_if = what_if(&world, &Site::default());
     let mut refused = |part: Part| {

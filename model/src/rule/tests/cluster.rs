@@ -1,4 +1,5 @@
-//! The rules of corosync, HA and the node together: silent where all is well, one root where one thing happened.
+//! Tests of the corosync, HA and node rules together: a healthy cluster has no findings, and one
+//! failure has one root cause.
 
 use crate::cluster::testing::{World, name, value};
 use crate::finding::Thing;
@@ -36,7 +37,7 @@ fn check(world: &World, expect: &[&str]) {
     assert_eq!(said, expect);
 }
 
-/// The findings that no other one explains.
+/// Checks the findings that no other finding explains.
 #[track_caller]
 fn check_roots(world: &World, expect: &[(&str, Thing)]) {
     let all = found(world);
@@ -50,7 +51,7 @@ fn check_roots(world: &World, expect: &[(&str, Thing)]) {
     assert_eq!(roots, expect);
 }
 
-/// What the others of corosync say when these nodes are cut off from them.
+/// Splits the cluster into `part` and the rest, as corosync would report it.
 fn cut_off(world: &mut World, part: &[u32], all: u32) {
     let needed = all / 2 + 1;
     world.edit_all(|own, report| {
@@ -118,7 +119,7 @@ fn healthy_clusters_of_other_kinds_yield_nothing() {
 }
 
 #[test]
-fn a_node_that_is_off_for_good_and_out_of_the_nodelist_is_not_waited_for() {
+fn removed_node_is_not_missed() {
     let mut world = World::with_nodes(4);
     world.hearing("pve-04", Hearing::Silent);
     world.edit_all(|_, report| {
@@ -149,7 +150,7 @@ fn a_node_that_is_off_for_good_and_out_of_the_nodelist_is_not_waited_for() {
 }
 
 #[test]
-fn a_dead_node_is_one_root_with_its_links_and_its_silence_under_it() {
+fn dead_node_is_one_root() {
     let mut world = World::healthy();
     world.hearing("pve-04", Hearing::Silent);
     cut_off(&mut world, &[4], 8);
@@ -172,7 +173,7 @@ fn a_dead_node_is_one_root_with_its_links_and_its_silence_under_it() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_and_heard_is_one_root() {
+fn cut_off_reporting_node_is_one_root() {
     let mut world = World::healthy();
     cut_off(&mut world, &[4], 8);
     check_roots(
@@ -202,7 +203,7 @@ fn all_agents_silent_at_once_are_one_root() {
 }
 
 #[test]
-fn a_network_that_is_down_takes_its_links() {
+fn down_network_explains_its_links() {
     let mut world = World::healthy();
     world.edit_all(|_, report| {
         for peer in value(&mut report.corosync).links.as_mut().unwrap()[0]
@@ -217,7 +218,7 @@ fn a_network_that_is_down_takes_its_links() {
 }
 
 #[test]
-fn a_part_that_is_cut_off_is_one_root_and_takes_the_margin_with_it() {
+fn cut_off_partition_is_one_root() {
     let mut world = World::healthy();
     cut_off(&mut world, &[6, 7, 8], 8);
     let root = [("corosync-quorum-lost", Thing::Node(name("pve-06")))];
@@ -227,7 +228,7 @@ fn a_part_that_is_cut_off_is_one_root_and_takes_the_margin_with_it() {
 }
 
 #[test]
-fn an_armed_node_that_is_cut_off_is_one_root() {
+fn cut_off_armed_node_is_one_root() {
     let mut world = World::healthy();
     with_ha(&mut world);
     cut_off(&mut world, &[4], 8);

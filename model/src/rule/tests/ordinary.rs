@@ -1,4 +1,4 @@
-//! Ordinary clusters, and odd ones that are legal: no rule may have anything to say of them.
+//! Ordinary clusters, and unusual but valid ones, for which no rule may raise a false alarm.
 
 use crate::cluster::NodePast;
 use crate::cluster::testing::{World, iface, known, value};
@@ -11,7 +11,7 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::NodeReport;
 
-/// Of these families not even a remark is right.
+/// Rules with these prefixes must not produce even an info finding.
 const FAMILIES: &[&str] = &["bond-", "link-", "mtu-", "vlan-", "bridge-"];
 
 #[track_caller]
@@ -33,7 +33,7 @@ fn check(world: &mut World) {
     }
 }
 
-/// A collector that has begun just now: what was edited before is no change to it.
+/// Clears the history as a collector restart does, so that earlier edits do not count as changes.
 fn begun_anew(world: &mut World) {
     world
         .cluster
@@ -82,7 +82,7 @@ fn port(report: &mut NodeReport, place: usize) -> (&mut BondPort, &mut Link) {
 }
 
 #[test]
-fn eight_healthy_nodes_are_nothing() {
+fn healthy_clusters_raise_no_alarm() {
     check(&mut World::healthy());
     let mut world = World::healthy();
     world.edit_all(|_, report| conf(report, &["eno1", "eno2"]));
@@ -93,10 +93,10 @@ fn eight_healthy_nodes_are_nothing() {
 }
 
 #[test]
-fn other_bonds_on_single_nodes_are_nothing() {
+fn unusual_bonds_raise_no_alarm() {
     let mut world = World::healthy();
     world.edit("pve-01", |report| {
-        // A lab of virtual machines: nobody knows the speed of a virtio card.
+        // A lab of virtual machines: a virtio card reports no speed.
         value(&mut report.bonds)[0].mode = Some(BondMode::ActiveBackup);
         for place in 0..2 {
             let (port, link) = port(report, place);
@@ -128,14 +128,14 @@ fn other_bonds_on_single_nodes_are_nothing() {
 }
 
 #[test]
-fn other_hardware_and_another_agent_are_nothing() {
+fn different_hardware_and_agents_raise_no_alarm() {
     let mut world = World::healthy();
     world.edit("pve-04", |report| {
         let link = &mut value(&mut report.links)[2];
         link.speed_mbps = Some(1_000);
         link.driver = Some("tg3".to_owned());
     });
-    // Without lldpd, without leave to read partners, without a table of VLANs.
+    // No lldpd, no permission to read LACP partners, and no VLAN table.
     world.edit("pve-05", |report| {
         report.lldp = Reading::Absent;
         for port in &mut value(&mut report.bonds)[0].slaves {
@@ -155,7 +155,7 @@ fn other_hardware_and_another_agent_are_nothing() {
 }
 
 #[test]
-fn internal_bridges_guests_ports_and_a_storage_vlan_with_jumbo_frames_are_nothing() {
+fn internal_bridges_and_jumbo_vlans_raise_no_alarm() {
     let mut world = World::healthy();
     world.edit_all(|name, report| {
         let links = value(&mut report.links);
@@ -200,7 +200,7 @@ fn internal_bridges_guests_ports_and_a_storage_vlan_with_jumbo_frames_are_nothin
 }
 
 #[test]
-fn nodes_of_which_little_is_known_are_nothing() {
+fn missing_readings_raise_no_network_alarm() {
     let mut world = World::healthy();
     let why = || "not allowed".to_owned();
     world.edit("pve-01", |report| {

@@ -1,4 +1,4 @@
-//! What holds for every cluster and every hypothesis: drawn, and the same at each run.
+//! Property tests over random clusters and hypotheses, with fixed seeds.
 
 use fastrand::Rng;
 
@@ -7,7 +7,7 @@ use crate::whatif::play::UnknownReason;
 
 const ROUNDS: u64 = 300;
 
-/// A cluster with things down and things unknown.
+/// Generates a random cluster in which some parts are down or unknown.
 fn draw(rng: &mut Rng) -> World {
     let mut world = World::with_nodes(rng.u32(2..=6));
     let nodes = u32::try_from(world.cluster.nodes.len()).unwrap();
@@ -44,7 +44,7 @@ fn spoil(world: &mut World, rng: &mut Rng, nodes: u32) {
     }
 }
 
-/// A reading is not there any more.
+/// Removes a random reading.
 fn forget(world: &mut World, rng: &mut Rng, nodes: u32) {
     let node = node_name(rng.u32(1..=nodes)).to_string();
     match rng.u32(0..6) {
@@ -85,7 +85,7 @@ fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Part> {
 }
 
 #[test]
-fn an_empty_what_if_says_what_corosync_says() {
+fn empty_hypothesis_matches_corosync() {
     let mut rng = Rng::with_seed(1);
     for _ in 0..ROUNDS {
         let world = draw(&mut rng);
@@ -114,7 +114,7 @@ fn an_empty_what_if_says_what_corosync_says() {
 }
 
 #[test]
-fn forgetting_a_reading_never_makes_a_good_of_anything_else() {
+fn missing_reading_never_improves_the_outcome() {
     let mut rng = Rng::with_seed(2);
     for _ in 0..ROUNDS {
         let mut world = draw(&mut rng);
@@ -131,7 +131,7 @@ fn forgetting_a_reading_never_makes_a_good_of_anything_else() {
             continue;
         };
         for (hypothesis, before) in asked.iter().zip(before) {
-            // What is not heard of any more cannot be asked about.
+            // A part that is no longer reported cannot be named in a hypothesis.
             if let Ok(after) = less.play(hypothesis) {
                 assert!(
                     after.is_quorum_kept() != Certainty::Yes
@@ -144,7 +144,7 @@ fn forgetting_a_reading_never_makes_a_good_of_anything_else() {
 }
 
 #[test]
-fn taking_more_away_never_makes_an_unknown_a_good() {
+fn more_failures_never_improve_the_outcome() {
     let mut rng = Rng::with_seed(3);
     for _ in 0..ROUNDS {
         let world = draw(&mut rng);
@@ -165,8 +165,8 @@ fn taking_more_away_never_makes_an_unknown_a_good() {
                     "{parts:?}\n{after:#?}"
                 );
             }
-            // Of nodes that do not all reach each other, or may not, one can go and leave the others whole: that is
-            // an answer to another question.
+            // If connectivity is partial or unknown, removing one node can leave the rest fully
+            // connected, so the outcome can improve.
             let hangs_on_reach = played.camps.iter().any(|camp| {
                 matches!(
                     camp.doubt,
@@ -185,7 +185,7 @@ fn taking_more_away_never_makes_an_unknown_a_good() {
 }
 
 #[test]
-fn renaming_nodes_changes_nothing_but_their_names() {
+fn renaming_nodes_keeps_the_outcome() {
     let mut rng = Rng::with_seed(4);
     for _ in 0..ROUNDS {
         let world = draw(&mut rng);
@@ -212,7 +212,7 @@ fn renaming_nodes_changes_nothing_but_their_names() {
     }
 }
 
-/// The last becomes the first in the alphabet; their ids stay.
+/// Renames the nodes to reverse their alphabetical order. Their ids stay the same.
 fn renamed(world: &World) -> (World, impl Fn(&NodeName) -> NodeName) {
     let rename = |node: &NodeName| {
         let number: u32 = node.as_str().strip_prefix("pve-").unwrap().parse().unwrap();
