@@ -1,5 +1,7 @@
-//! A real Proxmox VE cluster in states that are hard to judge. `model/testdata/verdicts/STATE.json` is what its nodes told when somebody
-//! asked `quorate check`, as `quorate replay ID --save` keeps it; `expect.txt` is what the rules find in it, and the answer.
+//! Verdicts for a real Proxmox VE cluster in states that are hard to judge.
+//!
+//! `model/testdata/verdicts/STATE.json` holds the nodes' facts at the time of a `quorate check`, as
+//! saved by `quorate replay ID --save`. `expect.txt` holds the findings and the verdict.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -33,7 +35,7 @@ fn real_clusters_are_judged_as_expected() {
     expect_test::expect_file![folder.join("expect.txt")].assert_eq(&told);
 }
 
-/// By the rules of today, from the facts of then.
+/// Judges the saved facts with the current rules.
 fn judged(state: &Path) -> String {
     let text = fs::read_to_string(state).unwrap();
     let kept: Kept = serde_json::from_str(&text).unwrap();

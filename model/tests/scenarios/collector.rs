@@ -1,4 +1,4 @@
-//! The collector of a story: what reaches it, what the rules find, and the log of what it says.
+//! The simulated collector: receives reports, runs the rules, and logs incidents and alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -21,27 +21,27 @@ use crate::node_report::{self, Moment};
 use crate::ring::Ring;
 use crate::site::{Node, Place, Power, SimulatedSite};
 
-/// The rules look again after so long, also without news.
+/// The rules run at least this often, even if no fact changes.
 const LOOK_AGAIN_MS: u64 = 5_000;
-/// A stream that says nothing is ended, and its node silent.
+/// After this much silence, the stream is closed and its node counts as silent.
 const SILENT_MS: u64 = 30_000;
-/// After the collector's start the agents come back one after the other.
+/// The interval at which agents reconnect, one after another, after the collector starts.
 const RETURN_MS: u64 = 2_500;
-/// Between the looks of an agent at corosync.
+/// The interval at which an agent polls corosync.
 const CONNECTED_EVERY_MS: u64 = 1_000;
-/// Milliseconds since 1970 at the story's begin.
+/// The Unix time at which the simulation starts.
 pub(crate) const BEGIN_UNIX_MS: i64 = 1_800_000_000_000;
 
 #[derive(Debug)]
 struct Stream {
     seen: NodeFacts,
-    /// When the agent got something through to the collector last, on the story's clock.
+    /// When the agent last reached the collector, on the simulation's clock.
     through_ms: Option<u64>,
-    /// Not sooner does it try again.
+    /// The earliest time at which the agent reconnects.
     from_ms: u64,
-    /// When it told of everything last.
+    /// When the agent last sent a full report.
     told_ms: Option<u64>,
-    /// Its ports, as it told of them last: of a change there it hears at once.
+    /// The port states last reported. The agent notices a change in them at once.
     carriers: Vec<(bool, bool, u32)>,
 }
 
@@ -54,17 +54,17 @@ pub(crate) struct Collector {
     lease_watch: maintenance::LeaseWatch,
     leases: Leases,
     streams: BTreeMap<u32, Stream>,
-    /// What reports are made of, and when it changed last.
+    /// The simulated state that reports are built from, and (below) when it last changed.
     room: Option<(SimulatedSite, Ring)>,
     changed_ms: u64,
     started_ms: u64,
     looked_ms: u64,
-    /// Where the operator says that the qdevice is.
+    /// The operator's declaration of where the qdevice runs.
     declared: Arc<topology::Site>,
-    /// Those that stood by themselves, and were worth calling somebody, with the rule and the subject.
+    /// The rule and subject of each incident that was a root cause and more severe than info.
     told: BTreeMap<Number, String>,
     alerts: Alerts,
-    /// Messages that called somebody: what is edited in place does not.
+    /// The number of messages that notified somebody. Edits of earlier messages do not count.
     calls: usize,
     pub(crate) log: String,
     begin_ms: Option<u64>,
@@ -118,7 +118,7 @@ impl Collector {
         }
     }
 
-    /// From here on the story's clock is shown.
+    /// Sets the time from which the log's timestamps count.
     pub(crate) fn begins(&mut self, now_ms: u64) {
         self.begin_ms = Some(now_ms);
     }
@@ -130,7 +130,7 @@ impl Collector {
         }
     }
 
-    /// It is killed and starts again; what it wrote down is all that it has.
+    /// Simulates a kill and a restart. Only the persisted state survives.
     pub(crate) fn restarts(&mut self, now_ms: u64) {
         self.cluster = Cluster::default();
         self.watch = IncidentWatch::default();
@@ -149,7 +149,7 @@ impl Collector {
         }
     }
 
-    /// What agents tell now; the rules look if it is news, or if they have not for a while.
+    /// Receives the agents' reports, and runs the rules if something changed or they are due.
     pub(crate) fn hears(&mut self, site: &SimulatedSite, ring: &Ring, now_ms: u64) {
         let now = self.now(now_ms);
         let is_same = (self.room.as_ref()).is_some_and(|(one, other)| one == site && other == ring);
@@ -177,7 +177,7 @@ impl Collector {
         }
     }
 
-    /// Somebody takes the lease of these nodes, to reboot them.
+    /// Grants a lease to reboot these nodes.
     pub(crate) fn grants(&mut self, ids: &[u32], now_ms: u64) {
         let thresholds = Thresholds::default();
         let now = self.now(now_ms);
@@ -255,7 +255,8 @@ impl Collector {
         self.alert(&found, now_ms);
     }
 
-    /// What one chat is told that hears of everything but what is only worth knowing. It has all that it is owed at once.
+    /// Logs the alerts of one chat that receives warnings and worse. Pending messages are delivered
+    /// at once.
     fn alert(&mut self, found: &[Finding], now_ms: u64) {
         let now = self.now(now_ms);
         let votes = glance::votes(&self.cluster, now);
@@ -376,7 +377,7 @@ impl Collector {
         }
     }
 
-    /// What a person was told: the incidents that stood by themselves, and what is open in the end.
+    /// Logs the summary: the root incidents, the number of messages, and the incidents still open.
     pub(crate) fn ends(&mut self) {
         let told: Vec<String> = self
             .told
@@ -455,7 +456,7 @@ impl Stream {
             return self.misses(node, moment.ms);
         }
         self.through_ms = Some(moment.ms);
-        // Each agent looks at corosync in a rhythm of its own.
+        // Each agent polls corosync with its own offset.
         let is_turn = (moment.ms + u64::from(node.id) * 200).is_multiple_of(CONNECTED_EVERY_MS);
         let is_new = self.seen.hearing != Hearing::Connected;
         let has_carrier = |card: &crate::site::Card| (card.carrier, card.is_answered, card.mbps);
@@ -494,7 +495,7 @@ impl Stream {
         has_news
     }
 
-    /// All of it was read again.
+    /// Marks all facts as read again, unchanged.
     fn says_the_same(&mut self, now: Now) {
         for held in std::sync::Arc::make_mut(&mut self.seen.facts).values_mut() {
             held.read_at_ms = now.mono_ms.cast_signed();
@@ -506,7 +507,7 @@ impl Stream {
         let Some(through_ms) = self.through_ms else {
             return false;
         };
-        // A stopped agent closes its stream; of one that is cut off nothing is heard.
+        // A stopped agent closes its stream. An agent that is cut off just times out.
         let says_goodbye = !node.agent_runs && node.has_power();
         if self.seen.hearing == Hearing::Connected
             && (says_goodbye || now_ms >= through_ms + SILENT_MS)

@@ -1,9 +1,11 @@
-//! Stories of whole clusters, and what is told of them: `model/testdata/scenarios/NAME/story.txt` is played in a small
-//! physical world in virtual time, and `expect.txt` is every step of every incident, as a person would have got it.
+//! Scenario tests of whole clusters.
 //!
-//! The world (switches, cables, cards, bonds, knet, totem, agents) knows nothing of rules or hypotheses; membership and
-//! votes come of the quorum machine. So a story also holds `what-if` against what then happens. docs/testing.md has
-//! the words of the language.
+//! Each `model/testdata/scenarios/NAME/story.txt` runs in a small simulated site in virtual time.
+//! `expect.txt` holds every step of every incident, as a person would receive it.
+//!
+//! The simulation (switches, cables, cards, bonds, knet, totem, agents) knows nothing about rules
+//! or hypotheses; membership and votes come from the quorum machine. So a story can also compare a
+//! `what-if` with what then happens. docs/testing.md describes the story language.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -28,7 +30,7 @@ use std::path::{Path, PathBuf};
 
 use expect_test::expect;
 
-/// The stories of this folder, or the one that `QUORATE_STORY` names.
+/// Returns all story folders, or only the one that `QUORATE_STORY` names.
 fn folders() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/scenarios");
     let only = std::env::var("QUORATE_STORY").ok();
@@ -54,7 +56,7 @@ fn told(folder: &Path) -> String {
 }
 
 #[test]
-fn every_story_is_told_as_expected() {
+fn every_story_matches_its_expected_log() {
     let folders = folders();
     assert!(!folders.is_empty(), "there is no story of this name");
     let wrong = |folder: &&PathBuf| {
@@ -86,7 +88,7 @@ fn every_story_is_told_as_expected() {
 }
 
 #[test]
-fn a_line_that_is_not_understood_is_named_with_its_file() {
+fn invalid_line_error_names_file_and_line() {
     let bad = |text: &str| story::read("a/story.txt", text).err().unwrap().to_string();
     expect!["a/story.txt:2: \"switch sw-a explodes\" is no line of a story; with `switch` there are: switch SWITCH loses power, switch SWITCH gets power, switch SWITCH goes mute, switch SWITCH speaks again, switch SWITCH reboots for DURATION"].assert_eq(&bad("nodes 3\nswitch sw-a explodes\n"));
     expect!["a/story.txt:1: \"soon\" is no duration: 90s, 5m, 2h"]

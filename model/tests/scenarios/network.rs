@@ -1,4 +1,4 @@
-//! What passes through cables and switches: carrier, LACP, and whether a packet of one node reaches another.
+//! Simulates cables and switches: carrier, LACP, and whether one node's packets reach another.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,13 @@ use crate::site::{
     BondShape, Card, Node, Place, Shape, SimulatedSite, Switch, SwitchPort, Ticking,
 };
 
-/// LACP misses its partner after three times of its rate.
+/// LACP times out after three missed intervals.
 const FAST_MS: u64 = 3_000;
 const SLOW_MS: u64 = 90_000;
-/// Until both sides have agreed again.
+/// The time that both sides need to negotiate again.
 const AGREE_MS: u64 = 2_000;
 
-/// Where frames of an interface go in and out.
+/// The bond and ports that carry an interface's frames.
 #[derive(Debug)]
 struct Base<'a> {
     bond: Option<&'a BondShape>,
@@ -49,7 +49,7 @@ impl Shape {
         }
     }
 
-    /// The network of untagged frames that a port is made for: its bond's, or its own.
+    /// Returns the name of a port's untagged network: its bond's name, or its own.
     pub(crate) fn network_of(&self, port: &str) -> String {
         let bond = self
             .bonds
@@ -65,7 +65,7 @@ impl SimulatedSite {
         Some((port, self.switches.get(&port.switch)?))
     }
 
-    /// Brings carriers, LACP and the ports in use up to what is so now, and says whether that changed anything.
+    /// Updates carriers, LACP and active ports. Returns whether anything changed.
     pub(crate) fn settle(&mut self, now_ms: u64) -> bool {
         let mut nodes = std::mem::take(&mut self.nodes);
         let mut has_changed = false;
@@ -135,7 +135,7 @@ impl SimulatedSite {
         active != node.active || !after.eq(before)
     }
 
-    /// The ports over which frames of this base leave and come now.
+    /// Returns the ports that currently carry the frames of this base.
     fn usable<'a>(&self, node: &'a Node, base: &Base<'_>) -> Vec<&'a Card> {
         let cards = || {
             base.ports
@@ -148,7 +148,7 @@ impl SimulatedSite {
             Some(bond) if bond.mode == BondMode::Ieee8023ad => {
                 let agreed: Vec<&Card> =
                     up.iter().copied().filter(|card| card.is_answered).collect();
-                // Where nobody answers one port stands alone.
+                // Without an LACP partner, the bond uses a single port.
                 if agreed.is_empty() {
                     up.into_iter().take(1).collect()
                 } else {
@@ -166,7 +166,8 @@ impl SimulatedSite {
         }
     }
 
-    /// Do two switches that work reach each other? All are cabled to each other.
+    /// Returns whether two switches reach each other. All are cabled together, so both only have to
+    /// work.
     fn are_joined(&self, one: &str, other: &str) -> bool {
         let works = |name: &str| {
             self.switches
@@ -189,7 +190,7 @@ impl SimulatedSite {
         Some((&port.switch, network))
     }
 
-    /// Does a packet of `from` get to `to` over this interface of both?
+    /// Returns whether a packet from `from` reaches `to` over this interface on both nodes.
     pub(crate) fn passes_over(&self, iface: &str, from: &Node, to: &Node) -> bool {
         let base = self.shape.base(iface);
         let (out, into) = (self.usable(from, &base), self.usable(to, &base));
@@ -206,7 +207,8 @@ impl SimulatedSite {
         let is_lacp = base
             .bond
             .is_some_and(|bond| bond.mode == BondMode::Ieee8023ad);
-        // A group of a pair of switches is one port to both: any member will do, the own ones first.
+        // An MLAG group is one port to both switches. Any member can deliver, but a switch prefers
+        // its own.
         let candidates: Vec<&Card> = if is_lacp {
             let here = |card: &&Card| {
                 self.plugged(card)
@@ -233,7 +235,7 @@ impl SimulatedSite {
             && shape.is_some_and(|shape| self.passes_over(&shape.iface, from, to))
     }
 
-    /// The largest frame that passes between them over this interface, by what switches on the way drop.
+    /// Returns the largest frame that the switches pass between the two nodes on this interface.
     pub(crate) fn largest(&self, iface: &str, from: &Node, to: &Node) -> u32 {
         let base = self.shape.base(iface);
         let of = |node: &Node| {
@@ -247,7 +249,7 @@ impl SimulatedSite {
         of(from).min(of(to))
     }
 
-    /// Does the node reach this place, over the network of its agent?
+    /// Returns whether the node reaches this place over its agent's network.
     pub(crate) fn reaches(&self, node: &Node, place: &Place) -> bool {
         let over = &self.shape.agents_over;
         let base = self.shape.base(over);

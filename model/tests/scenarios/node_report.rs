@@ -1,4 +1,4 @@
-//! What the agent of a node reads in the machine room, as facts.
+//! Builds the report of a node's agent from the simulated site.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::play::TICK_MS;
 use crate::ring::Ring;
 use crate::site::{BondShape, Card, Node, SimulatedSite};
 
-/// A neighbour is forgotten two minutes after its last LLDP frame.
+/// An LLDP neighbour expires two minutes after its last frame.
 const LLDP_MS: u64 = 120_000;
 /// A port that its partner has not answered for a minute is churned.
 const CHURNED_MS: u64 = 60_000;
@@ -56,12 +56,12 @@ fn known<T>(value: T, now_unix_ms: i64) -> Reading<T> {
 
 pub(crate) struct Moment {
     pub(crate) ms: u64,
-    /// Since then every report says the same.
+    /// When the content of the reports last changed.
     pub(crate) changed_ms: u64,
     pub(crate) unix_ms: i64,
 }
 
-/// Does a report say something else than a tick ago, though nothing in the room has changed?
+/// Returns whether a timer changes a report in this tick, although the site has not changed.
 pub(crate) fn changes_by_itself(site: &SimulatedSite, now_ms: u64) -> bool {
     let is_due = |at_ms: u64| (at_ms..=at_ms + TICK_MS).contains(&now_ms);
     let of_card = |card: &Card| {
@@ -74,7 +74,7 @@ pub(crate) fn changes_by_itself(site: &SimulatedSite, now_ms: u64) -> bool {
 }
 
 pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Moment) -> NodeReport {
-    // A fact is news when it says something else, and not when it was read again.
+    // A constant timestamp, so that a fact changes only when its content does.
     let read = 0;
     let mut report = NodeReport::never_heard();
     let cards: Vec<&Card> = node.cards.values().collect();
@@ -138,7 +138,7 @@ pub(crate) fn report(site: &SimulatedSite, ring: &Ring, node: &Node, now: &Momen
         read,
     );
     report.ha = if site.nodes.iter().any(|node| node.is_armed) {
-        // Its files are a minute old at most, and without quorum they are those of before.
+        // The HA files are at most a minute old. Without quorum they are no longer updated.
         known(
             ha(
                 site,
@@ -164,7 +164,7 @@ fn bond_of(site: &SimulatedSite, node: &Node, shape: &BondShape, now: &Moment) -
         .filter(|port| !node.lacking.contains(*port))
         .filter_map(|port| node.cards.get(port))
         .collect();
-    // A port that was renamed is not among them any more: the configuration names another.
+    // A renamed port leaves the bond, because the configuration still has the old name.
     let cards: Vec<&Card> = cards
         .into_iter()
         .filter(|card| shape.ports.contains(&card.name))
@@ -592,7 +592,7 @@ fn cmap(site: &SimulatedSite, ring: &Ring, node: &Node) -> Cmap {
 
 fn neighbour(site: &SimulatedSite, card: &Card, now: &Moment) -> Option<Neighbour> {
     let (_, switch) = site.plugged(card)?;
-    // With the link goes the neighbour; a switch that says nothing more is forgotten in its time.
+    // The neighbour disappears with the link. A mute switch expires after the LLDP timeout.
     let is_forgotten = switch.is_mute && now.ms > card.answered_since_ms + LLDP_MS;
     let name = site.ports.get(&card.plug).map(|port| port.switch.clone());
     (card.carrier && !is_forgotten).then(|| Neighbour {
@@ -655,7 +655,7 @@ fn ha(site: &SimulatedSite, written_unix_ms: i64) -> Ha {
     }
 }
 
-/// The report, with every family that says the same as before shared with it.
+/// Returns the report's facts. Unchanged ones share their `Arc` with `before`.
 pub(crate) fn shared(
     report: &NodeReport,
     before: &std::collections::BTreeMap<Family, model::cluster::HeldFact>,

@@ -1,4 +1,5 @@
-//! Plays a story: what a line says is done in the machine room, and time passes there and at the collector.
+//! Runs a story: applies each line to the simulated site, and advances time for the site and the
+//! collector.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use crate::site::{
 use crate::story::{BadLine, Line};
 
 pub(crate) const TICK_MS: u64 = 200;
-/// So long all is well before the story begins.
+/// The time that the healthy cluster runs before the story begins.
 const BEFORE_MS: u64 = 150_000;
 
 struct Room {
@@ -83,7 +84,7 @@ struct Plan {
 }
 
 impl Plan {
-    /// Where nothing is said: the ordinary eight.
+    /// Fills in the defaults: the ordinary cluster of eight nodes.
     fn filled(mut self) -> Self {
         let texts = |names: &[&str]| {
             names
@@ -340,7 +341,7 @@ impl Room {
         }
     }
 
-    /// The device votes for those who reach it; that is asked of any node that runs.
+    /// Updates the qdevice. It votes as long as any node that runs corosync reaches it.
     fn settle_qdevice(&mut self) {
         let Some(place) = self.site.qdevice.clone() else {
             return;

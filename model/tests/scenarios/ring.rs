@@ -1,4 +1,5 @@
-//! knet's links, totem's memberships and the votes, as they follow from what passes. The votes are the quorum machine's.
+//! Simulates knet's links and totem's memberships from the packets that pass. The quorum machine
+//! computes the votes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,14 +11,15 @@ use quorum::event::{Event, QdeviceState};
 
 use crate::site::{SimulatedSite, Ticking};
 
-/// knet's pings are missed for so long, more or less, until a link is down, and answered for so long until it is up.
+/// The approximate time until missed pings take a link down, and (below) until answered pings bring
+/// it up.
 const DOWN_MS: u64 = 3_500;
 const UP_MS: u64 = 3_000;
 /// Pings of different pairs are not sent at the same moment.
 const SPREAD_MS: u64 = 1_700;
-/// Nodes that hear each other again are one membership after so long.
+/// The time that reconnected nodes need to form one membership.
 const JOIN_MS: u64 = 3_000;
-/// An armed node that is without quorum so long is reset by its watchdog.
+/// The watchdog resets an armed node after this long without quorum.
 pub(crate) const FENCE_MS: u64 = 60_000;
 
 /// One direction of one link.
@@ -26,7 +28,7 @@ pub(crate) type Way = (u32, u32, u8);
 #[derive(Debug, Clone, PartialEq)]
 struct Link {
     is_up: bool,
-    /// Since when the pings tell otherwise.
+    /// When the pings began to contradict `is_up`.
     otherwise_ms: Option<u64>,
     changed: u64,
 }
@@ -34,14 +36,14 @@ struct Link {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Ring {
     links: BTreeMap<Way, Link>,
-    /// What passed when something changed in the machine room last.
+    /// The directions that passed traffic at the last change of the site.
     passing: BTreeSet<Way>,
     pub(crate) members: BTreeMap<u32, BTreeSet<u32>>,
     pub(crate) sequence: u64,
     forming: Option<(Vec<BTreeSet<u32>>, u64)>,
     pub(crate) votes: Voters,
     has_qdevice: bool,
-    /// A node was reset: what passes is to be asked again.
+    /// A node was reset, so `passing` must be recomputed.
     pub(crate) has_fenced: bool,
 }
 
@@ -81,7 +83,7 @@ impl Ring {
         self.links.get(&way).is_some_and(|link| link.is_up)
     }
 
-    /// Which packets pass now; to be asked again when something changed.
+    /// Recomputes which packets pass. Call this after every change of the site.
     pub(crate) fn look(&mut self, site: &SimulatedSite) {
         let runs = |id: u32| {
             site.nodes
@@ -89,7 +91,7 @@ impl Ring {
                 .find(|node| node.id == id)
                 .filter(|node| node.corosync_runs)
         };
-        // A ping there and its answer back.
+        // Both the ping and its reply must pass.
         let passes = |(from, to, link): &&Way| {
             runs(*from).zip(runs(*to)).is_some_and(|(one, other)| {
                 site.passes_on_link(*link, one, other) && site.passes_on_link(*link, other, one)
@@ -154,7 +156,7 @@ impl Ring {
             .map(|voter| voter.is_quorate())
     }
 
-    /// Who stops corosync says goodbye, and the others go on at once.
+    /// Handles clean stops. Corosync announces them, so the others continue at once.
     fn leave(&mut self, site: &SimulatedSite, running: &BTreeSet<u32>) {
         let left: Vec<u32> = self
             .members
@@ -263,8 +265,8 @@ fn ids(group: &BTreeSet<u32>) -> BTreeSet<NodeId> {
     group.iter().map(|id| NodeId::new(*id).unwrap()).collect()
 }
 
-/// The groups that totem forms: all in one hear each other. Where that does not come out even, those that are together
-/// already stay so; what corosync would do then is not known beforehand.
+/// Returns the groups that totem forms, each fully connected. If that is ambiguous, nodes that are
+/// already together stay together; the real corosync is unpredictable in that case.
 fn cliques(
     running: &BTreeSet<u32>,
     hears: &dyn Fn(u32, u32) -> bool,

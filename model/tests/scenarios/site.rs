@@ -1,20 +1,20 @@
-//! What stands in the machine room: switches, nodes with their cards, and what is on or off of it.
+//! The simulated site: switches, nodes with their cards, and their state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::bond::BondMode;
 use facts::journal::JournalEvent;
 
-/// Until a node that has power again runs corosync and its agent.
+/// The time from power-on until a node runs corosync and its agent.
 const BOOT_MS: u64 = 90_000;
-/// An orderly stop: guests first, then corosync, then the rest.
+/// The duration of a clean shutdown: guests first, then corosync, then the rest.
 const STOPPING_MS: u64 = 60_000;
 
 /// A port of a node.
 pub(crate) type PortId = (u32, String);
 
-/// How nodes are built: all alike but for where their cables go.
-/// When something was so last. While it stays so this moves with the clock, and that is no change of the room.
+/// The last time at which a condition held. It advances with the clock while the condition holds,
+/// so all values compare equal and do not count as a change of the site.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ticking(pub(crate) u64);
 
@@ -24,12 +24,13 @@ impl PartialEq for Ticking {
     }
 }
 
+/// The network layout that all nodes share. Only their cabling differs.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Shape {
     pub(crate) bonds: Vec<BondShape>,
-    /// Bridge, what it stands on, and whether it knows VLANs.
+    /// Each bridge's name, its lower interface, and whether it is VLAN-aware.
     pub(crate) bridges: Vec<(String, String, bool)>,
-    /// `bond0.50` on `bond0`.
+    /// Each VLAN interface and its parent: `bond0.50` on `bond0`.
     pub(crate) vlans: Vec<(String, String)>,
     pub(crate) links: Vec<LinkShape>,
     pub(crate) agents_over: String,
@@ -56,42 +57,43 @@ pub(crate) struct Switch {
     pub(crate) has_power: bool,
     pub(crate) is_mute: bool,
     pub(crate) power_at_ms: Option<u64>,
-    /// What it calls itself by LACP: its own, or that of its pair.
+    /// The LACP system id: the switch's own, or that of its MLAG pair.
     pub(crate) system: String,
     pub(crate) chassis: String,
-    /// Frames over so many bytes are dropped.
+    /// Frames larger than this are dropped.
     pub(crate) passes_bytes: u32,
 }
 
-/// What one port of a switch is set to. It keeps that when another cable is put into it.
+/// The configuration of a switch port. It stays the same when another cable is plugged in.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SwitchPort {
     pub(crate) switch: String,
-    /// The network of untagged frames, by the interface that it was made for.
+    /// The untagged network, named after the interface that the port was set up for.
     pub(crate) network: String,
     pub(crate) is_in_group: bool,
     pub(crate) vlans_removed: BTreeSet<u16>,
-    /// Another LACP system than the switch's.
+    /// Overrides the switch's LACP system id.
     pub(crate) system: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Card {
     pub(crate) has_cable: bool,
-    /// The port of a switch at the other end, named by whose it was in the beginning.
+    /// The switch port at the other end, identified by the node port that was first plugged into
+    /// it.
     pub(crate) plug: PortId,
     pub(crate) is_hung: bool,
     pub(crate) mbps: u32,
     pub(crate) mtu_bytes: u32,
-    /// Since when it has carrier, or has not.
+    /// Whether the card has carrier, and (below) since when.
     pub(crate) carrier: bool,
     pub(crate) carrier_since_ms: u64,
-    /// Since when LACP is answered there, or is not.
+    /// Whether LACP is answered on this port.
     pub(crate) is_answered: bool,
-    /// Until then what was heard agreed with that.
+    /// The last time at which `is_answered` matched the partner's behaviour.
     pub(crate) agreed_until: Ticking,
     pub(crate) answered_since_ms: u64,
-    /// What it is called in its node.
+    /// The interface name in the node.
     pub(crate) name: String,
     pub(crate) flaps: Option<Flaps>,
 }
@@ -106,7 +108,7 @@ pub(crate) struct Flaps {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Power {
     Off,
-    /// Until then nothing of it is heard.
+    /// Neither corosync nor the agent runs before `until_ms`.
     Booting {
         until_ms: u64,
     },
@@ -124,7 +126,7 @@ pub(crate) struct Node {
     pub(crate) boot: u32,
     pub(crate) agent_runs: bool,
     pub(crate) corosync_runs: bool,
-    /// It was stopped by hand, and does not start by itself until the next boot.
+    /// When corosync starts again, during a restart.
     pub(crate) corosync_at_ms: Option<u64>,
     pub(crate) cards: BTreeMap<String, Card>,
     pub(crate) is_armed: bool,
@@ -138,16 +140,16 @@ pub(crate) struct Node {
     pub(crate) lacking: BTreeSet<String>,
     pub(crate) renamed_at_boot: Vec<(String, String)>,
     pub(crate) journal: Vec<JournalEvent>,
-    /// Of each bond that uses one port at a time.
+    /// The active port of each bond, for modes that use one port at a time.
     pub(crate) active: BTreeMap<String, String>,
-    /// What `/etc/pve` says of HA: when it was written last, on the story's clock.
+    /// When the HA status in `/etc/pve` was last written, on the simulation's clock.
     pub(crate) pve_written: Ticking,
     pub(crate) without_quorum_since_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// Reached over any switch.
+    /// Reachable over any switch.
     Outside,
     At(String),
     /// A guest of this node.
@@ -167,7 +169,7 @@ pub(crate) struct SimulatedSite {
     pub(crate) qdevice_is_away: bool,
     pub(crate) token_ms: u64,
     pub(crate) consensus_ms: u64,
-    /// From, to, link: nothing passes this way.
+    /// The blocked directions, as (from, to, link).
     pub(crate) cut_paths: BTreeSet<(u32, u32, u8)>,
 }
 
@@ -180,7 +182,7 @@ impl SimulatedSite {
         self.node(*id).cards.get_mut(iface)
     }
 
-    /// What has power, what runs, and which cables are in.
+    /// Returns a snapshot of what has power, what runs, and which cables are plugged in.
     pub(crate) fn on_and_off(&self) -> Vec<bool> {
         let nodes = self.nodes.iter().flat_map(|node| {
             let cables = node.cards.values().map(|card| card.has_cable);
@@ -195,7 +197,7 @@ impl SimulatedSite {
             .collect()
     }
 
-    /// What is due by itself: boots, stops, switches that come back, ports that flap.
+    /// Applies the events that are due: boots, shutdowns, returning switches and flapping ports.
     pub(crate) fn passes(&mut self, now_ms: u64) {
         for switch in self.switches.values_mut() {
             if switch.power_at_ms.is_some_and(|at| now_ms >= at) {
@@ -216,7 +218,7 @@ impl Node {
                 until_ms,
                 is_reboot,
             } => {
-                // corosync leaves in its turn, and then the agent is stopped.
+                // Corosync stops first, then the agent.
                 if now_ms + 10_000 >= until_ms {
                     self.corosync_runs = false;
                 }

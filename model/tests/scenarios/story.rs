@@ -1,8 +1,8 @@
-//! The language of stories: a line is one thing that is so, or that happens. Every line is one row of [`LINES`].
+//! The story language. Each line states a fact or an event, and matches one row of [`LINES`].
 
 use std::fmt;
 
-/// One line, understood: the row that it fits, and the words that stand where the row has capitals.
+/// A parsed line: the row that it matches, and the words in that row's placeholders.
 #[derive(Debug, Clone)]
 pub(crate) struct Line {
     pub(crate) place: Place,
@@ -105,9 +105,9 @@ fn milliseconds(word: &str) -> Option<u64> {
     Some(word[..word.len() - 1].parse::<u64>().ok()? * unit)
 }
 
-/// What there is to say. Words in capitals stand for what they name.
+/// The grammar. Words in capitals are placeholders.
 pub(crate) const LINES: &[&str] = &[
-    // How the site is built; before anything happens.
+    // The setup of the site, which must come before any event.
     "nodes COUNT",
     "switches NAMES",
     "mlag NAMES",
@@ -129,7 +129,7 @@ pub(crate) const LINES: &[&str] = &[
     "armed NODES",
     "totem token MILLISECONDS consensus MILLISECONDS",
     "speed of IFACE MBPS",
-    // What happens.
+    // Events.
     "advance DURATION",
     "switch SWITCH loses power",
     "switch SWITCH gets power",
@@ -232,7 +232,7 @@ fn is_slot(word: &str) -> bool {
     word.split('/').all(is_name) && !matches!(word, "LACP")
 }
 
-/// The words that stand in the row's slots, if all else is the same.
+/// Returns the words in the row's placeholders, if the text matches the row.
 fn fit(row: &str, text: &str) -> Option<Vec<String>> {
     let (row, text): (Vec<&str>, Vec<&str>) = (
         row.split_whitespace().collect(),

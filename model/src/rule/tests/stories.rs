@@ -1,4 +1,4 @@
-//! Stories of clusters that broke, as the findings tell them: the cause stands alone, and what follows from it is hidden.
+//! Tests of realistic failures: the cause is the only root, and its consequences are hidden.
 
 use jiff::Timestamp;
 
@@ -9,7 +9,7 @@ use facts::cmap::Cmap;
 use facts::journal::{Journal, JournalEvent, Meaning};
 use facts::report::NodeReport;
 
-/// The rules whose findings no other explains, and those that are hidden.
+/// Checks the root findings and the hidden ones, by rule name. Corosync rules are left out.
 #[track_caller]
 fn check(world: &World, causes: &[&str], hidden: &[&str]) {
     let findings = crate::rule::findings(&world.scene());
@@ -41,7 +41,7 @@ fn port_down(report: &mut NodeReport, place: usize, is_down: bool) {
 }
 
 #[test]
-fn two_ports_drop_together_and_one_comes_back_at_100_mbps() {
+fn slow_port_after_an_outage_is_the_cause() {
     let mut world = World::healthy();
     world.edit("pve-03", |report| {
         port_down(report, 0, true);
@@ -69,7 +69,7 @@ fn two_ports_drop_together_and_one_comes_back_at_100_mbps() {
 }
 
 #[test]
-fn a_port_that_nobody_answers_is_told_once_although_it_is_churned_and_apart() {
+fn unanswered_churned_port_is_one_finding() {
     let mut world = World::healthy();
     world.edit("pve-03", |report| {
         let port = &mut value(&mut report.bonds)[0].slaves[1];
@@ -82,7 +82,7 @@ fn a_port_that_nobody_answers_is_told_once_although_it_is_churned_and_apart() {
 }
 
 #[test]
-fn a_switch_that_bounces_all_ports_of_a_bond_is_one_story() {
+fn flapping_bond_explains_its_ports() {
     let mut world = World::healthy();
     for is_down in [true, false].repeat(3) {
         world.edit("pve-03", |report| {
@@ -100,7 +100,7 @@ fn a_switch_that_bounces_all_ports_of_a_bond_is_one_story() {
 }
 
 #[test]
-fn a_bond_that_lost_its_renamed_ports_is_the_one_cause() {
+fn renamed_bond_ports_are_one_cause() {
     let mut world = World::healthy();
     let rename = |report: &mut NodeReport| {
         value(&mut report.bonds)[0].slaves.clear();
@@ -111,7 +111,7 @@ fn a_bond_that_lost_its_renamed_ports_is_the_one_cause() {
         links[1].name = iface("enp1s0f1");
     };
     world.edit("pve-03", rename);
-    // Nothing says what ports it should have.
+    // No configuration lists the bond's ports yet.
     check(&world, &["bond-no-active-port"], &[]);
     world.edit("pve-03", |report| {
         super::ordinary::conf(report, &["eno1", "eno2"])
@@ -124,7 +124,7 @@ fn a_bond_that_lost_its_renamed_ports_is_the_one_cause() {
 }
 
 #[test]
-fn a_hung_card_takes_its_corosync_link_and_the_other_nodes_view_of_it() {
+fn hung_card_explains_its_one_way_link() {
     let mut world = World::healthy();
     world.edit("pve-03", |report| {
         let text = "e1000e 0000:00:1f.6 eno3: Detected Hardware Unit Hang:";
@@ -140,7 +140,7 @@ fn a_hung_card_takes_its_corosync_link_and_the_other_nodes_view_of_it() {
             ..Journal::default()
         });
     });
-    // pve-03 sends nothing: pve-01 has lost it, and it still hears pve-01.
+    // pve-03 sends nothing: pve-01 has lost it, while pve-03 still receives from pve-01.
     world.edit("pve-01", |report| {
         let links = value(&mut report.corosync).links.as_mut().unwrap();
         let peers = links[1].peers.as_mut().unwrap();
@@ -158,7 +158,7 @@ fn a_hung_card_takes_its_corosync_link_and_the_other_nodes_view_of_it() {
 }
 
 #[test]
-fn jumbo_frames_that_one_switch_drops_are_one_finding_of_the_network() {
+fn dropped_jumbo_frames_are_one_finding() {
     let mut world = World::healthy();
     world.edit_all(|_, report| {
         report.cmap = known(Cmap::default());
