@@ -1,4 +1,4 @@
-//! What a rule finds: a text about one subject, with its evidence.
+//! Findings: a rule's text about one subject, with its evidence.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,7 +16,7 @@ use facts::report::Family;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Worth knowing; nobody is called.
+    /// Worth knowing, but notifies nobody.
     Info,
     /// Something is worse than it should be; nothing has stopped.
     Warning,
@@ -87,7 +87,7 @@ impl fmt::Display for Thing {
 }
 
 impl Thing {
-    /// The nodes that it belongs to.
+    /// The nodes that this thing belongs to.
     pub fn nodes(&self) -> Vec<&NodeName> {
         match self {
             Self::Node(node) | Self::Iface(node, _) | Self::Vlan(node, _, _) => vec![node],
@@ -118,21 +118,22 @@ impl Thing {
     }
 }
 
-/// One reading that a finding rests on.
+/// One reading that a finding is based on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Evidence {
     pub node: NodeName,
     pub family: Family,
-    /// What was read there, in few words: `eno2: MII status down`. A line of the journal as it stands there.
+    /// A short form of the reading, such as `eno2: MII status down`. Journal lines are verbatim.
     pub words: String,
 }
 
-/// A rule's statement about one subject, now.
+/// A rule's current statement about one subject.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     pub rule: RuleId,
     pub severity: Severity,
-    /// With the rule, its identity: it stays the same as long as the thing is the same, whatever the numbers are.
+    /// Identifies the finding, together with `rule`. It does not change when the measured values
+    /// do.
     pub subject: Thing,
     /// The affected nodes.
     pub nodes: BTreeSet<NodeName>,
@@ -143,33 +144,35 @@ pub struct Finding {
     pub evidence: Vec<Evidence>,
     /// The things that are lost or impaired; a cause that takes all of them hides this finding.
     pub symptoms: BTreeSet<Thing>,
-    /// The things that are lost because of this one.
+    /// The things that are lost as a result of this fault.
     pub takes: BTreeSet<Thing>,
-    /// What to do, step by step.
+    /// The steps that fix the problem.
     pub remedy: Vec<String>,
-    /// How to undo it; empty where the remedy changes nothing.
+    /// Instructions to undo the remedy. Empty if the remedy changes nothing.
     pub undo: String,
-    /// What is true when it is over: `switch sw-b is back`.
+    /// The text for when the problem is over: `switch sw-b is back`.
     #[serde(default)]
     pub recovery: String,
-    /// It is worth telling only once it has been found for so long without a break: what is on its way to another state
-    /// is neither.
+    /// The time for which the finding must persist before it is reported. This hides transient
+    /// states.
     pub settles_ms: u64,
-    /// It is known to be younger than `settles_ms`. Set by [`crate::incident::IncidentWatch`], which has the history.
+    /// Whether the finding is known to be younger than `settles_ms`. Set by
+    /// [`crate::incident::IncidentWatch`], which has the history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_settling: bool,
-    /// To be over it is enough that anything of what it rests on is read again. Otherwise all of it must be.
+    /// Whether a fresh reading of any of its evidence is enough to close it. Otherwise all are
+    /// needed.
     pub is_over_by_any: bool,
-    /// What of the nodes' past it was compared with.
+    /// The remembered values that the current state was compared with.
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
 }
 
-/// Nodes do not tell of one thing at the same moment, and a fault grows: a link is missed by one node before the other,
-/// and by one pair before the next.
+/// The default settling time. Nodes report one event at different moments, and faults spread: one
+/// node loses a link before the other, and one pair before the next.
 pub const SETTLES_MS: u64 = 3_000;
 
 impl Finding {
-    /// A rule gives its name when it hands the finding out.
+    /// Creates a finding. `rule` is filled in later, when the rule returns it.
     pub fn new(severity: Severity, subject: Thing, text: impl Into<Text>) -> Self {
         Self {
             rule: RuleId::UNKNOWN,
@@ -191,7 +194,7 @@ impl Finding {
         }
     }
 
-    /// In place of [`SETTLES_MS`].
+    /// Overrides the default of [`SETTLES_MS`].
     #[must_use]
     pub fn settles_in(mut self, settles_ms: u64) -> Self {
         self.settles_ms = settles_ms;
@@ -220,7 +223,7 @@ impl Finding {
         self
     }
 
-    /// In place of the subject: what is lost or impaired.
+    /// Sets the symptoms, which default to the subject.
     #[must_use]
     pub fn is_loss_of(mut self, things: impl IntoIterator<Item = Thing>) -> Self {
         self.symptoms = things.into_iter().collect();
@@ -292,7 +295,7 @@ impl Finding {
             && (!self.is_plan() || self.predicts(other))
     }
 
-    /// Whether it announces planned work.
+    /// Whether this finding announces planned work.
     pub fn is_plan(&self) -> bool {
         self.rule.maintenance == InMaintenance::Plan
     }
@@ -309,7 +312,7 @@ impl Finding {
         self.takes.iter().any(|taken| taken.holds(thing))
     }
 
-    /// What is the loss of nothing (somebody shuts a node down) is taken by nothing.
+    /// A finding without symptoms, such as a deliberate shutdown, is never taken.
     fn takes_all_of(&self, other: &Self) -> bool {
         let holds_all = |taken: &Thing| other.symptoms.iter().all(|thing| taken.holds(thing));
         !other.symptoms.is_empty() && self.takes.iter().any(holds_all)
@@ -337,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_explains_what_it_takes_and_not_itself() {
+    fn cause_explains_its_losses_but_not_itself() {
         let ports = [iface("pve-01", "eno1"), iface("pve-02", "eno1")];
         let switch = finding(Thing::Switch("a".to_owned())).takes(ports.clone());
         let bond = finding(iface("pve-01", "bond0")).is_loss_of([ports[0].clone()]);
@@ -349,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_takes_its_interfaces_and_the_links_to_it() {
+    fn lost_node_explains_links_to_it() {
         let down = finding(Thing::Node(node("pve-04"))).takes([Thing::Node(node("pve-04"))]);
         let link = LinkNumber::try_from(0).unwrap();
         let knet = |from, to| Thing::Knet {
@@ -362,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn two_causes_that_take_each_other_hide_neither() {
+    fn mutual_causes_hide_neither() {
         let one = finding(iface("pve-01", "bond0")).takes([iface("pve-01", "eno1")]);
         let other = finding(iface("pve-01", "eno1")).takes([iface("pve-01", "bond0")]);
         assert!(!one.explains(&other));

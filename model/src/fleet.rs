@@ -1,5 +1,5 @@
-//! What is wrong with the fleet itself: agents, their streams and their clocks, as finished sentences. Not what is
-//! wrong with the nodes.
+//! Problems of Quorate's own fleet: agents, their streams and their clocks. Problems of the nodes
+//! are found by rules instead.
 
 use std::fmt;
 
@@ -11,56 +11,56 @@ use facts::name::NodeName;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Hearing {
-    /// Its stream is open and speaks.
+    /// The stream is open and active.
     Connected,
-    /// It was heard, and is not any more.
+    /// The node has stopped reporting.
     Silent,
-    /// It is enrolled, and was not heard since the collector started.
+    /// The node is enrolled, but has not reported since the collector started.
     NeverHeard,
-    /// Its certificate was revoked.
+    /// The node's certificate was revoked.
     Revoked,
 }
 
-/// Something about the fleet that a person must know.
+/// A problem of the fleet that needs a person's attention.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FleetFinding {
-    /// Two agents with one certificate take the stream from each other.
+    /// Two agents with the same certificate keep disconnecting each other.
     ClonedIdentity {
         node: NodeName,
         times: u32,
     },
-    /// The spool gives numbers again that the collector has already.
+    /// The spool reuses event numbers that the collector already has.
     SpoolWentBack {
         node: NodeName,
         next: u64,
         kept_up_to: u64,
     },
-    /// The agent was told of an authority that contradicts this collector.
+    /// The agent reports an authority that contradicts this collector.
     OtherAuthority {
         node: NodeName,
         collector: String,
         epoch: u64,
         own_collector: String,
         own_epoch: u64,
-        /// No other node says so, for so long that the collector decides all the same.
+        /// No other node has confirmed the claim for so long that this collector decides anyway.
         is_alone: bool,
     },
-    /// Somebody else wrote to the ledger with a higher epoch.
+    /// Another collector wrote to the ledger with a higher epoch.
     Superseded {
         epoch: u64,
         own_epoch: u64,
     },
-    /// The agent calls its cluster something else than the collector does, which changes nothing.
+    /// The agent reports a different cluster name. The collector keeps its own.
     OtherClusterName {
         node: NodeName,
         said: String,
         name: String,
     },
-    /// The agent of a node that left the nodelist still wants to speak.
+    /// The agent of a node that left the nodelist still reports.
     Left {
         node: NodeName,
     },
-    /// The agent is heard, but hears nothing.
+    /// The agent's reports arrive, but it receives no answers.
     HearsNothing {
         node: NodeName,
         for_s: u64,
@@ -70,7 +70,7 @@ pub enum FleetFinding {
     },
     NotHeardSinceStart {
         node: NodeName,
-        /// When the copy on disk of its last report was made; of no use as evidence.
+        /// The time at which its last report was saved to disk. That copy is not used as evidence.
         before: Option<jiff::Timestamp>,
     },
     Skewed {
@@ -87,7 +87,7 @@ pub enum FleetFinding {
         version: String,
         count: u32,
     },
-    /// The agent's spool gave up events, or announcements came too fast.
+    /// The agent's spool dropped events, or announcements came too fast.
     Dropped {
         node: NodeName,
         events: u64,
@@ -97,15 +97,15 @@ pub enum FleetFinding {
         why: String,
         waiting: u64,
     },
-    /// Something is wrong in the cluster, and no incident tells of it, because nothing can be written.
+    /// A problem in the cluster has no incident, because the ledger cannot be written.
     NotWritten {
         sentence: String,
     },
-    /// A file, a token or the CA.
+    /// A file, a token or the CA expires soon.
     EndsSoon {
         sentence: String,
     },
-    /// Events that were not taken because the ledger could not be written; they are asked for again.
+    /// Events were rejected because the ledger could not be written. They will be requested again.
     EventsNotTaken {
         node: NodeName,
         count: u64,
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn every_finding_is_a_sentence_with_its_numbers() {
+    fn findings_display_as_sentences() {
         let lines: Vec<String> = one_of_each().iter().map(FleetFinding::to_string).collect();
         expect![[r#"
             two agents use the certificate of pve-03: they disconnected each other 3 times within a minute; stop the wrong one, or run `quorate-collector node revoke pve-03`

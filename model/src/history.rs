@@ -1,22 +1,22 @@
-//! What happened, as lines for a person: events that agents told, and steps of incidents. The sentences stand here once,
-//! for terminal, page and chat.
+//! Readable history lines for agent events and incident steps. The terminal, the page and chats
+//! share these sentences.
 
 use jiff::Timestamp;
 use serde::Deserialize;
 
 use crate::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition, Number};
 
-/// One line.
+/// One line of history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryLine {
-    /// On the node's own clock; `None` where it was not stated.
+    /// The time, by the node's own clock. `None` if the event has none.
     pub at: Option<Timestamp>,
-    /// The program of the journal, the family of facts, or `incident`.
+    /// The program that logged the line, the family of facts, or `incident`.
     pub source: String,
     pub sentence: String,
 }
 
-/// An entry of the journal; a newer agent may say more.
+/// A journal entry. A newer agent can send more fields.
 #[derive(Deserialize)]
 struct JournalJson {
     #[serde(default)]
@@ -46,7 +46,7 @@ const AGENT: &str = "agent";
 const INCIDENT: &str = "incident";
 
 impl HistoryLine {
-    /// An entry of the journal, as the agent's JSON.
+    /// Parses a journal entry from the agent's JSON.
     pub fn of_journal(json: &str) -> Self {
         let entry: JournalJson = match serde_json::from_str(json) {
             Ok(entry) => entry,
@@ -59,7 +59,7 @@ impl HistoryLine {
         }
     }
 
-    /// A change of a fact, as the agent's JSON.
+    /// Parses a change of a fact from the agent's JSON.
     pub fn of_change(json: &str) -> Self {
         match serde_json::from_str::<ChangeJson>(json) {
             Ok(change) => Self {
@@ -71,7 +71,7 @@ impl HistoryLine {
         }
     }
 
-    /// Entries of the journal that nobody has read, as the agent's JSON.
+    /// Parses a gap of unread journal entries from the agent's JSON.
     pub fn of_journal_gap(json: &str) -> Self {
         let gap: Gap = match serde_json::from_str(json) {
             Ok(gap) => gap,
@@ -95,7 +95,7 @@ impl HistoryLine {
         }
     }
 
-    /// Events that the agent's spool had to give up.
+    /// Describes events that the agent's spool had to drop.
     pub fn of_missing(count: u64) -> Self {
         let what = if count == 1 {
             "1 event was".to_owned()
@@ -117,7 +117,7 @@ impl HistoryLine {
         }
     }
 
-    /// A step of an incident; `opening` is its first one, as far as it is still kept.
+    /// Describes a step of an incident. `opening` is from its first step, if that is still stored.
     pub fn of_step(step: &IncidentTransition, opening: Option<&IncidentDetails>) -> Self {
         Self {
             at: Timestamp::from_millisecond(step.at_unix_ms).ok(),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_told_in_the_words_of_whoever_said_them() {
+    fn events_keep_their_original_text() {
         check(
             &HistoryLine::of_journal(
                 r#"{"time":"2026-11-21T03:46:01.25Z","identifier":"kernel",
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_has_read_is_told_as_missing() {
+    fn gaps_are_reported_as_missing() {
         check(
             &HistoryLine::of_journal_gap(
                 r#"{"from":"2026-11-21T03:00:00Z","to":"2026-11-21T03:10:00Z","count":null}"#,
@@ -225,13 +225,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_newer_agent_says_is_not_passed_over() {
+    fn unreadable_event_is_reported() {
         let happened = HistoryLine::of_change("{}");
         expect!["an event that this version does not understand: missing field `family` at line 1 column 2"].assert_eq(&happened.sentence);
     }
 
     #[test]
-    fn a_step_says_what_became_of_the_incident_and_what_it_was_about() {
+    fn step_names_the_change_and_the_incident() {
         let said = IncidentDetails {
             severity: Severity::Warning,
             text: "bond0 runs on 1 of 2 ports".into(),

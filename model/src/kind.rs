@@ -1,8 +1,8 @@
-//! All that a verdict can give as a reason. What was accepted and what a lease was taken against is kept by these names.
+//! The kinds of reasons in a verdict. Acceptances and leases store reasons by these names.
 
 use serde::{Deserialize, Serialize};
 
-/// Makes of one table the kinds and their names.
+/// Generates `ReasonKind` and its names from one table.
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal,)+) => {
         /// The closed list of what can be said; its names are a contract with those who read the JSON.

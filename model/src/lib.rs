@@ -1,9 +1,10 @@
-//! The brain of Quorate: what the facts of all nodes mean together, and what may be done.
+//! Quorate's decision logic: it interprets the facts of all nodes and judges requests.
 //!
-//! The promise of this crate: no I/O, no clock, no async, no randomness, no globals. Facts come in, judgements go out; unknown is a
-//! value and never good news. `docs/architecture.md` lists the invariants, and `cargo xtask test` refuses code here that breaks them.
+//! This crate has no I/O, clock, async, randomness or globals. Facts come in, judgements go out.
+//! Unknown is a value, and never counts as good news. `docs/architecture.md` lists the invariants,
+//! and `cargo xtask test` rejects code that breaks them.
 
-// The way of a fact: all that is known of the nodes, what is wrong with it, and who is told.
+// From facts to findings, incidents and alerts.
 pub mod cluster;
 pub mod fleet;
 pub mod topology;
@@ -20,7 +21,7 @@ pub mod incident;
 pub mod alert;
 pub mod pattern;
 
-// The way of a question: what is asked, and may it be done?
+// From requests to verdicts and leases.
 pub mod answer;
 pub mod kind;
 pub mod lookup;
@@ -35,7 +36,7 @@ pub mod lease;
 pub mod maintenance;
 pub mod recovery;
 
-// What is shown of it.
+// Views for display.
 pub mod glance;
 pub mod history;
 pub mod risks;

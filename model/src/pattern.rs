@@ -1,10 +1,11 @@
-//! Patterns of names: `*` is any text, `?` any one letter, `[a-c5]` one letter of these.
+//! Glob patterns for names: `*` is any text, `?` any one character, `[a-c5]` one of these
+//! characters.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest pattern; matching takes no longer than its length times that of a name.
+/// The longest pattern. Matching time is bounded by the pattern's length times the name's.
 pub const MAX_CHARS: usize = 200;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +18,7 @@ pub enum BadPattern {
     TooLong,
 }
 
-/// A pattern that names match or do not.
+/// A glob pattern for names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Pattern(glob::Pattern);

@@ -1,4 +1,4 @@
-//! What is to be done, and to which nodes.
+//! A request: an action and its targets.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +13,7 @@ use facts::name::{NodeName, enumerated};
 pub enum Action {
     Reboot,
     Shutdown,
-    /// It restarts corosync and pve-cluster, and ends in a reboot more often than not: judged like one.
+    /// Judged like a reboot, because it restarts corosync and pve-cluster and usually ends in one.
     Upgrade,
     /// A change of the node's network, which may cut it off.
     Network,
@@ -46,13 +46,13 @@ impl fmt::Display for Action {
     }
 }
 
-/// Several are judged as a set: all of them at once.
+/// An action and its targets. Several targets are judged as going down at the same time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     pub nodes: BTreeSet<NodeName>,
-    /// What is done to the nodes.
+    /// The action on the nodes.
     pub action: Action,
-    /// What is taken down that is no node: a switch, a corosync network.
+    /// The targets that are not nodes, such as a switch or a corosync network.
     #[serde(default)]
     pub things: BTreeSet<Part>,
 }
@@ -81,7 +81,7 @@ impl Request {
         format!("{verb} {}", self.names())
     }
 
-    /// `the reboot of pve-03 leaves …`
+    /// The request as a noun phrase: `reboot of pve-03`, `loss of switch sw-a`.
     pub(crate) fn deed(&self) -> String {
         if self.things.is_empty() {
             format!("{} of {}", self.action, self.names())
@@ -90,7 +90,7 @@ impl Request {
         }
     }
 
-    /// All that is away meanwhile.
+    /// All parts that go down.
     pub fn parts(&self) -> impl Iterator<Item = Part> {
         let nodes = self.nodes.iter().cloned().map(Part::Node);
         nodes.chain(self.things.iter().cloned())

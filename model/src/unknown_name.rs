@@ -1,12 +1,12 @@
-//! The error for a mistyped name, with what was probably meant.
+//! The error for a mistyped name, with suggestions.
 
 use std::fmt;
 
 use facts::name_list::listed;
 
-/// More equally close names than this are listed as ranges.
+/// With more equally close names than this, the error lists them as ranges.
 const MAX_SUGGESTIONS: usize = 3;
-/// The most typing errors between a name and a suggestion.
+/// The maximum edit distance between a name and a suggestion.
 const MAX_TYPOS: usize = 2;
 
 /// A name that matches nothing: `cannot find node pve-3; did you mean pve-03?`

@@ -1,4 +1,4 @@
-//! Why nodes were restarted, from the last lines of their journals before each boot.
+//! Explains node restarts from the last journal lines before each boot.
 
 use std::collections::BTreeMap;
 
@@ -8,24 +8,24 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::rule::listed;
 
-/// What happened so long before the end of a journal may have led to it.
+/// The period before the end of a journal that is searched for a cause.
 const BEFORE_THE_END: SignedDuration = SignedDuration::from_secs(180);
-/// The next boot has told by then that the kernel left a dump.
+/// The next boot logs a kernel crash dump within this time.
 const AFTER_THE_BOOT: SignedDuration = SignedDuration::from_secs(300);
-/// Nodes that went down within this time of each other, for the same reason, are one line.
+/// Nodes that went down within this time of each other, for the same reason, share a line.
 const TOGETHER: SignedDuration = SignedDuration::from_secs(120);
 
-/// Why a node went down.
+/// The reason why a node went down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// Its watchdog ran out because it had no quorum.
+    /// The watchdog expired because the node had no quorum.
     NoQuorum,
-    /// Its watchdog ran out though it had quorum: `/etc/pve` did not answer, or the HA manager hung.
+    /// The watchdog expired despite quorum: `/etc/pve` did not answer, or the HA manager hung.
     HaStuck,
-    /// Somebody asked for it, or an update did.
+    /// A person or an update requested the restart.
     Asked,
     Kernel,
-    /// The journal ends without a word.
+    /// The journal ends abruptly.
     Power,
 }
 
@@ -33,13 +33,13 @@ pub enum Cause {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restart {
     pub node: NodeName,
-    /// The last line before the boot.
+    /// The time of the last line before the boot.
     pub down_at: Timestamp,
     pub up_at: Timestamp,
     pub cause: Cause,
 }
 
-/// All restarts of one node. `lines`: what its journal says, in order.
+/// Finds all restarts of one node in `lines`, which is its journal in order.
 pub fn restarts(node: &NodeName, lines: &[JournalEvent]) -> Vec<Restart> {
     let mut found = Vec::new();
     for (at, boot) in lines.iter().enumerate() {
@@ -116,7 +116,8 @@ fn cause(end: &[&JournalEvent]) -> Cause {
     }
 }
 
-/// `pve-01..03 reset themselves: they had no quorum, and HA guests ran there`; with when the first went down.
+/// Describes restarts, each line with the time at which its first node went down:
+/// `pve-01..03 reset themselves: they had no quorum, and HA guests ran there`.
 pub fn restart_lines(mut restarts: Vec<Restart>) -> Vec<(Timestamp, String)> {
     restarts.sort_by_key(|restart| (restart.cause, restart.down_at));
     let is_one = |one: &Restart, next: &Restart| {
@@ -185,7 +186,7 @@ mod tests {
         NodeName::new(name).unwrap()
     }
 
-    /// Lines of a journal: second, program, text, as the parser understands them.
+    /// Parses journal lines given as (second, program, text).
     fn lines(lines: &[(i64, &str, &str)]) -> Vec<JournalEvent> {
         let json = lines.iter().map(|(second, program, message)| {
             let transport = if *program == "kernel" { "kernel" } else { "syslog" };
@@ -224,7 +225,7 @@ mod tests {
     const NEAR: (i64, &str, &str) = (34, "watchdog-mux", "client watchdog is about to expire");
 
     #[test]
-    fn the_last_lines_say_why_a_node_went_down() {
+    fn last_lines_determine_the_cause() {
         check(&[NO_QUORUM, NEAR], Cause::NoQuorum);
         check(&[NEAR], Cause::HaStuck);
         check(&[(0, "systemd", "Shutting down.")], Cause::Asked);
@@ -239,9 +240,9 @@ mod tests {
         check(&[], Cause::Power);
     }
 
-    /// What a kernel says last seldom reaches the disk.
+    /// A kernel's last messages seldom reach the disk.
     #[test]
-    fn the_next_boot_tells_of_a_kernel_that_crashed() {
+    fn next_boot_reveals_a_kernel_crash() {
         let all = lines(&[
             (0, "corosync", "[TOTEM ] A new membership (1.5) was formed."),
             (300, "kernel", "Linux version 6.17.2-1-pve"),
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_went_for_one_reason_are_one_sentence() {
+    fn restarts_with_one_cause_share_a_line() {
         let of = |node: &str, second: i64, cause| Restart {
             node: name(node),
             down_at: Timestamp::from_second(second).unwrap(),

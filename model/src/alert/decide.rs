@@ -1,4 +1,4 @@
-//! Which messages come next: what is wanted is held against what was told, one receiver after the other.
+//! Decides the next messages by comparing, for each receiver, the desired state with past messages.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, Owed};
 use crate::incident::{Number, RETURN_MS};
 
-/// What is owed now and was not before. Once it is folded there may be more: call it again until nothing comes.
+/// Returns the new transitions. Folding them can lead to more, so call this until it returns none.
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
     let mut steps = over_acknowledgements(alerts, input);
     let mut owed: Vec<Owed> = Vec::new();
@@ -32,7 +32,7 @@ pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<A
     steps.into_iter().map(transition).collect()
 }
 
-/// What is the same for several receivers is one message.
+/// Adds an update. Identical updates for several receivers become one message.
 fn add(owed: &mut Vec<Owed>, receiver: &str, word: Update) {
     let is_same = |other: &&mut Owed| {
         (other.head, &other.members, &other.group) == (word.head, &word.members, &word.group)

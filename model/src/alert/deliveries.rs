@@ -1,27 +1,27 @@
-//! Who was told of an incident, and when.
+//! The delivery history of each incident.
 
 use std::collections::BTreeMap;
 
 use super::{MessageKind, Owed};
 use crate::incident::Number;
 
-/// Incidents of which it is remembered; the newest.
+/// The number of incidents whose deliveries are remembered. The newest are kept.
 const MOST_INCIDENTS: usize = 500;
-/// Messages about one incident: the first, and the newest.
+/// The limit of deliveries per incident. The first and the newest are kept.
 const MOST_MESSAGES: usize = 50;
 
-/// One message about an incident to one receiver, once nothing more becomes of it.
+/// The final result of one message about an incident to one receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlertDelivery {
     pub receiver: String,
     pub kind: MessageKind,
-    /// When it arrived, or was given up.
+    /// The time at which the message was delivered or given up.
     pub at_unix_ms: i64,
-    /// Why it never arrived; `None`: it did.
+    /// The reason why delivery failed, or `None` if it succeeded.
     pub failure: Option<String>,
 }
 
-/// By incident, the oldest first.
+/// The deliveries of each incident, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Deliveries(BTreeMap<Number, Vec<AlertDelivery>>);
 

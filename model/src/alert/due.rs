@@ -1,4 +1,4 @@
-//! When an incident is told: at once, if it lasts, or never.
+//! Decides when an incident is sent: at once, after a delay, or never.
 
 use std::sync::Arc;
 
@@ -7,11 +7,12 @@ use crate::finding::Severity;
 use crate::incident::Incident;
 use crate::rule::Urgency;
 
-/// What is critical, and what is not, is told if it has been there for so long: half of all faults are over by then.
+/// The time that a critical incident must last before it is sent; `WARNING_LASTS_MS` applies to the
+/// rest. Half of all faults are over by then.
 const CRITICAL_LASTS_MS: i64 = 15_000;
 const WARNING_LASTS_MS: i64 = 60_000;
 
-/// Whether it has been there for long enough to be told.
+/// Whether the incident has lasted long enough to be sent.
 pub(super) fn lasts(open: &Incident, now: i64) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
@@ -22,7 +23,7 @@ pub(super) fn lasts(open: &Incident, now: i64) -> bool {
     now >= open.since_unix_ms().saturating_add(waits_ms)
 }
 
-/// What nobody took for so long is not worth a word any more, also where the receiver is not there any more.
+/// Gives up messages that have been pending for too long, even if their receiver no longer exists.
 pub(super) fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertStep> {
     let is_old =
         move |owed: &&Arc<Owed>| now > owed.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS);

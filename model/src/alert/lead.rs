@@ -11,7 +11,7 @@ use crate::finding::Finding;
 use crate::incident::{Incident, IncidentGroup, Number};
 use crate::rule::{RuleInput, Urgency};
 
-/// The incident that a receiver is to hear about for one group.
+/// The incident that leads a receiver's message about one group.
 pub(super) struct Lead<'a> {
     pub(super) incident: &'a Incident,
     pub(super) route: &'a Route,
@@ -26,7 +26,8 @@ pub(super) struct Lead<'a> {
 #[derive(Default)]
 pub(super) struct Leads<'a> {
     pub(super) by_number: BTreeMap<Number, Lead<'a>>,
-    /// For every other open incident, the one that stands for it: its group's lead, or else its root cause.
+    /// Maps every other open incident to its representative: its group's lead, or else its root
+    /// cause.
     pub(super) represented_by: BTreeMap<Number, Number>,
 }
 

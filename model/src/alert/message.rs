@@ -1,4 +1,4 @@
-//! What a chat is told of an incident: built once, here, and the same in every chat, whatever each makes of its looks.
+//! Alert messages. Their content is built once, here; each kind of receiver only formats it.
 
 use facts::name_list::group_by_words;
 use facts::text::is_unprintable;
@@ -12,34 +12,35 @@ use crate::glance::PartitionVotes;
 use crate::incident::Number;
 use crate::text::{Text, numbered};
 
-/// Lines of evidence in one message.
+/// The limit of evidence lines in one message.
 pub const MAX_EVIDENCE: usize = 3;
-/// Of the other incidents of a group; more are counted.
+/// The limit of other incidents that a message lists. The rest are only counted.
 pub const MAX_OTHERS: usize = 5;
 
 /// The reason for a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageKind {
-    /// The first word of it.
+    /// The first message about the incident.
     Opened,
-    /// It is still there, and another sentence is true of it.
+    /// The incident is still open, and its text has changed.
     Changed,
-    /// It has become worse.
+    /// The incident has become worse.
     Worse,
-    /// Another incident of the same group.
+    /// Another incident joined the same group.
     More,
-    /// It was over, and is there again.
+    /// The incident was over and has come back.
     Again,
-    /// It is still there, after a long time.
+    /// The incident is still open after a long time.
     Reminder,
-    /// It is over.
+    /// The incident is over.
     Over,
-    /// Another incident is its cause: what comes of it is told there.
+    /// The incident is an effect of another one. Further messages go to the thread of the cause.
     Joined,
-    /// It is over, and nobody wants to be told: only for services that show what is open.
+    /// The incident is over, but nobody is to be notified. Only for services that show open
+    /// incidents.
     Closed,
-    /// What happened in a week; of no single incident.
+    /// The weekly summary, which belongs to no single incident.
     Weekly,
 }
 
@@ -59,7 +60,7 @@ impl MessageKind {
         }
     }
 
-    /// Whether nothing more is to be done about it.
+    /// Whether this kind of message ends its thread.
     pub fn is_end(self) -> bool {
         matches!(self, Self::Over | Self::Joined | Self::Closed)
     }
@@ -69,43 +70,44 @@ impl MessageKind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     pub kind: MessageKind,
-    /// What the cluster is called.
+    /// The cluster's name.
     pub cluster: String,
-    /// The cluster's id: its name need not be its own alone.
+    /// The cluster's id. Names need not be unique.
     pub cluster_id: String,
     pub incident: Number,
     pub severity: Severity,
     pub rule: String,
     pub subject: String,
-    /// The same as in the terminal and on the page.
+    /// The same text as in the terminal and on the page.
     pub text: Text,
     pub began_unix_ms: i64,
-    /// When this became true.
+    /// The time of the state that this message describes.
     pub at_unix_ms: i64,
-    /// What it means for quorum now: `OK, 7 of 8 votes, 5 needed, can lose 2 nodes`. Empty where nobody knows.
+    /// The current quorum: `OK, 7 of 8 votes, 5 needed, can lose 2 nodes`. Empty if unknown.
     pub quorum: String,
-    /// What proves it, at most [`MAX_EVIDENCE`] lines.
+    /// At most [`MAX_EVIDENCE`] lines of evidence.
     pub evidence: Vec<String>,
-    /// Findings that this one explains.
+    /// The number of findings that this one explains.
     pub explains: usize,
-    /// The incidents in this message that are sent at once. A new one calls the receiver again.
+    /// The incidents in this message that are sent at once. A new one notifies the receiver again.
     pub alarms: BTreeSet<Number>,
     /// The root cause, if the message leads with an effect.
     pub cause: Option<Number>,
-    /// The sentences of other incidents that are told together with this one, at most [`MAX_OTHERS`] and then how many more.
+    /// The sentences of the other incidents in this message: at most [`MAX_OTHERS`], then a count
+    /// of the rest.
     pub others: Vec<String>,
-    /// What to do, step by step.
+    /// The steps that fix the problem.
     pub remedy: Vec<String>,
-    /// Where the page of this incident is. Empty: no pages are configured.
+    /// The URL of the incident's page. Empty if no pages are configured.
     pub link: String,
 }
 
-/// One line below the headline: what it is, and its words.
+/// One labelled line below the headline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MessageLine {
     pub label: &'static str,
     pub words: String,
-    /// The words are the address of the incident's page.
+    /// Whether `words` is the URL of the incident's page.
     pub is_link: bool,
 }
 
@@ -115,7 +117,7 @@ impl MessageLine {
 }
 
 impl Message {
-    /// What it is, before everything else: `CRITICAL`, `RESOLVED`.
+    /// The keyword that the title starts with: `CRITICAL`, `RESOLVED`.
     pub fn word(&self) -> &'static str {
         match (self.kind, self.severity) {
             (MessageKind::Over | MessageKind::Closed, _) => "RESOLVED",
@@ -151,7 +153,7 @@ impl Message {
         format!("{} {}: {again}{words}", self.word(), self.cluster)
     }
 
-    /// All below the headline, the most important first.
+    /// The lines below the headline, most important first.
     pub fn lines(&self) -> Vec<MessageLine> {
         let mut lines = Vec::new();
         let mut line = |label, words: String| {
@@ -168,7 +170,7 @@ impl Message {
             moment(self.began_unix_ms),
         );
         line("quorum", self.quorum.clone());
-        // Nothing is to be done or proved any more.
+        // A final message needs no evidence and no remedy.
         if !self.kind.is_end() {
             let label = match self.kind {
                 MessageKind::Weekly => "note",
@@ -211,7 +213,7 @@ impl Message {
     }
 }
 
-/// What proves a finding; the same words of several nodes are one line.
+/// Formats a finding's evidence. Identical evidence from several nodes shares a line.
 pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
     let groups = group_by_words(&found.evidence, |seen| (seen.node.as_str(), &seen.words));
     let lines = groups
@@ -253,7 +255,7 @@ pub fn lasting(ms: i64) -> String {
     }
 }
 
-/// At most so many letters, and never within one.
+/// Truncates `text` to at most `letters` characters, including the ellipsis.
 pub fn cut(text: &str, letters: usize) -> String {
     match text.char_indices().nth(letters) {
         None => text.to_owned(),
@@ -264,7 +266,7 @@ pub fn cut(text: &str, letters: usize) -> String {
     }
 }
 
-/// The same in bytes, for services that count them.
+/// Like `cut`, but for services that limit the length in bytes.
 pub fn cut_bytes(text: &str, bytes: usize) -> String {
     if text.len() <= bytes {
         return text.to_owned();
@@ -278,7 +280,7 @@ pub fn cut_bytes(text: &str, bytes: usize) -> String {
     format!("{}…", text.get(..end.unwrap_or(0)).unwrap_or_default())
 }
 
-/// At most so many, and then how many more there are.
+/// Keeps the first `most` items and appends a count of the rest.
 pub(super) fn first_of(mut others: Vec<String>, most: usize) -> Vec<String> {
     let more = others.len().saturating_sub(most);
     others.truncate(most);
@@ -288,7 +290,8 @@ pub(super) fn first_of(mut others: Vec<String>, most: usize) -> Vec<String> {
     others
 }
 
-/// What nodes and switches call themselves can hold anything; a message has lines of its own.
+/// Replaces unprintable characters. Names from nodes and switches can contain anything, and must
+/// not add lines to a message.
 pub(super) fn one_line(text: &str) -> String {
     text.replace(is_unprintable, " ")
 }

@@ -1,9 +1,10 @@
-//! What chats are told of incidents: one message per cause, never lost, never twice.
+//! Alerts about incidents: one message per cause, never lost and never repeated.
 //!
-//! What was decided is a list of [`AlertTransition`]s, and [`Alerts`] is what they add up to: messages that are owed, what each
-//! receiver was told, silences and acknowledgements. [`decide()`] says which come next, from the incidents and the operator's
-//! [`Policy`]. It holds nothing: what is wanted is held against what was told, so that a route that begins at eight, a silence
-//! that ends and a receiver that is new need no case of their own.
+//! Decisions are a list of [`AlertTransition`]s, which fold into [`Alerts`]: pending messages, each
+//! receiver's threads, silences and acknowledgements. [`decide()`] computes the next transitions
+//! from the incidents and the operator's [`Policy`]. It is stateless and compares the desired state
+//! with past messages. A route that begins at eight, a silence that ends and a new receiver
+//! therefore need no special case.
 
 mod decide;
 mod deliveries;
@@ -36,18 +37,18 @@ pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
 pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};
 
-/// Messages that are owed to one receiver at the same time. More are decided when others have arrived.
+/// The limit of pending messages per receiver. More are created once some have been delivered.
 pub const MAX_OWED: usize = 1_000;
-/// Silences at the same time.
+/// The limit of active silences.
 pub const MAX_SILENCES: usize = 500;
-/// What has not arrived for so long is given up: nobody wants to be woken by it.
+/// The age at which an undelivered message is given up. It is no longer worth waking anybody.
 pub const GIVEN_UP_AFTER_MS: i64 = 7 * 86_400_000;
-/// A silence that is over is still listed for so long.
+/// The time for which an expired silence is still listed.
 pub const SILENCE_SHOWN_MS: i64 = 86_400_000;
 
-/// Counts up within its cluster.
+/// A message's sequence number within its cluster.
 pub type MessageId = u64;
-/// Counts up within its cluster.
+/// A silence's sequence number within its cluster.
 pub type SilenceId = u64;
 
 /// One decision about alerts. Times are the collector's wall clock.
@@ -58,7 +59,7 @@ pub struct AlertTransition {
 }
 
 impl AlertTransition {
-    /// The message that it is about; 0 of what people said.
+    /// The id of the affected message, or 0 if the step is not about a message.
     pub fn message(&self) -> MessageId {
         match &self.step {
             AlertStep::Owed(owed) => owed.id,
@@ -73,7 +74,7 @@ impl AlertTransition {
         }
     }
 
-    /// The incident that the thread began with, where the step names it.
+    /// The first incident of the thread, if the step names it.
     pub fn head(&self) -> Option<Number> {
         match &self.step {
             AlertStep::Owed(owed) => Some(owed.head),
@@ -85,21 +86,21 @@ impl AlertTransition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AlertStep {
-    /// A message is owed to these receivers.
+    /// A new message is pending.
     Owed(Box<Owed>),
-    /// It arrived; the receipt is by what the receiver knows it again.
+    /// The message was delivered. `receipt` is the receiver's own id for it.
     Delivered {
         id: MessageId,
         receiver: String,
         receipt: Option<String>,
     },
-    /// It never will.
+    /// The message will never be delivered.
     GivenUp {
         id: MessageId,
         receiver: String,
         why: String,
     },
-    /// Something newer is owed to the same receiver about the same cause.
+    /// A newer message about the same cause is pending for the same receiver.
     Overtaken {
         id: MessageId,
         receiver: String,
@@ -110,27 +111,27 @@ pub enum AlertStep {
         by: String,
     },
     Acknowledged(Acknowledgement),
-    /// The incident is over and cannot come back any more.
+    /// The acknowledged incident is over and can no longer come back.
     AcknowledgementOver {
         incident: Number,
     },
-    /// The cluster is new here: its first weekly message tells of the time from now on.
+    /// The cluster is new to this collector. Its first weekly message covers the time from now on.
     WeekBegins,
 }
 
-/// A message, and to whom.
+/// A pending message and its receivers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owed {
     pub id: MessageId,
     pub to: BTreeSet<String>,
-    /// The incident that the thread began with; it names the thread.
+    /// The first incident of the thread, which identifies the thread.
     pub head: Number,
-    /// All incidents that the thread tells of, in what order ever they came.
+    /// All incidents that the thread covers.
     pub members: BTreeSet<Number>,
-    /// Threads of the same group are one. Empty: it takes no other incident in.
+    /// Incidents with the same group share a thread. Empty if the thread is not grouped.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub group: String,
-    /// Its end is not to be told.
+    /// Whether the thread ends without a notification.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ends_quietly: bool,
     pub message: Message,
@@ -142,18 +143,18 @@ pub struct Thread {
     pub members: BTreeSet<Number>,
     pub group: String,
     pub ends_quietly: bool,
-    /// The worst that was told since it opened last.
+    /// The highest severity sent since the thread last opened.
     pub severity: Severity,
     /// The last message.
     pub last: Arc<Message>,
-    /// When a person was last called by it: an edited message calls nobody.
+    /// The time of the last notification. Editing a message notifies nobody.
     pub called_unix_ms: i64,
     pub is_over: bool,
-    /// Of its first message.
+    /// The receipt of the thread's first message.
     pub receipt: Option<String>,
 }
 
-/// All alerts of a cluster, owed and sent: the sum of its transitions.
+/// All pending and sent alerts of a cluster, folded from its transitions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Alerts {
     last_message: MessageId,
@@ -163,27 +164,28 @@ pub struct Alerts {
     deliveries: Deliveries,
     silences: BTreeMap<SilenceId, Silence>,
     acknowledged: BTreeMap<Number, Acknowledgement>,
-    /// `None`: no weekly message was ever waited for.
+    /// `None` if the weekly message has never been enabled.
     week: Option<Week>,
-    /// Messages that were given up, ever.
+    /// The total number of messages given up.
     pub given_up: u64,
 }
 
 impl Owed {
-    /// The same for every attempt to tell this receiver of it, whichever run of the collector makes it, and of no other message:
-    /// a ledger that was put back from a copy gives numbers again, and not moments.
+    /// The idempotency key of this message for one receiver. It is stable across retries and
+    /// collector restarts. It includes the time, because a ledger restored from a backup reuses
+    /// message ids.
     pub fn key(&self, receiver: &str) -> String {
         let at = self.message.at_unix_ms;
         format!("{}-{at}-{}-{receiver}", self.thread(), self.id)
     }
 
-    /// The same for all messages of the thread.
+    /// The id shared by all messages of the thread.
     pub fn thread(&self) -> String {
         thread(&self.message.cluster_id, self.head)
     }
 }
 
-/// What names a thread everywhere.
+/// Builds the globally unique id of a thread.
 pub fn thread(cluster_id: &str, head: Number) -> String {
     let letters = cluster_id.chars().filter(char::is_ascii_alphanumeric);
     format!("{}-{head}", letters.collect::<String>())
@@ -198,20 +200,20 @@ impl Alerts {
         self.last_silence.saturating_add(1)
     }
 
-    /// Messages that have not arrived everywhere, the oldest first.
+    /// The messages that are pending for at least one receiver, oldest first.
     pub fn owed(&self) -> impl Iterator<Item = &Arc<Owed>> {
         self.owed.values()
     }
 
-    /// Whether this very message has not arrived there.
+    /// Whether exactly this message is still pending for `receiver`.
     pub fn owes(&self, id: MessageId, at_unix_ms: i64, receiver: &str) -> bool {
         self.owed
             .get(&id)
             .is_some_and(|owed| owed.message.at_unix_ms == at_unix_ms && owed.to.contains(receiver))
     }
 
-    /// What is to go to this receiver, in this order. Of a thread that has more to say since, a changed word and a reminder are
-    /// left out: [`Self::overtaken`].
+    /// The messages to send to `receiver`, in order. Omits changes and reminders that a newer
+    /// message in their thread supersedes; see [`Self::overtaken`].
     pub fn owed_to(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
         let is_owed = move |owed: &&Arc<Owed>| owed.to.contains(receiver);
         self.owed
@@ -220,7 +222,7 @@ impl Alerts {
             .filter(move |owed| !self.is_overtaken(owed, receiver))
     }
 
-    /// What need not be said to this receiver any more, because something newer is owed.
+    /// The pending messages for `receiver` that a newer one supersedes.
     pub fn overtaken(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
         let is_owed = move |owed: &&Arc<Owed>| owed.to.contains(receiver);
         self.owed
@@ -240,17 +242,17 @@ impl Alerts {
             .any(|(_, later)| is_later(later))
     }
 
-    /// Who was told of an incident, the first message first.
+    /// The deliveries about an incident, oldest first.
     pub fn deliveries(&self, incident: Number) -> &[AlertDelivery] {
         self.deliveries.of(incident)
     }
 
-    /// What a receiver was told of one cause.
+    /// A receiver's thread about one cause.
     pub fn thread(&self, receiver: &str, head: Number) -> Option<&Thread> {
         self.threads.get(&(receiver.to_owned(), head))
     }
 
-    /// What a receiver was told, by the head of each thread.
+    /// A receiver's threads, each with its first incident.
     pub fn threads_of<'a>(
         &'a self,
         receiver: &'a str,
@@ -261,7 +263,7 @@ impl Alerts {
         of.map(|((_, head), thread)| (*head, thread))
     }
 
-    /// Silences that hold now, and those that were over lately.
+    /// The active and the recently expired silences.
     pub fn silences(&self) -> impl Iterator<Item = &Silence> {
         self.silences.values()
     }
@@ -278,7 +280,7 @@ impl Alerts {
         self.acknowledged.values()
     }
 
-    /// Adds one decision. One that does not fit (of a message that is not there) changes nothing.
+    /// Applies one transition. An invalid one, such as for an unknown message, changes nothing.
     pub fn fold(&mut self, transition: &AlertTransition) {
         let at = transition.at_unix_ms;
         match &transition.step {
@@ -341,13 +343,13 @@ impl Alerts {
             week.heads.insert(owed.head);
             week.told.extend(&owed.members);
         }
-        // What is over for longer does not come back under its number.
+        // An incident that has been over for this long cannot come back under its number.
         self.threads.retain(|_, thread| {
             !thread.is_over || at < thread.last.at_unix_ms.saturating_add(FORGOTTEN_AFTER_MS)
         });
     }
 
-    /// What is still open was told, too.
+    /// Starts a new week. Incidents in open threads count as already reported.
     fn week_begins(&mut self, at: i64) {
         let open = self.threads.values().filter(|thread| !thread.is_over);
         self.week = Some(Week {
@@ -392,7 +394,7 @@ impl Alerts {
         self.deliveries.add(owed, &delivery);
     }
 
-    /// This receiver is not owed it any more.
+    /// Removes `receiver` from a pending message. Returns the message if it was pending there.
     fn settled(&mut self, id: MessageId, receiver: &str) -> Option<Arc<Owed>> {
         let owed = self.owed.get_mut(&id)?;
         if !Arc::make_mut(owed).to.remove(receiver) {
@@ -406,5 +408,6 @@ impl Alerts {
     }
 }
 
-/// Longer than an incident can come back, and than its end is held back.
+/// The time for which an ended thread is kept. It exceeds both the time in which an incident can
+/// come back and the delay of its final message.
 const FORGOTTEN_AFTER_MS: i64 = 2 * RETURN_MS;

@@ -16,8 +16,8 @@ use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
 use crate::rule::RuleInput;
 use crate::text::Text;
 
-/// An incident that has come back before is over for a chat only when it has stayed away for so long: a fault that comes and
-/// goes every few minutes is one message, not many.
+/// An incident that has come back before is resolved in a chat only after staying away this long. A
+/// fault that comes and goes every few minutes thus causes one message, not many.
 const HELD_BACK_MS: i64 = 300_000;
 /// A message is edited at most this often.
 const CHANGES_EVERY_MS: i64 = 30_000;
@@ -26,13 +26,13 @@ const CHANGES_EVERY_MS: i64 = 30_000;
 #[derive(Debug, Clone, Copy)]
 pub struct AlertInput<'a> {
     pub incidents: &'a Incidents,
-    /// What the rules find now: evidence and remedies are theirs.
+    /// The current findings, which supply evidence and remedies.
     pub findings: &'a [Finding],
     pub cluster_name: &'a str,
     pub cluster_id: &'a str,
     /// The votes of each partition, the quorate one first. Empty if no node reports them.
     pub votes: &'a [PartitionVotes],
-    /// What ends soon and does not renew itself, as sentences.
+    /// Sentences about things that expire soon and do not renew themselves.
     pub endings: &'a [String],
     pub unix_ms: i64,
 }
@@ -91,7 +91,7 @@ pub(super) fn updates(
         page,
     };
     let mut words = Vec::new();
-    // Of one thread one word at a time; the next look has the others.
+    // Each thread gets one update at a time. The next evaluation produces the others.
     let mut spoken: BTreeSet<Number> = BTreeSet::new();
     for one in leads.by_number.values() {
         if let Some(word) = planner.of_wanted(one, &spoken) {
@@ -113,7 +113,7 @@ pub(super) fn updates(
 struct ReceiverPlanner<'a> {
     alerts: &'a Alerts,
     threads: &'a BTreeMap<Number, &'a Thread>,
-    /// The last thread that tells of each incident.
+    /// The latest thread that covers each incident.
     told_in: BTreeMap<Number, Number>,
     represented_by: &'a BTreeMap<Number, Number>,
     wanted: &'a BTreeMap<Number, Lead<'a>>,
@@ -158,7 +158,7 @@ impl ReceiverPlanner<'_> {
         Some(self.update(kind, *head, members, thread, lead))
     }
 
-    /// The first word of it, and of all others of its group that nobody told of yet.
+    /// Opens a thread for an incident, and for all others of its group that have no thread yet.
     fn opens(&self, one: &Lead<'_>, group: String, spoken: &BTreeSet<Number>) -> Option<Update> {
         let number = one.incident.number;
         let is_told = |number: &Number| self.told_in.contains_key(number);
@@ -183,7 +183,7 @@ impl ReceiverPlanner<'_> {
         })
     }
 
-    /// It was told of; is there more to say?
+    /// The next update, if any, for an incident that already has a thread.
     fn goes_on(&self, one: &Lead<'_>, head: Number, thread: &Thread) -> Option<Update> {
         let now = self.input.unix_ms;
         let lead = self.lead(&thread.members).unwrap_or(one);
@@ -205,7 +205,7 @@ impl ReceiverPlanner<'_> {
         if self.has_worst_effect_ended(thread, lead) {
             return (!self.is_held_back(thread)).then(|| self.over(head, thread));
         }
-        // Without building a message: this is looked at again and again.
+        // Compare without building a message, because this runs on every evaluation.
         let is_other = last.severity != severity
             || last.incident != lead.incident.number
             || last.cause != lead.cause.map(|cause| cause.number)
@@ -221,7 +221,7 @@ impl ReceiverPlanner<'_> {
         is_repeated.then(|| word(MessageKind::Reminder))
     }
 
-    /// A thread of which nothing is wanted any more: it is over, or another one's effect.
+    /// Ends a thread that has no lead any more: its incidents are over, or effects of another one.
     fn of_ended(&self, head: Number, thread: &Thread) -> Option<Update> {
         if thread.is_over {
             return None;
@@ -246,7 +246,7 @@ impl ReceiverPlanner<'_> {
         });
         let is_effect =
             represented.all(|by| by.is_some()) && open.iter().all(|open| open.under.is_some());
-        // One that is wanted takes this thread over.
+        // A cause that is due to be sent takes over this thread.
         if !is_effect || (self.wanted.contains_key(&cause) && !is_told_there) {
             return None;
         }
@@ -255,14 +255,15 @@ impl ReceiverPlanner<'_> {
         Some(end(MessageKind::Joined, sentence))
     }
 
-    /// Whether the group has an urgent incident that the receiver has not heard of.
+    /// Whether the group has an urgent incident that was not yet sent to the receiver.
     fn has_new_alarm(&self, lead: &Lead<'_>, head: Number, thread: &Thread) -> bool {
         let sent = &thread.last.alarms;
         let is_in_other_thread = |number: &Number| {
             let mut others = self.threads.iter().filter(|(other, _)| **other != head);
             others.any(|(_, other)| !other.is_over && other.members.contains(number))
         };
-        // One event reaches several nodes within seconds. The first one calls, and an edit lists the rest.
+        // One event reaches several nodes within seconds. The first one notifies, and an edit lists
+        // the rest.
         let is_same_event = |alarm: &Incident| {
             let mut sent = sent
                 .iter()
@@ -329,12 +330,12 @@ impl ReceiverPlanner<'_> {
             _ if incident.is_some_and(|it| it.rule.input == RuleInput::LateEvents) => {
                 last.text.clone()
             }
-            // The incident is forgotten, or an older version wrote it without these words.
+            // The incident is forgotten, or an older version stored no recovery text.
             _ => last.text.under(format!("ended after {lasted}")),
         }
     }
 
-    /// What has come back before is not over at once.
+    /// Whether the end of the thread is delayed because one of its incidents has come back before.
     fn is_held_back(&self, thread: &Thread) -> bool {
         let now = self.input.unix_ms;
         let known = thread
@@ -347,7 +348,7 @@ impl ReceiverPlanner<'_> {
             .any(|closed| now < closed.saturating_add(HELD_BACK_MS))
     }
 
-    /// Of the incidents that a thread tells of and that stand by themselves, the worst.
+    /// The most severe lead among a thread's incidents.
     fn lead(&self, members: &BTreeSet<Number>) -> Option<&Lead<'_>> {
         let stand = members.iter().filter_map(|number| self.wanted.get(number));
         stand.max_by_key(|one| {
@@ -358,7 +359,7 @@ impl ReceiverPlanner<'_> {
         })
     }
 
-    /// One more word of a thread. What is over for so long that it does not come back is left out.
+    /// Builds the next message of a thread. Drops members that can no longer come back.
     fn update(
         &self,
         kind: MessageKind,
@@ -433,12 +434,12 @@ impl ReceiverPlanner<'_> {
     }
 }
 
-/// An incident as a message.
+/// Builds the message for an incident.
 fn about(incident: &Incident, input: &AlertInput<'_>, page: &str) -> Message {
     let found = incident.finding(input.findings);
     let text = incident.text(input.findings);
     let evidence = found.map(evidence_lines).unwrap_or_default();
-    // Each cluster counts its own.
+    // Incident numbers are unique only within a cluster.
     let (number, cluster) = (incident.number, input.cluster_id);
     let link = match page {
         "" => String::new(),

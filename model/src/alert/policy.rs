@@ -1,4 +1,4 @@
-//! Who is told what, and when: the operator's routes.
+//! The operator's routes: which alerts go to which receivers, and when.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,35 +16,35 @@ use facts::name::NodeName;
 pub struct Policy {
     pub receivers: BTreeSet<String>,
     pub routes: Vec<Route>,
-    /// Where the pages are, without a `/` at its end. Empty: nowhere.
+    /// The base URL of the pages, without a trailing `/`. Empty if there are none.
     pub page: String,
-    /// Where Monday begins for the weekly message; `None`: there is none.
+    /// The time zone for Monday's weekly message. `None` disables the message.
     pub weekly: Option<TimeZone>,
 }
 
-/// The rules for which messages go to whom. What is empty fits everything.
+/// Selects the incidents that go to a set of receivers. An empty filter matches everything.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
     pub to: BTreeSet<String>,
-    /// Nothing that is less.
+    /// The minimum severity.
     pub severity: Severity,
     pub rules: Vec<Pattern>,
     pub nodes: Vec<Pattern>,
-    /// By name or id.
+    /// Patterns for the cluster's name or id.
     pub clusters: Vec<Pattern>,
-    /// `None`: always.
+    /// The times at which the route applies. `None` means always.
     pub times: Option<Times>,
     pub grouping: Grouping,
-    /// What is still there is told again after so long; `None`: never.
+    /// The interval of reminders about an open incident. `None` disables them.
     pub repeat_ms: Option<i64>,
-    /// Whether the end of what was told is told.
+    /// Whether to send a message when an incident is resolved.
     pub tells_end: bool,
 }
 
-/// Which incidents share a message.
+/// Selects which incidents share a message.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Grouping {
-    /// None: one message per cause.
+    /// No grouping: one message per cause.
     #[default]
     Incident,
     Rule,
@@ -52,10 +52,10 @@ pub enum Grouping {
     Cluster,
 }
 
-/// Hours of certain days, by the clock of a place.
+/// A range of hours on certain days, in a time zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Times {
-    /// Empty: every day. Of a night that goes over midnight the day counts on which it begins.
+    /// Empty means every day. A range that crosses midnight belongs to the day on which it begins.
     pub days: Vec<Weekday>,
     /// Minutes since midnight; `from == to` is all day, `from > to` goes over midnight.
     pub from_min: i32,
@@ -83,7 +83,7 @@ impl Times {
 }
 
 impl Route {
-    /// Whether this incident of this cluster takes this way now.
+    /// Whether the route matches this incident of this cluster at `unix_ms`.
     pub fn fits(&self, incident: &Incident, cluster: [&str; 2], unix_ms: i64) -> bool {
         let any = |patterns: &[Pattern], names: &[&str]| {
             patterns.is_empty()
@@ -102,7 +102,7 @@ impl Route {
                 .is_none_or(|times| times.hold_at(unix_ms))
     }
 
-    /// The name of the group that the incident is in; empty: it stands alone.
+    /// The name of the incident's group. Empty if it is not grouped.
     pub fn group_of(&self, incident: &Incident) -> String {
         match self.grouping {
             Grouping::Incident => String::new(),
@@ -117,7 +117,7 @@ impl Route {
 }
 
 impl Policy {
-    /// Whoever is told of warnings of any kind in this cluster.
+    /// The receivers of the weekly message: those that get all warnings of this cluster.
     pub(super) fn told_weekly(&self, cluster: [&str; 2]) -> BTreeSet<String> {
         let fits = |route: &&Route| {
             let patterns = &route.clusters;

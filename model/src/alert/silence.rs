@@ -1,4 +1,4 @@
-//! What people said of alerts: be quiet about this until then; I know of that one.
+//! Silences and acknowledgements.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,13 +9,14 @@ use crate::pattern::Pattern;
 use facts::identity::short_name;
 use facts::name::NodeName;
 
-/// Incidents of which nobody is told until a moment. What is not named fits everything; something is named.
+/// Pauses alerts for the matching incidents until a given time. An unset filter matches everything,
+/// but at least one must be set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Silence {
     pub id: SilenceId,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<Pattern>,
-    /// As the incident names it; the name of a node is everything of that node.
+    /// Matches the incident's subject. A node's name matches all subjects on that node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<Pattern>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -24,12 +25,13 @@ pub struct Silence {
     pub until_unix_ms: i64,
     pub by: String,
     pub reason: String,
-    /// Who ended it before its time.
+    /// The person who ended the silence early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_by: Option<String>,
 }
 
-/// Somebody knows of it: no reminder, and no word when it comes back after a blip. That it became worse is told.
+/// A note that somebody knows of an incident. It suppresses reminders and the message that the
+/// incident came back, but not the message that it became worse.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acknowledgement {
     pub incident: Number,
@@ -39,7 +41,7 @@ pub struct Acknowledgement {
     pub reason: String,
 }
 
-/// The reason why something that a person asked for is not done.
+/// The reason why a `SilenceRequest` is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SilenceRefusal {
     #[error("cannot silence everything: give --rule, --subject or --incident")]
@@ -59,7 +61,7 @@ pub enum SilenceRefusal {
 /// A request for a silence, its end, or an acknowledgement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SilenceRequest {
-    /// Its id and its beginning are given when it is taken.
+    /// Creates a silence. Its id and start time are assigned when it is accepted.
     Silence(Silence),
     Expire {
         id: SilenceId,
@@ -73,7 +75,7 @@ pub enum SilenceRequest {
 }
 
 impl SilenceRequest {
-    /// What is to be written down for it, or why nothing is.
+    /// Returns the step to store, or the reason for refusing the request.
     pub fn step(
         &self,
         alerts: &Alerts,
@@ -125,7 +127,7 @@ fn open(incidents: &Incidents, number: Number) -> Result<&Incident, SilenceRefus
 }
 
 impl Acknowledgement {
-    /// `#12 is known to anna since 2026-11-22 14:03:22 UTC: the new switch comes tomorrow`
+    /// `#12 was acknowledged by anna at 2026-11-22 14:03:22 UTC: the new switch comes tomorrow`
     pub fn sentence(&self) -> String {
         format!(
             "#{} was acknowledged by {} at {}: {}",
@@ -157,7 +159,7 @@ impl Silence {
             && self.subject.as_ref().is_none_or(is_subject)
     }
 
-    /// Why it is not taken.
+    /// The reason to refuse this silence, if any. `holding` is the number of active silences.
     pub fn refusal(&self, now_unix_ms: i64, holding: usize) -> Option<SilenceRefusal> {
         let latest = now_unix_ms.saturating_add(MAX_SILENCE_MS);
         if self.rule.is_none() && self.subject.is_none() && self.incident.is_none() {

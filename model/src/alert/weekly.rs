@@ -1,4 +1,5 @@
-//! The weekly message: short faults that nobody was told of, new weak points, and what ends soon. It also comes when all was well.
+//! The weekly message: short faults that caused no alert, new weak points, and upcoming expiries.
+//! It is also sent if all was well.
 
 use std::collections::BTreeSet;
 
@@ -12,14 +13,15 @@ use crate::incident::{Incident, Number};
 use crate::rule::Urgency;
 use crate::text::Text;
 
-/// It comes on Monday at this hour, by the collector's local time.
+/// The hour on Monday at which the message is sent, in the collector's local time.
 const HOUR: i8 = 8;
 const DAY_MS: i64 = 86_400_000;
-/// A cluster that joined on Sunday has its first one a week later.
+/// The shortest period to report. A cluster that joins on Sunday gets its first message a week
+/// later.
 const SHORTEST_MS: i64 = 2 * DAY_MS;
 const MAX_LINES: usize = 12;
 
-/// What was told since the last weekly message.
+/// The alerts since the last weekly message.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Week {
     pub(super) since_unix_ms: i64,
@@ -28,12 +30,12 @@ pub(super) struct Week {
     pub(super) told: BTreeSet<Number>,
 }
 
-/// The weekly message, if it is time for it.
+/// The weekly message, if it is due.
 pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<Owed> {
     let week = alerts.week.as_ref()?;
     let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
     let to = policy.told_weekly([input.cluster_name, input.cluster_id]);
-    // Right after the collector's start nobody can say that all is well.
+    // Right after the collector starts, it has no data to say that all is well.
     let is_heard = !input.votes.is_empty();
     if to.is_empty() || !is_heard || monday < week.since_unix_ms.saturating_add(SHORTEST_MS) {
         return None;
@@ -49,7 +51,7 @@ pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -
     })
 }
 
-/// `None` on Monday before that hour.
+/// The time of this week's message. Returns `None` on Monday before `HOUR`.
 fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
     let now = Timestamp::from_millisecond(unix_ms).ok()?;
     let today = now.to_zoned(zone.clone()).date();

@@ -1,4 +1,4 @@
-//! What can be accepted, and what is: see [`crate::lease::accepted`].
+//! Grants, revokes and applies acceptances. See [`crate::lease::accepted`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use crate::rule::{self, GateEffect, RuleId};
 use crate::scene::Scene;
 use facts::report::Facts as _;
 
-/// Makes a note of what is accepted.
+/// Turns accepted warnings and blockers into notes.
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
     for reason in reasons {
         if reason.weight != Weight::Warning && reason.weight != Weight::Blocker {
@@ -35,20 +35,20 @@ pub(super) fn apply(acceptance: &Acceptance, reason: &mut Reason) {
     reason.text = acceptance.annotate(reason.text.clone());
 }
 
-/// A request to accept something, in the words of the person.
+/// A request to accept a problem, as the person typed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcceptRequest {
-    /// As it stands in the verdict's JSON.
+    /// The kind of reason, as named in the verdict's JSON.
     pub kind: String,
-    /// As reasons name it.
+    /// The subject, as reasons name it.
     pub subject: String,
     pub until_unix_ms: i64,
     pub reason: String,
     pub by: String,
 }
 
-/// What is to be written down, or what stands against it: only what is there now can be accepted, so that a slip of the
-/// keyboard accepts nothing that comes later.
+/// Returns the acceptance to store, or a refusal. Only a current problem can be accepted, so that a
+/// typo cannot accept a future one.
 pub fn accept(
     scene: &Scene<'_>,
     found: &[Finding],
@@ -138,7 +138,7 @@ fn acceptable_as(rule: RuleId) -> Option<ReasonKind> {
     }
 }
 
-/// A guest may be called by its number alone.
+/// Whether `name` names the subject. A guest also matches its bare number.
 fn is_called(subject: &Thing, name: &str) -> bool {
     let is_number = matches!(subject, Thing::Guest(number) if number.to_string() == name);
     is_number || subject.to_string() == name

@@ -1,5 +1,5 @@
-//! Backup first: before an upgrade, which guests have no backup that was seen lately. Backups made from elsewhere are in no
-//! list of the node, so this is never "no backup".
+//! Before an upgrade, warns of guests for which no recent backup was seen. Backups made from
+//! elsewhere are invisible to the node, so this never proves that there is none.
 
 use super::case::Case;
 use super::verdict::Reason;
@@ -11,7 +11,7 @@ use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::tasks::Backups;
 
-/// A weekly job that ran is recent.
+/// Long enough for a weekly job to count as recent.
 const RECENT_DAYS: i64 = 8;
 const DAY_MS: i64 = 86_400_000;
 
@@ -61,12 +61,12 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     }
 }
 
-/// Of one guest it can be accepted that it has none.
+/// The acceptance key. A missing backup is accepted per guest.
 fn key(id: u32) -> (ReasonKind, Thing) {
     (ReasonKind::NoBackupSeen, Thing::Guest(id))
 }
 
-/// Who accepted it, and why, is said with all that is accepted.
+/// The reason for one accepted guest. `accepting` later adds who accepted it and why.
 fn needs_none(node: &NodeName, id: u32) -> Reason {
     let (kind, subject) = key(id);
     let text = Text::new(
@@ -76,7 +76,7 @@ fn needs_none(node: &NodeName, id: u32) -> Reason {
     Reason::warning(kind, subject, text)
 }
 
-/// A job for several guests does not say here for which: it counts for all.
+/// A job for several guests does not name them, so it counts for all.
 fn is_recent(backups: &Backups, id: u32, now_unix_ms: i64) -> bool {
     let own = backups.newest_of_guest.get(&id).copied();
     let newest = own.max(backups.newest_of_several);

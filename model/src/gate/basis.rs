@@ -1,8 +1,8 @@
-//! All that a verdict is judged by, so that it can be judged again: by another version, elsewhere, long after. The way to
-//! find out why a GO was wrong.
+//! The inputs of a verdict, saved so that it can be judged again later, elsewhere or by another
+//! version. This is how a wrong GO is investigated.
 //!
-//! What hardly changes from one verdict to the next (readings, leases, declarations) is handed out piece by piece, so that whoever
-//! keeps many of them keeps each piece once.
+//! Inputs that rarely change between verdicts (readings, leases, declarations) are exposed as
+//! separate pieces, so that a store needs only one copy of each.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 
-/// The cluster at one moment, and the request: all that a verdict is judged by.
+/// All inputs of a verdict: the cluster at one moment, and the request.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Basis {
     pub cluster: Cluster,
@@ -31,14 +31,14 @@ pub struct Basis {
     pub site: Arc<Site>,
     pub leases: Option<Arc<Leases>>,
     pub ceph_answers: Vec<CephAnswer>,
-    /// What the rules found last.
+    /// The latest findings.
     pub found: Arc<Vec<Finding>>,
     pub request: Request,
-    /// Whether it is asked by who holds the lease of these nodes.
+    /// Whether the requester holds the lease of these nodes.
     pub is_holder: bool,
 }
 
-/// One that is likely to be the same the next time: what is shared is the same piece.
+/// A part of a basis that the next one is likely to share. The same `Arc` means the same piece.
 #[derive(Debug, Clone, Copy)]
 pub enum BasisPiece<'a> {
     Fact(&'a Arc<Fact>),
@@ -60,7 +60,7 @@ impl BasisPiece<'_> {
     }
 }
 
-/// What is written of a node beside its facts.
+/// The stored form of a node.
 #[derive(Serialize, Deserialize)]
 struct NodeJson {
     hearing: Hearing,
@@ -89,7 +89,8 @@ impl Basis {
         }
     }
 
-    /// `piece`: what stands in the place of each, itself ([`BasisPiece::to_json`]) or a name for it.
+    /// Serializes the basis. `piece` returns the JSON for each piece: its content
+    /// ([`BasisPiece::to_json`]) or a reference to it.
     pub fn to_json(
         &self,
         mut piece: impl FnMut(BasisPiece<'_>) -> Result<Value, Error>,
@@ -129,7 +130,7 @@ impl Basis {
         Ok(Value::Object(json))
     }
 
-    /// From what [`Self::to_json`] made, each piece in its place.
+    /// Parses the output of [`Self::to_json`], with the content of all pieces filled in.
     pub fn from_json(mut json: Value) -> Result<Self, Error> {
         let mut nodes = BTreeMap::new();
         for (name, node) in field::<BTreeMap<NodeName, Value>>(&mut json, "nodes")? {

@@ -1,4 +1,4 @@
-//! What is asked, before the cluster as it is now.
+//! A request together with the current state of the cluster.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +17,11 @@ use facts::report::{Facts as _, Family};
 pub(super) struct Case<'a> {
     pub(super) scene: &'a Scene<'a>,
     pub(super) request: &'a Request,
-    /// Whether it is asked by who holds the lease of these nodes.
+    /// Whether the requester holds the lease of these nodes.
     pub(super) is_holder: bool,
-    /// All nodes that are heard.
+    /// All reporting nodes.
     pub(super) heard: Vec<FreshNode<'a>>,
-    /// The nodes of the nodelist. Where the nodes do not have the same one, whoever stands in any of them may not be
-    /// missing.
+    /// The union of all reported nodelists. If they differ, a node in any of them must be present.
     pub(super) names: BTreeSet<(u32, NodeName)>,
 }
 
@@ -44,12 +43,12 @@ impl<'a> Case<'a> {
         self.request.nodes.contains(node)
     }
 
-    /// The nodes asked about that are heard.
+    /// The target nodes that report.
     pub(super) fn targets(&self) -> impl Iterator<Item = &FreshNode<'a>> {
         self.heard.iter().filter(|node| self.is_target(node.name()))
     }
 
-    /// Those asked about that are known and not heard.
+    /// The target nodes that are known but do not report.
     pub(super) fn silent_targets(&self) -> impl Iterator<Item = &'a NodeName> {
         let nodes = self.request.nodes.iter();
         nodes.filter(|name| {
@@ -57,7 +56,7 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// The nodes that stay and are heard.
+    /// The reporting nodes that are not targets.
     pub(super) fn others(&self) -> impl Iterator<Item = &FreshNode<'a>> {
         self.heard
             .iter()
@@ -68,12 +67,12 @@ impl<'a> Case<'a> {
         self.heard.iter().find(|node| node.name() == name)
     }
 
-    /// Whether it is a member; `None` if the quorate nodes do not agree, or nobody says.
+    /// Whether the node is a member. `None` if the quorate nodes disagree or none reports.
     pub(super) fn is_member(&self, id: u32) -> Option<bool> {
         all_have(&self.heard, id)
     }
 
-    /// All who are heard and quorate say that it is no member.
+    /// Whether all reporting quorate nodes agree that the node is not a member.
     pub(super) fn is_out(&self, name: &NodeName) -> bool {
         let mut names = self.names.iter();
         let id = names.find(|(_, known)| known == name);
@@ -101,7 +100,8 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// What a rule found, as a reason: page, chat and terminal say the same.
+    /// Copies a finding's rule, evidence and remedy into a reason, so that page, chat and terminal
+    /// agree.
     pub(super) fn reason_from(&self, reason: Reason, found: &Finding) -> Reason {
         let seen = found.evidence.iter().filter_map(|seen| {
             let node = self.node(&seen.node)?;
@@ -115,7 +115,7 @@ impl<'a> Case<'a> {
             .undo(found.undo.clone())
     }
 
-    /// Why what a node says of a family is no evidence: `pve-03 does not report its tasks`.
+    /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.
     pub(super) fn gap(&self, node: &FreshNode<'_>, family: Family) -> Text {
         let (name, what) = (node.name(), called(family));
         let Some(fact) = node.fact(family) else {
@@ -135,7 +135,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Known, fresh, and nothing of it could not be read: a file that was left out can hold the very thing that forbids it.
+    /// Whether the fact is known, fresh and completely read. An unread file could hold a blocker.
     pub(super) fn is_whole(&self, node: &FreshNode<'_>, family: Family) -> bool {
         node.fact(family).is_some_and(|fact| {
             let standing = fact.standing();
@@ -143,7 +143,7 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// It was looked for and is not there, which is knowledge; a family that failed, is old or was never told is not.
+    /// Whether the source is known not to exist. A failed, stale or unreported fact is not absent.
     pub(super) fn is_absent(&self, node: &FreshNode<'_>, family: Family) -> bool {
         node.fact(family)
             .is_some_and(|fact| *fact == family.absent())

@@ -1,4 +1,4 @@
-//! What goes with the node that all depend on: the collector, and the qdevice.
+//! Checks whether a target hosts a shared service: the collector or the qdevice.
 
 use super::case::Case;
 use super::verdict::Reason;
@@ -13,7 +13,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     look_alone(case, reasons);
 }
 
-/// Where no collector is asked, none is lost.
+/// Checks only the qdevice. A local check involves no collector.
 pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let (place, claims) = locate(case, SharedService::Qdevice);
     if let Some(name) = target_of(case, &claims) {
@@ -70,7 +70,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
     }
 }
 
-/// Where it is, and every node that says to have it.
+/// The service's location, and every node that claims to run it.
 fn locate(case: &Case<'_>, service: SharedService) -> (Option<ServicePlace>, Vec<NodeName>) {
     let scene = case.scene;
     (

@@ -15,7 +15,7 @@ use crate::rule::{GateEffect, Weigh, When};
 use facts::name::{NodeName, enumerated};
 use facts::report::{Facts as _, Family};
 
-/// The families that most findings rest on. If one is not reported, a fault can go unnoticed.
+/// The families that most findings are based on. If one is not reported, a fault can go unnoticed.
 const READ: [Family; 8] = [
     Family::Links,
     Family::Bonds,
@@ -148,7 +148,8 @@ fn topic(family: Family) -> &'static str {
     }
 }
 
-/// Of a node asked about its own grounds say what is needed, but for corosync.
+/// Warns of families that a node has not reported. For a target, the other grounds cover all of
+/// them except corosync.
 fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let counts = |family: &Family| *family == Family::Corosync || !case.is_target(node.name());
     let is_known = |family: Family| node.fact(family).is_some_and(|fact| fact.standing().known);

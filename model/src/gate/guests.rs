@@ -1,4 +1,4 @@
-//! What stops with the node.
+//! Notes the guests that stop with a target.
 
 use super::case::Case;
 use super::verdict::Reason;

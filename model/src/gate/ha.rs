@@ -1,4 +1,4 @@
-//! What does the HA manager do with the node's services, and can it?
+//! Checks what the HA manager will do with the targets' services, and whether it can.
 
 use super::case::Case;
 use super::ha_capacity::{self, MovingService};
@@ -14,7 +14,8 @@ use facts::ha_config::{HaConfig, ShutdownPolicy};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
-/// What HA does with every service of the nodes asked about is known, and nothing holds their shutdown up.
+/// Proof that HA's handling of every service on the targets is known, and that nothing holds up
+/// their shutdown.
 #[derive(Debug)]
 pub(super) struct NothingStuck(());
 
@@ -49,9 +50,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
     is_clear.then_some(NothingStuck(()))
 }
 
-/// What the node says of HA; of one that is out of the membership, what those say who are in it.
+/// The node's own HA state. For a node outside the membership, that of a quorate member.
 fn ha_of<'a>(case: &'a Case<'_>, node: &'a FreshNode<'_>) -> Option<&'a Ha> {
-    // Without quorum the files of HA read as they did yesterday.
+    // Without quorum, HA's files are readable but can be stale.
     let tells = |node: &&FreshNode<'_>| is_quorate(node) && case.is_whole(node, Family::Ha);
     let of_others = || {
         case.others()
@@ -65,7 +66,7 @@ fn is_quorate(node: &FreshNode<'_>) -> bool {
     node.corosync().and_then(|corosync| corosync.quorate) == Some(true)
 }
 
-/// Gives those that HA takes elsewhere.
+/// Adds reasons about the node's services. Returns those that HA moves elsewhere.
 fn services<'a>(
     case: &Case<'_>,
     node: &'a FreshNode<'_>,
@@ -76,7 +77,7 @@ fn services<'a>(
     let name = node.name();
     let here: Vec<(&String, &HaService)> = ha
         .services()
-        // One whose node cannot be read is on every node, and one that moves is on two.
+        // A service with an unreadable node counts on every node, and a moving one on both ends.
         .filter(|(_, service)| {
             let comes = is_in_transit(service) && service.target.as_ref() == Some(name);
             comes || service.node.as_ref().is_none_or(|on| on == name)
@@ -138,7 +139,7 @@ fn services<'a>(
     leaving
 }
 
-/// A service for which HA does nothing when its node goes down.
+/// A reason if HA does nothing for this service when its node goes down.
 fn stays(
     case: &Case<'_>,
     node: &FreshNode<'_>,
@@ -164,7 +165,7 @@ fn stays(
         .then(|| Reason::note(ReasonKind::ServiceMoves, subject, text))
 }
 
-/// Others on which somebody works, or is about to: he may take them down at any moment.
+/// Warns of other nodes in HA maintenance. Somebody could take them down at any moment.
 fn in_maintenance<'a>(case: &'a Case<'_>) -> impl Iterator<Item = Reason> + 'a {
     let view = best(&case.heard).into_iter();
     let all = view.flat_map(|(reader, ha)| {
@@ -196,8 +197,8 @@ fn is_in_transit(service: &HaService) -> bool {
     )
 }
 
-/// The node's own manager waits with the shutdown until a master has frozen or moved what runs there. Disarmed with `freeze`, it
-/// has; with `ignore`, it never does.
+/// Blocks a shutdown that would hang. The node's LRM waits until a master has frozen or moved its
+/// services. If HA is disarmed with `freeze`, that has happened; with `ignore`, it never will.
 fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
     let name = node.name();
     if ha.manager.as_ref()?.active_services(name) == Some(0) {
@@ -227,7 +228,7 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
     )
 }
 
-/// What somebody asked HA for a few seconds ago changes what becomes of the node's services.
+/// Blocks while an HA command is queued that affects the node or its services.
 fn not_taken_up(
     case: &Case<'_>,
     node: &FreshNode<'_>,
@@ -253,7 +254,7 @@ fn not_taken_up(
     )
 }
 
-/// A change of the network moves no service, and may cut the node off.
+/// Warns of an armed watchdog. A network change moves no service, and can cut the node off.
 fn watchdog(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> {
     let name = node.name();
     if ha.armed(name) == Armed::No {
@@ -304,7 +305,7 @@ fn what_becomes(config: &HaConfig, action: Action) -> ServiceFate {
         Some(ShutdownPolicy::Freeze) => ServiceFate::Freezes,
         Some(ShutdownPolicy::Failover) => ServiceFate::IsTakenOver,
         Some(ShutdownPolicy::Migrate) => ServiceFate::Moves,
-        // What is not known may be the one that can hold the shutdown up.
+        // Assume that an unknown policy is the one that can hold up the shutdown.
         Some(ShutdownPolicy::Other(_)) => ServiceFate::Moves,
         Some(ShutdownPolicy::Conditional) | None if action == Action::Shutdown => {
             ServiceFate::IsTakenOver

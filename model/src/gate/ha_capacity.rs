@@ -1,5 +1,7 @@
-//! Can another node run a service that HA takes away from this one, and is there memory for all of them? That they find a
-//! place each is tried with the largest first, where most is free; HA's own choice may be worse.
+//! Checks that other nodes can run the services that HA moves, and have memory for all of them.
+//!
+//! The largest service is placed first, on the node with the most free memory. HA's own placement
+//! can be worse.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +20,17 @@ use facts::storage::{ReplicationJob, Storage};
 
 const MIB: u64 = 1 << 20;
 const GIB: f64 = (1_u64 << 30) as f64;
-/// What a guest has whose file names no memory (qm(1), pct(1)).
+/// The default memory of a guest whose configuration sets none (qm(1), pct(1)).
 const USUAL_MIB: u64 = 512;
 
-/// A service that HA starts on, or moves to, another node than this one.
+/// A service that HA moves to, or restarts on, another node.
 #[derive(Clone, Copy)]
 pub(super) struct MovingService<'a> {
     pub(super) node: &'a FreshNode<'a>,
     pub(super) service: &'a str,
 }
 
-/// Of all nodes asked about: they leave at once, and to the same others.
+/// Places the services of all targets together, because they compete for the same nodes.
 pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: &mut Vec<Reason>) {
     let mut wanting: Vec<(u64, MovingService<'_>)> = Vec::new();
     for one in leaving {
@@ -85,13 +87,13 @@ fn nowhere(service: &str, text: Text) -> Reason {
 }
 
 fn gib(bytes: u64) -> String {
-    // Of no more digits than are told.
+    // Only one decimal is shown.
     #[allow(clippy::cast_precision_loss, reason = "a tenth of a GiB is told")]
     let gib = bytes as f64 / GIB;
     format!("{gib:.1} GiB")
 }
 
-/// Of the others to which HA takes services, and that tell it.
+/// The free memory of the other nodes that HA can use and that report it.
 fn free<'a>(case: &'a Case<'_>) -> BTreeMap<&'a NodeName, u64> {
     let takes = |name: &NodeName| {
         let mut told = case
@@ -99,7 +101,7 @@ fn free<'a>(case: &'a Case<'_>) -> BTreeMap<&'a NodeName, u64> {
             .iter()
             .filter_map(|node| node.ha()?.manager.as_ref());
         let online = Some(&HaNodeState::Online);
-        // What an old copy says counts against it.
+        // Even a stale copy of the manager status can exclude a node.
         told.all(|manager| manager.node_status.get(name) == online)
     };
     let members = case.others().filter(|node| !case.is_out(node.name()));
@@ -112,7 +114,7 @@ fn free<'a>(case: &'a Case<'_>) -> BTreeMap<&'a NodeName, u64> {
     told.collect()
 }
 
-/// `None`: it is no guest of the node, or it does not say.
+/// The service's memory in bytes. `None` if the node reports no configuration for that guest.
 fn needs(node: &FreshNode<'_>, service: &str) -> Option<u64> {
     let config = guest(node, id_of(service)?)?.config.as_ref()?;
     Some(config.memory_mib.unwrap_or(USUAL_MIB).saturating_mul(MIB))
@@ -126,7 +128,7 @@ fn guest<'a>(node: &'a FreshNode<'_>, id: u32) -> Option<&'a Guest> {
     node.guests()?.here.iter().find(|guest| guest.id == id)
 }
 
-/// Whether its disks are there, and no rule or group keeps it away.
+/// Whether `other` has the service's disks, and no rule or group excludes it.
 fn may_run(node: &FreshNode<'_>, service: &str, other: &NodeName) -> bool {
     let guest = id_of(service).and_then(|id| guest(node, id));
     let has_disks = guest.is_none_or(|guest| {
@@ -137,11 +139,11 @@ fn may_run(node: &FreshNode<'_>, service: &str, other: &NodeName) -> bool {
     has_disks && kept_to(node, service).iter().all(|set| set.has(other))
 }
 
-/// The storage is active there by the last word of pvestatd, and where it is the other node's own, a copy goes there. What is not
-/// told is not there.
+/// Whether the disk is usable on `other`. The storage must be active there according to pvestatd,
+/// and either shared or replicated to that node. Unknown counts as unavailable.
 fn has_disk(node: &FreshNode<'_>, guest: &Guest, disk: &GuestDisk, other: &NodeName) -> bool {
     let Some(storage) = &disk.storage else {
-        // An empty drive, or one that the operator says is the same everywhere; else the guest is tied.
+        // The drive is empty or declared shared. Otherwise `tied` has already rejected the guest.
         return true;
     };
     let Some(known) = node.storage() else {
@@ -165,7 +167,7 @@ fn copies<'a>(known: &'a Storage, guest: &Guest) -> impl Iterator<Item = &'a Rep
     jobs.filter(move |job| job.guest == Some(id) && !job.disabled && !job.removed)
 }
 
-/// Why no other node can take it; what is not known of it counts.
+/// The reason why no other node can take the service. An unknown configuration is such a reason.
 pub(super) fn tied(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Option<String> {
     let id = id_of(service)?;
     node.guests()?;
@@ -192,8 +194,8 @@ pub(super) fn tied(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Opti
     strictly_here(case, node, service)
 }
 
-/// A disk that no other node sees and that is not replicated either. A machine's own disks can be copied along while it
-/// moves, but HA does not do that.
+/// Whether the disk is neither shared nor replicated. A migration can copy local disks, but HA does
+/// not do that.
 fn is_local(node: &FreshNode<'_>, guest: &Guest, disk: &GuestDisk) -> bool {
     if disk.shared || disk.slot.starts_with("unused") {
         return false;
@@ -208,7 +210,7 @@ fn is_local(node: &FreshNode<'_>, guest: &Guest, disk: &GuestDisk) -> bool {
     of_disk != Some(true) && copies(storage, guest).next().is_none()
 }
 
-/// A rule or a group that leaves it no other node.
+/// A reason if a rule or a group allows the service no other node.
 fn strictly_here(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Option<String> {
     let is_other = |name: &NodeName| name != node.name() && !case.is_target(name);
     let mut sets = kept_to(node, service).into_iter();
@@ -216,7 +218,8 @@ fn strictly_here(case: &Case<'_>, node: &FreshNode<'_>, service: &str) -> Option
     Some(format!("{} keeps it there", here.by))
 }
 
-/// A rule that ties it to other services, or keeps it from them: where these are then is not played.
+/// A reason if an affinity rule ties the service to others or separates it from them. Their
+/// placement is not simulated.
 fn beside_others(node: &FreshNode<'_>, service: &str) -> Option<String> {
     let mut rules = node.ha()?.config.rules.iter().flatten();
     let rule = rules.find(|rule| {
@@ -226,7 +229,7 @@ fn beside_others(node: &FreshNode<'_>, service: &str) -> Option<String> {
     Some(format!("the HA rule {} might forbid it", rule.id))
 }
 
-/// Nodes outside which a service does not run.
+/// The only nodes on which a service is allowed to run.
 struct NodeRestriction<'a> {
     by: String,
     nodes: &'a [(NodeName, Option<u32>)],

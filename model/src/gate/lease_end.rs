@@ -16,7 +16,7 @@ use facts::name::NodeName;
 pub struct LeaseEnding<'a> {
     pub by: &'a str,
     pub reboot: Reboot,
-    /// How long everything has been healthy again.
+    /// The time for which everything has been healthy again.
     pub well_for_ms: Option<u64>,
 }
 
@@ -123,7 +123,7 @@ fn against(
     reboot: Reboot,
     well_for_ms: Option<u64>,
 ) -> Vec<Reason> {
-    // What was withdrawn was not to be used: it is given back as it is.
+    // A withdrawn lease was not to be used, so it can end without a reboot.
     let reboot = match lease.state {
         LeaseState::Withdrawn => Reboot::NotDone,
         _ => reboot,

@@ -1,4 +1,4 @@
-//! Does somebody hold the cluster's one lease? Never two at once.
+//! Checks whether somebody holds the cluster's lease. There are never two at once.
 
 use super::case::Case;
 use super::verdict::Reason;
@@ -6,7 +6,7 @@ use crate::finding::Thing;
 use crate::kind::ReasonKind;
 use crate::lease::{Lease, LeaseState};
 
-/// Nobody else is in the middle of something.
+/// Proof that nobody else holds the lease.
 #[derive(Debug)]
 pub(super) struct NobodyElse(());
 
@@ -37,7 +37,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
     }
 }
 
-/// The same nodes, and not more of them, or the same switch; and they have not left yet.
+/// Whether the lease covers all targets of the request and is still unused.
 fn is_own(case: &Case<'_>, lease: &Lease) -> bool {
     lease.is_of_all(case.request) && lease.state == LeaseState::Granted
 }

@@ -1,5 +1,7 @@
-//! May I, asked of the node itself because no collector answers. It knows its own state and its own membership; who holds the
-//! lease, who else is on its way down, and what the others see it does not know, so it is never better than WARN.
+//! Judges a request on the node itself, for when no collector answers.
+//!
+//! The node knows its own state and membership. It does not know who holds the lease, which other
+//! nodes are going down, or what they see. The answer is therefore never better than WARN.
 
 use super::case::Case;
 use super::verdict::{Reason, Verdict, WarnProof};
@@ -13,7 +15,8 @@ use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
 
-/// Judges on the word of this node alone: the cluster of the scene is what it says ([`crate::cluster::Cluster::of_one`]).
+/// Judges from this node's report alone. The scene's cluster is built from that report
+/// ([`crate::cluster::Cluster::of_one`]).
 pub fn check_local(
     scene: &Scene<'_>,
     found: &[Finding],

@@ -1,4 +1,4 @@
-//! Are all the others there, and is none of them on its way down or up?
+//! Checks that all other nodes are members, and that none is shutting down or booting.
 
 use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence};
@@ -10,12 +10,12 @@ use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
-/// Every node that stays is in the membership, by all who are heard.
+/// Proof that all reporting nodes agree on the membership of every other node.
 #[derive(Debug)]
 pub(super) struct AllThere(());
 
-/// Every node that stays is in the membership, by the word of the node asked about. Whether it is on its way down is not in
-/// that.
+/// Proof that the target itself lists every other node as a member. It does not show whether one is
+/// shutting down.
 #[derive(Debug)]
 pub(super) struct AllMembers(());
 
@@ -36,14 +36,14 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<A
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<AllThere> {
     let names = &case.names;
     if names.is_empty() {
-        // That nobody told the nodelist is said by the votes.
+        // The check of the votes reports the missing nodelist.
         return None;
     }
     let mut is_known = true;
     let mut silent = Vec::new();
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
         match case.is_member(*id) {
-            // Corosync waits for seconds before it takes it out.
+            // Corosync takes several seconds to remove an unreachable node.
             Some(true) if is_cut_off(case, *id, name) => reasons.push(unreachable(case, name)),
             Some(true) if case.node(name).is_none() && !has_gone(case, name) => silent.push(name),
             Some(true) => {}
@@ -53,7 +53,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
                 reasons.push(uncertain(name));
             }
         }
-        // Out of the membership it is down already.
+        // A node outside the membership is already reported as down.
         if case.is_member(*id) != Some(false) && has_gone(case, name) {
             reasons.push(gone(case, name));
         }
@@ -90,8 +90,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     is_known.then_some(AllThere(()))
 }
 
-/// Nobody who is heard is connected to it over any link, nor it to anybody by its own word. Where corosync tells of no links,
-/// nothing is said.
+/// Whether all reported links to and from the node are disconnected. `false` if corosync reports no
+/// links.
 fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
     let told = case.heard.iter().flat_map(|node| {
         let links = node.corosync().and_then(|it| it.links.as_ref());
@@ -116,13 +116,14 @@ fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
             "no node reaches it, and its agent is silent",
         ),
     };
-    // Not yet `node-down`: what somebody accepts is that it stays out of the membership.
+    // Not `node-down` yet: that kind can be accepted, and means that it is out of the membership.
     Reason::blocker(ReasonKind::NodeGoing, Thing::Node(name.clone()), text).remedy(format!(
         "Bring {name} back first: check its console, and `systemctl status corosync` there."
     ))
 }
 
-/// On a node that goes down the agent is gone long before corosync, which waits for guests: its last word stands.
+/// Whether a silent node last reported that it was going down. In a shutdown the agent stops long
+/// before corosync, which waits for the guests.
 fn has_gone(case: &Case<'_>, name: &NodeName) -> bool {
     let known = case.scene.cluster.nodes.get(name);
     case.node(name).is_none() && known.is_some_and(|node| node.going_down().is_some())

@@ -1,9 +1,9 @@
-//! May this be done now? Every ground that a decision stands on is one file here; each looks by itself, and all that they
-//! say is listed.
+//! The gate judges whether a request is safe now. Each ground is one module that checks
+//! independently, and the verdict lists all their reasons.
 //!
-//! GO is only built from complete, fresh evidence ([`verdict::GoProof`]): a ground hands out its part when it has seen
-//! enough, and nobody else can make one. What is not known takes it away and never adds to it. That nothing was found
-//! wrong is no evidence.
+//! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each ground returns its part of
+//! the proof once it has seen enough, and no other module can construct that part. Unknown data
+//! withholds the proof. Finding nothing wrong is not evidence.
 
 mod accepting;
 mod backups;
@@ -46,13 +46,13 @@ pub use local::check_local;
 pub use outcome::{OutcomeStatus, RequestOutcome};
 pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict, Weight};
 
-/// Judges without any effect. `found` is what the rules find: some of them compare with the past, which whoever looks at a
-/// view of the cluster alone has not.
+/// Judges a request, without side effects. The caller passes the rules' findings as `found`,
+/// because some rules need history that a snapshot of the cluster lacks.
 pub fn check(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
     judge(&Case::new(scene, request, false), found)
 }
 
-/// The same, asked by who holds the lease of these nodes: another one's stands against it, and this one does not.
+/// Like `check`, for the holder of the lease on these nodes. The holder's own lease does not block.
 pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
     judge(&Case::new(scene, request, true), found)
 }
@@ -80,7 +80,7 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     Verdict::new(request, evidence().as_ref(), reasons)
 }
 
-/// A name that nobody knows is a slip of the keyboard, and no harmless node.
+/// An unknown name is probably a typo, and must not pass as a harmless node.
 fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
     let unknown = request
         .nodes

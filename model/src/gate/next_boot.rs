@@ -1,4 +1,5 @@
-//! Does the node come back as it is now? Its files, packages, disks; and whether it is up at all.
+//! Checks that each target is up, and that its files, packages and disks let it come back
+//! unchanged.
 
 use super::Action;
 use super::case::Case;
@@ -15,7 +16,7 @@ use facts::report::{Facts as _, Family};
 #[derive(Debug)]
 pub(super) struct ComesBack(());
 
-/// Without these nobody knows what the next boot brings.
+/// The facts needed to predict the next boot.
 const NEEDED: [Family; 4] = [
     Family::Power,
     Family::Boot,
@@ -24,9 +25,9 @@ const NEEDED: [Family; 4] = [
 ];
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<ComesBack> {
-    // A switch's own way back is not for us to know.
+    // Quorate cannot know whether a switch will come back.
     let mut is_any = !case.request.things.is_empty();
-    // Those of a node that is out already: it needs no report of its own, and has no vote to lose.
+    // A node that is already out needs no report of its own, and has no vote to lose.
     for name in case.silent_targets().filter(|name| case.is_out(name)) {
         is_any = true;
         let text = Text::new(
@@ -101,7 +102,7 @@ fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     reasons.push(weight(kind, Thing::Node(name.clone()), text).seen(seen));
 }
 
-/// What a prepared network changes. What cuts the node off is a finding, and stands against it.
+/// Describes pending network changes. Those that cut the node off are a separate, blocking finding.
 fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let prepared = prepared_network(node).filter(|prepared| !prepared.changes.is_empty())?;
     let name = node.name();

@@ -1,4 +1,4 @@
-//! Does something run on the node that somebody waits for: a migration, a backup, a guest that is held?
+//! Checks for work that a reboot would interrupt: migrations, backups and locked guests.
 
 use super::case::Case;
 use super::verdict::Reason;
@@ -11,7 +11,8 @@ use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::tasks::RunningTask;
 
-/// The lists of tasks and guests of every node asked about are known, and nothing runs there.
+/// Proof that the tasks and guests of every target are known, and that no task or lock is in the
+/// way.
 #[derive(Debug)]
 pub(super) struct NothingRuns(());
 
@@ -43,7 +44,8 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Reason {
     ))
 }
 
-/// A task that was killed stands in the list as if it ran: only its process tells. Whose process cannot be seen, runs.
+/// Whether a reboot would interrupt this task. A killed task stays listed as running, and only its
+/// process shows that it is dead. If the process cannot be checked, the task counts as running.
 fn minds(task: &&RunningTask) -> bool {
     task.alive != Some(false) && task.task.kind.minds_a_reboot()
 }
@@ -90,7 +92,8 @@ fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     }
 }
 
-/// A migration is a task of the node that the guest leaves. Where it goes concerns that node alone.
+/// Finds migrations to a target. A migration is a task on the source node, and matters only if its
+/// destination is a target or unknown.
 fn elsewhere(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     for node in case.others() {
         let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
@@ -129,7 +132,7 @@ fn moving(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<R
     Some(reason.seen(seen).remedy("Wait until it has ended."))
 }
 
-/// Where HA moves the guest of this task.
+/// The node to which HA moves this task's guest.
 fn ha_target<'a>(node: &'a FreshNode<'_>, task: &RunningTask) -> Option<&'a NodeName> {
     let guest = task.task.guest()?;
     let of_guest = |id: &str| {

@@ -1,4 +1,4 @@
-//! The answer, with every reason for it.
+//! A verdict: the answer and all reasons for it.
 
 use std::fmt;
 
@@ -11,28 +11,28 @@ use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::Family;
 
-/// So long it may be acted on.
+/// The time for which a verdict is valid.
 pub const VALID_MS: u32 = 30_000;
 
 /// The effect of a reason on the answer, the lightest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Weight {
-    /// What every such action does on a healthy cluster.
+    /// Normal for this action on a healthy cluster.
     Note,
     /// Worse than usual.
     Warning,
-    /// Needed evidence is not there.
+    /// Required evidence is missing.
     Missing,
     Blocker,
 }
 
-/// A reading that a reason rests on.
+/// A reading that a reason is based on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReasonEvidence {
     pub node: NodeName,
     pub family: Family,
     pub words: String,
-    /// On the collector's own clock.
+    /// The reading's age, by the collector's clock.
     pub age_ms: u64,
 }
 
@@ -41,13 +41,13 @@ pub struct Reason {
     pub kind: ReasonKind,
     pub weight: Weight,
     pub subject: Thing,
-    /// The rule that found it, where one did; its page is `docs/rules/RULE.md`.
+    /// The rule that found the problem, if any. Its page is `docs/rules/RULE.md`.
     pub rule: Option<RuleId>,
     pub text: Text,
     pub evidence: Vec<ReasonEvidence>,
-    /// What to do, step by step. Empty if nothing needs to be done.
+    /// The steps that fix the problem. Empty if nothing needs to be done.
     pub remedy: Vec<String>,
-    /// How to undo that; empty where it changes nothing.
+    /// Instructions to undo the remedy. Empty if it changes nothing.
     pub undo: String,
 }
 
@@ -86,14 +86,16 @@ impl Reason {
         Self::new(Weight::Blocker, kind, subject, text)
     }
 
-    /// What it is about: the same reason has the same key, whatever its numbers are.
+    /// The identity of the reason. It does not depend on the numbers in the text.
     pub fn key(&self) -> (ReasonKind, Thing) {
         (self.kind, self.subject.clone())
     }
 
-    /// Whether it forbids it for what the other nodes do, whatever becomes of those asked about. Ceph's no is none of these: it
-    /// is of the moment at which somebody asked, and once the daemons are on their way down it says no because of them. Who
-    /// holds the lease asks again before he begins (`guard` does), and Ceph with him.
+    /// Whether this reason blocks because of other nodes, whatever the targets do.
+    ///
+    /// A refusal by Ceph never counts. It applies only to the moment of the question, and Ceph
+    /// refuses anyway once the targets' daemons are stopping. The lease holder checks again before
+    /// starting (`guard` does), which also asks Ceph again.
     pub fn is_about_others(&self, request: &Request) -> bool {
         let is_theirs = matches!(&self.subject, Thing::Node(node) if request.nodes.contains(node));
         let can_be = matches!(
@@ -133,7 +135,7 @@ impl Reason {
     }
 }
 
-/// The proof that a GO needs. Each part is made by its own ground alone, from fresh readings, and is given away for this.
+/// The proof that a GO requires. Only its own ground can construct each part, from fresh readings.
 #[derive(Debug)]
 pub(super) struct GoProof {
     votes: votes::EnoughVotes,
@@ -153,7 +155,7 @@ impl GoProof {
     }
 }
 
-/// The proof that a WARN needs where a node is judged by its own word. There is no GO from it.
+/// The proof that a WARN requires when a node is judged by its own report. It never allows a GO.
 #[derive(Debug)]
 pub(super) struct WarnProof {
     votes: votes::EnoughVotes,
@@ -182,7 +184,7 @@ pub struct Verdict {
     pub headline: String,
     /// The main reason: `7 of 8 votes remain, 5 needed`.
     pub summary: String,
-    /// The heaviest first.
+    /// The reasons, heaviest first.
     pub reasons: Vec<Reason>,
     pub valid_ms: u32,
 }
@@ -220,7 +222,8 @@ impl Verdict {
         Self::weighed(request, evidence.map(|evidence| &evidence.votes), reasons)
     }
 
-    /// Never better than WARN: whose word it is, is a warning by itself.
+    /// A verdict from one node's own report. `whose` says so as a warning, so the answer is WARN at
+    /// best.
     pub(super) fn of_own_word(
         request: &Request,
         evidence: Option<&WarnProof>,
@@ -234,7 +237,7 @@ impl Verdict {
         Self::weighed(request, evidence.map(|evidence| &evidence.votes), reasons)
     }
 
-    /// `votes`: those of complete evidence.
+    /// `votes` is set only if the proof is complete.
     fn weighed(
         request: &Request,
         votes: Option<&votes::EnoughVotes>,
@@ -275,7 +278,7 @@ impl Verdict {
         format!("{} - {}: {}", self.answer, self.headline, self.summary)
     }
 
-    /// What else is to be told, and changes nothing.
+    /// Adds a note, which does not change the answer.
     pub fn note(&mut self, kind: ReasonKind, sentence: String) {
         self.reasons
             .push(Reason::note(kind, Thing::Cluster, sentence));

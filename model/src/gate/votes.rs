@@ -1,4 +1,4 @@
-//! Are the votes enough that stay? Played through the quorum machine, on numbers that two nodes agree on.
+//! Checks that enough votes remain. It simulates the quorum with numbers that two nodes confirm.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use crate::whatif::{Certainty, Hypothesis, Outcome, Part, Partition, WhatIf};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
-/// The votes that stay are enough, wherever a node stays.
+/// Proof that the remaining nodes keep their quorum.
 #[derive(Debug)]
 pub(super) struct EnoughVotes {
     before: u32,
@@ -36,7 +36,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Eno
     played(case, confirmed, reasons)
 }
 
-/// The same where the node asked about is the only one that can be heard.
+/// Like `evaluate`, for a local check in which only the target reports.
 pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<EnoughVotes> {
     if nobody_stays(case, reasons) {
         return None;
@@ -69,7 +69,7 @@ fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
     is_so
 }
 
-/// `before`: the votes that there are, if that is known for certain.
+/// Simulates the request. `before` is the current number of votes, if confirmed.
 fn played(case: &Case<'_>, before: Option<u32>, reasons: &mut Vec<Reason>) -> Option<EnoughVotes> {
     let scene = case.scene;
     let reforming_ms = scene.thresholds.reforming_warning_ms;
@@ -97,7 +97,7 @@ fn played(case: &Case<'_>, before: Option<u32>, reasons: &mut Vec<Reason>) -> Op
         after: kept.votes,
         needed: kept.needed,
     };
-    // Fewer than are needed: auto_tie_breaker decides for those who stay.
+    // With fewer votes than needed, `auto_tie_breaker` has decided for the remaining nodes.
     if kept.votes <= kept.needed {
         reasons.push(no_margin(case, &enough, kept.expected));
     }
@@ -106,7 +106,7 @@ fn played(case: &Case<'_>, before: Option<u32>, reasons: &mut Vec<Reason>) -> Op
     Some(enough)
 }
 
-/// In a small cluster that is whole, one node is all that can be spared, ever: that is how it was built, and no news.
+/// A small, complete cluster can only ever spare one node. That is by design, so it is only a note.
 fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
     let is_one = case.request.nodes.len() == 1 && case.request.things.is_empty();
     let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
@@ -132,7 +132,8 @@ fn unknown(why: impl Into<Text>) -> Reason {
     )
 }
 
-/// What two quorate nodes, one of them to stay, say alike of votes and members.
+/// The total votes, if at least two quorate nodes report and all agree on votes and members. One of
+/// them must not be a target.
 fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     type Says = (u32, u32, Vec<u32>);
     let says = |node: &FreshNode<'_>| -> Option<Says> {
@@ -200,7 +201,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     Some(says.0)
 }
 
-/// Of these members, the first that does not have the quorum which the others say to have with it.
+/// The first of these members that itself reports having no quorum.
 fn denies<'b>(case: &'b Case<'_>, members: &[u32]) -> Option<&'b FreshNode<'b>> {
     let names = &case.names;
     let mut heard = case.heard.iter();
@@ -212,7 +213,7 @@ fn denies<'b>(case: &'b Case<'_>, members: &[u32]) -> Option<&'b FreshNode<'b>> 
     })
 }
 
-/// The part that stays quorate; what does not stay so is said.
+/// The partition that stays quorate. Adds a reason for each one that loses quorum.
 fn remaining_part<'a>(
     case: &Case<'_>,
     before: Option<u32>,
@@ -255,7 +256,7 @@ fn remaining_part<'a>(
             corosync.and_then(|corosync| corosync.quorate) == Some(true)
         });
         if !was_quorate {
-            // It is not this action that takes the quorum there; that it is not there is for another ground.
+            // These nodes already had no quorum. Another ground reports that.
             continue;
         }
         is_kept = false;
@@ -282,7 +283,7 @@ fn remaining_part<'a>(
     is_kept.then_some(*largest)
 }
 
-/// What would make enough votes stay.
+/// The remedy for too few remaining votes.
 fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     if !are_all_there {
         "First bring back the missing votes: `pvecm status` shows who votes now."
@@ -296,7 +297,7 @@ fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     }
 }
 
-/// And if one more node fails meanwhile?
+/// Notes whether quorum survives the failure of one more node.
 fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
     let others: Vec<NodeName> = case.others().map(|node| node.name().clone()).collect();
     let mut lost = Vec::new();

@@ -1,4 +1,4 @@
-//! Which incident is the cause of which.
+//! Determines which incident causes which.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +7,15 @@ use super::{Incidents, Number};
 use crate::finding::{Finding, Thing};
 use crate::rule::RuleId;
 
-/// From a finding to its root, over what is hidden itself.
+/// The limit of steps from a finding to its root, through causes that are themselves hidden.
 const MOST_STEPS: usize = 4;
 
-/// The incident of every finding that has one.
+/// The incident number of every finding that has one.
 pub(super) type Numbers<'a> = BTreeMap<(RuleId, &'a Thing), Number>;
 
-/// The findings that others come of.
+/// The findings that can cause others.
 pub(crate) struct Causes<'a> {
-    /// That no other explains.
+    /// The causes that no other cause explains.
     roots: Vec<&'a Finding>,
     hidden: Vec<&'a Finding>,
 }
@@ -31,8 +31,8 @@ impl<'a> Causes<'a> {
         Self { roots, hidden }
     }
 
-    /// One that no other explains, of several the one that takes most. What is explained only by something that is hidden
-    /// itself goes where that goes.
+    /// The root cause of a finding. Among several, the one that takes the most things wins. A
+    /// finding that only a hidden cause explains gets the root of that cause.
     pub(crate) fn cause_of(&self, finding: &Finding) -> Option<&'a Finding> {
         // Planned work covers only what it predicts itself.
         self.root(finding)
@@ -42,7 +42,7 @@ impl<'a> Causes<'a> {
     fn root(&self, finding: &Finding) -> Option<&'a Finding> {
         let mut hides = most(&self.hidden, finding);
         let mut root = most(&self.roots, finding);
-        // Causes that explain each other in a ring have no root.
+        // Causes that explain each other in a cycle have no root.
         for _ in 0..MOST_STEPS {
             if root.is_some() {
                 return root;
@@ -59,7 +59,7 @@ fn most<'a>(among: &[&'a Finding], finding: &Finding) -> Option<&'a Finding> {
     explaining.max_by_key(|cause| cause.takes.len()).copied()
 }
 
-/// One incident's way under another, or out from under it.
+/// A change of one incident's cause.
 pub(super) struct Move {
     pub(super) number: Number,
     pub(super) cause: Option<Number>,
@@ -67,7 +67,7 @@ pub(super) struct Move {
 
 /// The incidents whose cause changes now.
 ///
-/// An open cause that is not in `found` keeps its effects: it may only be out of sight.
+/// An open cause that is not in `found` keeps its effects, because its data may only be missing.
 pub(super) fn moves(
     incidents: &Incidents,
     findings: &[Finding],
@@ -90,10 +90,10 @@ pub(super) fn moves(
         };
         let cause = cause_of(finding).or_else(before);
         let is_to_go = match cause {
-            // It stands beside its cause, under the same.
+            // The incident and its cause are already under the same parent.
             Some(cause) if was.is_some() && places.under(cause) == was => false,
             Some(_) => cause != was,
-            // A cause that is open and not found now may only be out of sight: what it hides stays hidden.
+            // An open cause that is not found now may only lack data, so its effects stay hidden.
             None => {
                 was.is_some_and(|was| !incidents.open.contains_key(&was) || found.contains(&was))
             }
@@ -108,7 +108,7 @@ pub(super) fn moves(
     now.chain(before).collect()
 }
 
-/// The cause of every incident. None of them ever stands under itself, whatever lies between.
+/// The cause of every incident. The tree never contains a cycle.
 pub(super) struct CauseTree(BTreeMap<Number, Number>);
 
 impl CauseTree {
@@ -128,7 +128,8 @@ impl CauseTree {
         self.0.contains_key(&number)
     }
 
-    /// Whether it can go there, and is there now.
+    /// Moves an incident under `cause`. Returns `false` and does nothing if that would create a
+    /// cycle.
     pub(super) fn go(&mut self, number: Number, cause: Option<Number>) -> bool {
         let Some(cause) = cause else {
             self.0.remove(&number);

@@ -59,7 +59,7 @@ impl<'a> IncidentGroup<'a> {
         std::iter::once(self.cause).chain(self.effects.iter().copied())
     }
 
-    /// The member that the group is presented by.
+    /// The member that represents the group.
     pub fn worst(&self) -> &'a Incident {
         let faults = self
             .members()
@@ -98,7 +98,7 @@ impl Incident {
             .map_or(&self.said.text, |found| &found.text)
     }
 
-    /// The steps of the current remedy. None if the rule does not find it now.
+    /// The steps of the current remedy. Empty if the rule does not find the problem now.
     pub fn remedy<'a>(&self, findings: &'a [Finding]) -> &'a [String] {
         self.finding(findings).map_or(&[], |found| &found.remedy)
     }

@@ -1,5 +1,5 @@
-//! History that arrives late: what nodes wrote into their journals while nobody heard them. It is told as one incident,
-//! in the past tense, and is over as soon as nothing more of it comes.
+//! History that arrives late: journal lines that nodes wrote while they were disconnected. They are
+//! reported as one incident in the past tense, which closes once no more lines arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,12 +14,12 @@ use facts::name::NodeName;
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
-/// So many lines of it are told one by one. Of more, only what no node has told of its kind.
+/// The number of lines that are all recorded. After that, only a node's first line of each kind is.
 const MAX_TOLD: u64 = 40;
-/// So many nodes are named in one sentence.
+/// The limit of node names in one sentence.
 const MAX_NAMED: usize = 4;
 
-/// Behind the names of one node or many; `None` if it is not worth telling of the past.
+/// The phrase that follows the node names. `None` if the event is not worth reporting late.
 fn words(meaning: &Meaning) -> Option<&'static str> {
     Some(match meaning {
         Meaning::WatchdogRanOut => "let the HA watchdog expire",
@@ -41,18 +41,19 @@ fn words(meaning: &Meaning) -> Option<&'static str> {
     })
 }
 
-/// One line of a node's journal that is history.
+/// One journal line that arrived late.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LateLine {
     pub node: NodeName,
-    /// On the collector's wall clock.
+    /// The time of the line, by the collector's wall clock.
     pub at_unix_ms: i64,
     pub what: Meaning,
     /// `corosync: [QUORUM] This node is …`
     pub words: String,
 }
 
-/// The meaning of a line, and when it was written on its node's clock; `None` if it is not worth telling later.
+/// The meaning of a line and its time by the node's clock. `None` if it is not worth reporting
+/// late.
 pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
     let meaning = line
         .meaning
@@ -61,13 +62,13 @@ pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
     Some((meaning, line.time?.as_millisecond()))
 }
 
-/// The sum of the late events.
+/// A summary of the late events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     who: BTreeMap<Meaning, BTreeSet<NodeName>>,
     first_unix_ms: Option<i64>,
     last_unix_ms: Option<i64>,
-    /// Lines of it that were told.
+    /// The number of lines recorded.
     pub told: u64,
 }
 
@@ -96,7 +97,7 @@ impl History {
         }
     }
 
-    /// `from 10:02:11 to 10:05:40 UTC on 2026-11-21, told only now: pve-01 and pve-02 lost quorum; …`
+    /// `from 2026-11-21 10:02:11 to 2026-11-21 10:05:40 UTC, reported late: pve-01 lost quorum; …`
     pub(super) fn text(&self) -> Text {
         let clauses = self.who.iter();
         let clauses =
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_late_is_one_incident_in_the_past_tense() {
+    fn late_events_form_one_incident() {
         let mut incidents = Incidents::default();
         let first = [
             told("pve-02", 60, Meaning::QuorumLost),
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_once_nothing_more_of_it_comes() {
+    fn closes_when_no_more_events_arrive() {
         let mut world = World::healthy();
         let (mut incidents, mut watch) = (Incidents::default(), IncidentWatch::default());
         let steps = super::steps(&incidents, &[told("pve-01", 0, Meaning::Started)], AT);
@@ -263,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_it_is_told_in_few_lines_and_every_node_is_named() {
+    fn flood_is_capped_but_names_every_node() {
         let flood: Vec<LateLine> = (0..10_000)
             .map(|number| told("pve-01", number, Meaning::PortLost))
             .chain([told("pve-08", 0, Meaning::PortLost)])

@@ -1,9 +1,9 @@
-//! Findings over time. An incident has a number that it keeps over flaps and over restarts of the collector; a cause
-//! hides its symptoms; silence never closes one.
+//! Findings over time. An incident keeps its number across flaps and collector restarts. A cause
+//! hides its symptoms. Missing data never closes an incident.
 //!
-//! What was decided is a list of [`IncidentTransition`]s, and [`Incidents`] is what they add up to, whoever adds them up.
-//! [`IncidentWatch`] decides which come next. It holds nothing that must survive: after a restart nothing is known of any node,
-//! and so nothing is over.
+//! Decisions are a list of [`IncidentTransition`]s, which fold deterministically into
+//! [`Incidents`]. [`IncidentWatch`] decides the next transitions. Its state need not be persisted:
+//! after a restart nothing is known about any node, so nothing closes.
 
 mod cause;
 mod group;
@@ -27,20 +27,20 @@ pub(crate) use cause::Causes;
 pub use group::IncidentGroup;
 pub use watch::{IncidentWatch, WINDOW_MS};
 
-/// Counts up within its cluster.
+/// An incident's sequence number within its cluster.
 pub type Number = u64;
 
-/// Incidents that are over and still shown; the ledger has them all. Those that may come back under their number are kept
-/// beyond that, up to [`MAX_OPEN`].
+/// The number of closed incidents that are still shown; the ledger has them all. Those that can
+/// still come back under their number are kept beyond this, up to [`MAX_OPEN`].
 pub const MAX_CLOSED: usize = 200;
-/// What comes back within this time after it was over is the same incident.
+/// A finding that returns within this time after its incident closed reopens that incident.
 pub(crate) const RETURN_MS: i64 = 600_000;
-/// Open at the same time. More are counted, and open when others are over.
+/// The limit of open incidents. Further findings are counted, and open once others close.
 pub const MAX_OPEN: usize = 2_000;
-/// Lines of what happened to one incident; the first and the newest stay.
+/// The limit of history lines per incident. The first and the newest are kept.
 pub const MAX_LINES: usize = 50;
 
-/// One decision about one incident. Times are the collector's wall clock, for people.
+/// One decision about one incident. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentTransition {
     pub number: Number,
@@ -56,22 +56,22 @@ pub enum IncidentStep {
         subject: Thing,
         said: IncidentDetails,
     },
-    /// It is still there, and another sentence is true of it.
+    /// The incident is still open, and its details have changed.
     Changed {
         said: IncidentDetails,
     },
-    /// It was over, and is there again.
+    /// The incident was closed and reopens.
     CameBack {
         said: IncidentDetails,
     },
-    /// Another incident is its cause, or none any more.
+    /// Sets or clears the incident's cause.
     Under {
         cause: Option<Number>,
     },
     Closed {
         why: CloseReason,
     },
-    /// Something that happened while nobody heard of it.
+    /// An event that was reported late.
     Told {
         happened_unix_ms: i64,
         node: NodeName,
@@ -85,17 +85,17 @@ pub enum IncidentStep {
 pub struct IncidentDetails {
     pub severity: Severity,
     pub text: Text,
-    /// What is true when it is over: `switch sw-b is back`. Empty: the sentence alone.
+    /// The text for when the incident is over: `switch sw-b is back`. If empty, `text` is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub recovery: String,
     /// The affected nodes.
     pub nodes: BTreeSet<NodeName>,
-    /// What must be known to say that it is over.
+    /// The facts that must be known before the incident can close.
     pub rests_on: BTreeSet<(NodeName, Family)>,
-    /// Any of it is enough to say so.
+    /// Whether any one of `rests_on` is enough.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_over_by_any: bool,
-    /// What it was compared with: a collector that starts anew has no past of its own.
+    /// The remembered values that it was compared with. A restarted collector has no other history.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
 }
@@ -104,11 +104,11 @@ pub struct IncidentDetails {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloseReason {
-    /// All that it rests on was read, and the rule finds nothing.
+    /// All of its facts were read, and the rule finds nothing.
     NotFoundAnyMore,
-    /// No node that it rests on is part of the cluster.
+    /// None of the nodes that its evidence came from is part of the cluster any more.
     NodeGone,
-    /// It was history when it was told, and no more of it comes.
+    /// The incident reported late events, and no more are arriving.
     AllTold,
 }
 
@@ -119,24 +119,24 @@ pub struct Incident {
     pub subject: Thing,
     pub said: IncidentDetails,
     pub opened_unix_ms: i64,
-    /// `None` as long as it is open.
+    /// `None` while the incident is open.
     pub closed_unix_ms: Option<i64>,
-    /// The incident that is its cause.
+    /// The incident that causes this one.
     pub under: Option<Number>,
-    /// Another incident was its cause at some time since it opened last.
+    /// Whether the incident had a cause at any time since it last opened.
     pub was_effect: bool,
-    /// When it came back after it was over; the newest last.
+    /// The times at which the incident reopened, newest last.
     pub returns_unix_ms: VecDeque<i64>,
     pub lines: VecDeque<IncidentLine>,
-    /// Of late history; of others it is empty.
+    /// The summary of late events. Empty for all other incidents.
     pub history: late::History,
 }
 
-/// One line of what happened to an incident.
+/// One line of an incident's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncidentLine {
     pub at_unix_ms: i64,
-    /// Without people: the incident itself names them.
+    /// Names no people; the incident itself does.
     pub sentence: String,
 }
 
@@ -145,7 +145,7 @@ impl Incident {
         self.closed_unix_ms.is_none()
     }
 
-    /// When it opened, or last came back.
+    /// The time at which the incident opened or last reopened.
     pub fn since_unix_ms(&self) -> i64 {
         self.returns_unix_ms
             .back()
@@ -153,14 +153,14 @@ impl Incident {
             .unwrap_or(self.opened_unix_ms)
     }
 
-    /// How often it came back within this time before `unix_ms`.
+    /// Counts how often the incident reopened in the `window_ms` before `unix_ms`.
     pub fn returns_within(&self, window_ms: i64, unix_ms: i64) -> usize {
         let since = unix_ms.saturating_sub(window_ms);
         let returns = self.returns_unix_ms.iter();
         returns.filter(|at| **at >= since).count()
     }
 
-    /// A line of the past stands where its time is.
+    /// Inserts a late line in chronological order.
     fn add_past_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
         self.history.add(node, what, at_unix_ms);
         self.said.nodes.insert(node.clone());
@@ -182,7 +182,7 @@ impl Incident {
     }
 }
 
-/// All incidents of a cluster: what its transitions add up to.
+/// All incidents of a cluster, folded from its transitions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Incidents {
     last: Number,
@@ -192,7 +192,7 @@ pub struct Incidents {
 }
 
 impl Incidents {
-    /// None yet, and no number up to this one is given again.
+    /// Creates an empty set whose numbers start after `last`.
     pub fn behind(last: Number) -> Self {
         Self {
             last,
@@ -200,7 +200,7 @@ impl Incidents {
         }
     }
 
-    /// The highest number given.
+    /// The highest number assigned.
     pub fn last(&self) -> Number {
         self.last
     }
@@ -209,7 +209,7 @@ impl Incidents {
         self.open.values()
     }
 
-    /// Those that are over, the newest last.
+    /// The closed incidents, newest last.
     pub fn closed(&self) -> impl Iterator<Item = &Incident> {
         self.closed.iter()
     }
@@ -219,23 +219,23 @@ impl Incidents {
         self.open.get(&number).or_else(closed)
     }
 
-    /// What open incidents were compared with, for [`crate::cluster::Cluster::recall`].
+    /// The remembered values of all open incidents, for [`crate::cluster::Cluster::recall`].
     pub fn recalls(&self) -> impl Iterator<Item = &(NodeName, RememberedValue)> {
         self.open().flat_map(|open| &open.said.recalls)
     }
 
-    /// The incidents that this one hides.
+    /// The open incidents that `cause` hides.
     pub fn under(&self, cause: Number) -> impl Iterator<Item = &Incident> {
         self.open().filter(move |open| open.under == Some(cause))
     }
 
-    /// The one about this subject, open or over.
+    /// The open or closed incident of this rule and subject.
     fn about(&self, rule: RuleId, subject: &Thing) -> Option<&Incident> {
         let key = (rule, subject.clone());
         self.get(*self.numbers.get(&key)?)
     }
 
-    /// Adds one decision. One that does not fit (of a number that is not there) changes nothing.
+    /// Applies one transition. An invalid one, such as for an unknown number, changes nothing.
     pub fn fold(&mut self, transition: &IncidentTransition) {
         let (number, at) = (transition.number, transition.at_unix_ms);
         match &transition.step {
@@ -246,7 +246,7 @@ impl Incidents {
             } => self.opened(number, at, *rule, subject, said),
             IncidentStep::Changed { said } => {
                 if let Some(open) = self.open.get_mut(&number) {
-                    // What it rests on may have changed alone, and that is no news.
+                    // Add no line if only the evidence changed.
                     let is_news = open.said.text != said.text;
                     open.said = said.clone();
                     if is_news {
@@ -348,7 +348,8 @@ impl Incidents {
         }
     }
 
-    /// Whether the one that was over first cannot come back any more, or there are too many.
+    /// Whether to drop the oldest closed incident: it can no longer come back, or there are too
+    /// many.
     fn is_oldest_to_go(&self, at: i64) -> bool {
         let oldest = self.closed.front().and_then(|oldest| oldest.closed_unix_ms);
         let is_late = oldest.is_none_or(|over| over.saturating_add(RETURN_MS) <= at);

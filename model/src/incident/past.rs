@@ -1,5 +1,7 @@
-//! What incidents were when they were found last. A rule tells of one loss in other words as it grows or heals (all links
-//! of a node, then some pairs), and a cause may be gone before all that it took has come back.
+//! The last findings of open incidents.
+//!
+//! A rule describes one loss differently as it grows or heals: first all links of a node, then some
+//! pairs. A cause can also disappear before all of its effects have recovered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +12,13 @@ use crate::rule::RuleId;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct FindingPast {
-    /// What is open, as it was found last, and when.
+    /// The last finding of each open incident, and its time.
     last: BTreeMap<Number, (Finding, u64)>,
-    /// By the rule that tells of it, in whatever words.
+    /// The lost things by the rule that reports them, regardless of the finding.
     lost: BTreeMap<RuleId, BTreeMap<Thing, LossTimes>>,
 }
 
-/// That a thing is lost.
+/// The times at which a loss was first and last seen.
 #[derive(Debug, Clone)]
 struct LossTimes {
     since_ms: u64,
@@ -24,7 +26,7 @@ struct LossTimes {
 }
 
 impl FindingPast {
-    /// These things are lost now.
+    /// Records the things that are lost now, and forgets the others.
     pub(super) fn see(&mut self, findings: &[Finding], now_ms: u64) {
         for finding in findings {
             let things = self.lost.entry(finding.rule).or_default();
@@ -46,7 +48,7 @@ impl FindingPast {
         });
     }
 
-    /// What is found now stands for what is open.
+    /// Records the current finding of each open incident.
     pub(super) fn remember(
         &mut self,
         incidents: &Incidents,
@@ -67,7 +69,7 @@ impl FindingPast {
         }
     }
 
-    /// The open incident that is not found any more, and was the cause of this when it began.
+    /// The open incident that is no longer found, but explained `finding` when that began.
     pub(super) fn cause(
         &self,
         finding: &Finding,
@@ -82,7 +84,8 @@ impl FindingPast {
         cause.map(|(number, _)| number)
     }
 
-    /// Open incidents that are not found any more because their rule tells of all that they are the loss of in other words.
+    /// The open incidents that are no longer found because their rule now reports all of their
+    /// symptoms in other findings.
     pub(super) fn told_anew<'a>(
         &'a self,
         incidents: &'a Incidents,
@@ -98,7 +101,7 @@ impl FindingPast {
             .map(|(number, (last, _))| (number, last))
     }
 
-    /// Those that nothing hides, and that are not found now.
+    /// The open incidents that have no cause and are not found now.
     fn alone<'a>(
         &'a self,
         incidents: &'a Incidents,

@@ -1,4 +1,4 @@
-//! Which transitions come next, from what the rules find now.
+//! Decides the next incident transitions from the current findings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,48 +14,51 @@ use crate::scene::Scene;
 use crate::text::Text;
 use facts::report::Facts as _;
 
-/// How long a finding must not be there until it is over.
+/// The time for which a finding must be absent before its incident closes.
 const CALM_MS: u64 = 30_000;
-/// What came back so often within [`RETURN_MS`] flaps: it is over only after as long a calm.
+/// An incident that reopens this often within [`RETURN_MS`] is flapping. It closes only after an
+/// absence of that same length.
 const FLAPS: usize = 3;
-/// Another sentence is written down at most this often, and another severity at once.
+/// The minimum interval between stored text changes. A new severity is exempt.
 const CHANGES_EVERY_MS: u64 = 600_000;
 
-/// A symptom waits so long at most for its cause to settle.
+/// The longest time that a symptom waits for its cause to settle.
 const CAUSE_SETTLES_MS: u64 = 60_000;
 
-/// The same for a symptom that is sent at once.
+/// Like `CAUSE_SETTLES_MS`, for a symptom that is sent at once.
 const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
-/// A cause ends after what it hides, so that no symptom is the last to stand; but it waits no longer than this.
+/// The longest time that a cause waits for its effects to close. It closes after them so that no
+/// symptom is left on its own.
 const OUTLIVES_MS: u64 = 150_000;
 
-/// So long a symptom must be without its cause until it stands by itself.
+/// The time for which a symptom must be without its cause before it stands alone.
 const LEAVES_MS: u64 = 12_000;
 
 type Key = (RuleId, Thing);
 
-/// How long anything must have been there until it opens an incident: what one thing broke arrives within this time.
+/// The minimum age of a finding that opens an incident. All effects of one fault arrive within this
+/// time.
 pub const WINDOW_MS: u64 = 300;
 
-/// The memory between two looks; gone after a restart, and nothing is lost by that.
+/// The state between two evaluations. Losing it in a restart is harmless.
 #[derive(Debug, Clone)]
 pub struct IncidentWatch {
     window_ms: u64,
-    /// When the next of what has appeared has been there for long enough.
+    /// The time at which the next new finding settles.
     settled_ms: Option<u64>,
-    /// Since when it has been found without a break.
+    /// The time since which each finding has been found continuously.
     found_ms: BTreeMap<Key, u64>,
     past: FindingPast,
-    /// Since when the rule does not find it, though all that it rests on is known.
+    /// The time since which each incident has not been found, although all of its facts are known.
     missing_ms: BTreeMap<Number, u64>,
     changed_ms: BTreeMap<Number, u64>,
-    /// What the rule says now and was not written down, and since when.
+    /// Each incident's current text that is not stored yet, and the time it appeared.
     says_ms: BTreeMap<Number, (Text, u64)>,
-    /// Who would leave its cause, and since when.
+    /// The incidents that are about to leave their cause, and since when.
     leaves_ms: BTreeMap<Number, u64>,
-    /// How much of late history was told, and since when it is that much.
+    /// The number of late lines in each incident, and the time that number last changed.
     told: BTreeMap<Number, (u64, u64)>,
-    /// Findings that could not open an incident because there were too many.
+    /// The number of findings that could not open an incident because too many were open.
     pub not_opened: u64,
 }
 
@@ -66,7 +69,7 @@ impl Default for IncidentWatch {
 }
 
 impl IncidentWatch {
-    /// One that opens nothing sooner than so long after it has appeared.
+    /// Creates a watch that opens no incident until its finding is `window_ms` old.
     pub fn waiting(window_ms: u64) -> Self {
         Self {
             window_ms,
@@ -82,7 +85,7 @@ impl IncidentWatch {
         }
     }
 
-    /// When it is worth looking again, though nothing is heard.
+    /// The time at which to evaluate again, even if no report arrives.
     pub fn settled_ms(&self) -> Option<u64> {
         self.settled_ms
     }
@@ -126,7 +129,7 @@ impl IncidentWatch {
         since.map_or(0, |since| scene.now.mono_ms.saturating_sub(*since))
     }
 
-    /// What is to be written down, in this order. The caller folds it once it is.
+    /// Returns the transitions to store, in order. The caller folds them once they are stored.
     pub fn update(
         &mut self,
         incidents: &Incidents,
@@ -157,7 +160,8 @@ impl IncidentWatch {
         steps.into_iter().map(transition).collect()
     }
 
-    /// What opens, comes back or changes; and the incident of every finding that has one now.
+    /// Returns the steps that open, reopen or change incidents, and the incident number of each
+    /// finding that has one.
     fn opened<'a>(
         &mut self,
         incidents: &Incidents,
@@ -196,7 +200,7 @@ impl IncidentWatch {
         (steps, numbers)
     }
 
-    /// What is over.
+    /// Returns the steps that close incidents.
     fn closed(
         &mut self,
         incidents: &Incidents,
@@ -227,9 +231,9 @@ impl IncidentWatch {
         steps
     }
 
-    /// Who goes under a cause does so at once. Who leaves one has to stay away from it for a while: nodes that come and go
-    /// make causes that hold a little more or less. Until then nothing goes under it that it is under: nobody would see
-    /// either of them.
+    /// Applies changes of cause. An incident moves under a cause at once, but leaves one only after
+    /// a delay: when nodes come and go, the extent of a cause varies. Meanwhile its cause cannot
+    /// move under it, which would hide both.
     fn settled(
         &mut self,
         incidents: &Incidents,
@@ -252,7 +256,7 @@ impl IncidentWatch {
         settled
     }
 
-    /// What is not to open an incident yet: it has just appeared, or its cause has.
+    /// The findings that cannot open an incident yet, because they or their causes are too new.
     fn unsettled<'a>(
         &mut self,
         incidents: &Incidents,
@@ -316,7 +320,7 @@ impl IncidentWatch {
         if open.said.severity == said.severity && is_soon {
             return None;
         }
-        // What is on its way to yet another state is not worth a word; what never stands still is, now and then.
+        // Skip transient texts. A text that never stops changing is still stored now and then.
         let (words, since) = self
             .says_ms
             .entry(open.number)
@@ -375,8 +379,8 @@ impl IncidentWatch {
     }
 }
 
-/// Whether all that the incident rests on is read and fresh. What rests on nothing can never be said to be over; leases
-/// rest on what was decided.
+/// Whether the facts that an incident is based on are read and fresh. An incident without such
+/// facts can never close, except for lease incidents, which are based on the stored leases.
 fn is_known(open: &Incident, scene: &Scene<'_>) -> bool {
     if open.rule.input == RuleInput::Leases {
         return scene.leases.is_some();

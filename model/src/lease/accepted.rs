@@ -1,7 +1,7 @@
 //! Acceptances: known problems that an operator has turned into notes, until a given day.
 //!
-//! Only an observed problem can be accepted: one of [`CONDITIONS`], or a finding of a rule that declares it. Missing
-//! evidence, votes and another lease never can.
+//! Only an observed problem can be accepted: one of [`CONDITIONS`], or a finding of a rule that
+//! declares it. Missing evidence, votes and another lease never can.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,9 +17,9 @@ use facts::name::NodeName;
 
 /// The gate's own reasons that can be accepted.
 pub const CONDITIONS: [ReasonKind; 2] = [ReasonKind::NodeDown, ReasonKind::NoBackupSeen];
-/// What stands for longer is looked at again once a year.
+/// The longest acceptance. A lasting problem must be reviewed once a year.
 pub const MAX_ACCEPTED_S: i64 = 366 * 86_400;
-/// How many are accepted at once.
+/// The limit of active acceptances.
 pub const MAX_ACCEPTED: usize = 100;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,13 +124,13 @@ impl Acceptances {
             .find(|one| one.findings.iter().any(|accepted| accepted.covers(finding)))
     }
 
-    /// Those whose time is not over.
+    /// The acceptances that have not expired.
     pub fn at(&self, now_unix_ms: i64) -> impl Iterator<Item = &Acceptance> {
         let all = self.0.values();
         all.filter(move |one| one.until_unix_ms > now_unix_ms)
     }
 
-    /// Whether one more of this is too many; in the place of one that is there it never is.
+    /// Whether this acceptance would exceed the limit. Replacing an existing one never does.
     pub fn is_full_for(&self, kind: ReasonKind, subject: &Thing, now_unix_ms: i64) -> bool {
         let is_there = self.0.contains_key(&(kind, subject.clone()));
         !is_there && self.at(now_unix_ms).count() >= MAX_ACCEPTED
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_makes_room() {
+    fn expired_acceptances_are_dropped() {
         let mut accepted = accepted(&node_down("pve-08"));
         assert_eq!(accepted.at(1_500).count(), 1);
         assert_eq!(accepted.at(2_000).count(), 0);

@@ -1,4 +1,5 @@
-//! What it was like when a lease was taken: to this its nodes, and what is plugged into its switch, must come back.
+//! The state at the time a lease was taken. Its nodes, or the ports on its switch, must return to
+//! it.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +11,12 @@ use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 /// The signs of health that a node had when its lease was taken.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthBefore {
-    /// Of the kernel that ran; empty where nothing was heard of the node.
+    /// The boot id of the running kernel. Empty if the node was not reporting.
     pub boot_id: String,
     pub signs: BTreeSet<Sign>,
 }
 
-/// One thing that is well. What is not known is no sign.
+/// One thing that is known to be healthy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Sign {
@@ -30,34 +31,34 @@ pub enum Sign {
         first: VlanId,
         last: VlanId,
     },
-    /// Over this link of corosync the node is connected to the peer.
+    /// The node is connected to the peer over this corosync link.
     To {
         link: LinkNumber,
         peer: NodeName,
     },
-    /// And the peer to it.
+    /// The peer is connected to the node over this corosync link.
     From {
         link: LinkNumber,
         peer: NodeName,
     },
     LrmActive,
     ClockSynchronised,
-    /// HA looked after this one here, and had not given it up.
+    /// HA managed this service on the node and had not given it up.
     Service(String),
-    /// A monitor of Ceph on this node was in its quorum.
+    /// A Ceph monitor on this node was in quorum.
     CephMonitor(String),
-    /// So many OSDs of the cluster ran.
+    /// The number of running OSDs in the cluster.
     CephOsds(u64),
-    /// So many placement groups were not clean.
+    /// The number of placement groups that were not clean.
     CephUnclean(u64),
 }
 
-/// As it was when the lease was taken: a dark port does not say which switch is behind it.
+/// A switch as it was when the lease was taken. A port without link no longer reveals its switch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeasedSwitch {
-    /// What people call it.
+    /// The display name.
     pub name: String,
-    /// By which it is told from others; the name, where it was declared.
+    /// The unique id. For a declared switch, this is its name.
     pub id: String,
     pub ports: BTreeSet<PortId>,
 }
@@ -67,7 +68,7 @@ impl LeasedSwitch {
         self.name == name || self.id == name
     }
 
-    /// The nodes that are plugged into it.
+    /// The nodes that are plugged into the switch.
     pub fn nodes(&self) -> BTreeSet<&NodeName> {
         self.ports.iter().map(|(node, _)| node).collect()
     }

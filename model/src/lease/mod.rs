@@ -1,7 +1,7 @@
-//! The one maintenance lease of a cluster: who may take which nodes away now, or which switch, and until when nobody else may.
+//! A cluster's single maintenance lease: the exclusive right to take down some nodes or a switch.
 //!
-//! What was decided is a list of [`LeaseTransition`]s, and [`Leases`] is what they add up to. Which come next of what is seen decides
-//! `crate::maintenance`; what somebody asks for is judged by `crate::gate`.
+//! Decisions are a list of [`LeaseTransition`]s, which fold into [`Leases`]. `crate::maintenance`
+//! derives transitions from observations, and `crate::gate` judges requests.
 
 pub mod accepted;
 mod before;
@@ -27,32 +27,32 @@ use facts::power::ShutdownKind;
 pub use crate::answer::OverriddenVerdict;
 pub use before::{HealthBefore, LeasedSwitch, Sign};
 
-/// Counts up within its cluster.
+/// A lease's sequence number within its cluster.
 pub type Number = u64;
 
-/// Leases that are over and still shown; the ledger has them all.
+/// The number of finished leases that are still shown. The ledger has them all.
 const MAX_OVER: usize = 50;
-/// In place of a planned time that nobody said.
+/// The default planned duration.
 pub const PLANNED_S: u32 = 3_600;
-/// A week: longer than that nobody is away by plan.
+/// The longest planned duration: one week.
 pub const MAX_PLANNED_S: u32 = 604_800;
 /// The limit of notes on one lease. Each is a row of the ledger.
 pub const MAX_NOTES: u32 = 8;
-/// Letters of a reason.
+/// The limit of characters in a reason.
 pub const MAX_REASON: usize = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeaseState {
-    /// The nodes may be taken away.
+    /// The nodes are cleared to go down.
     Granted,
-    /// What it was granted on is not so any more: they must stay.
+    /// The conditions of the grant no longer hold. The nodes must stay up.
     Withdrawn,
-    /// The peers saw one of them leave, or it runs another kernel than before.
+    /// The peers saw one of the nodes leave, or it has rebooted.
     Departed,
-    /// All are heard and in the membership again.
+    /// All nodes report and are in the membership again.
     Back,
-    /// All is as it was before, for as long as it takes to settle.
+    /// Everything has been as healthy as before for the settling time.
     Settled,
     Ended,
     Broken,
@@ -73,7 +73,7 @@ impl fmt::Display for LeaseState {
 }
 
 impl LeaseState {
-    /// Nobody holds anything any more.
+    /// Whether the lease is no longer held.
     pub fn is_over(self) -> bool {
         matches!(self, Self::Ended | Self::Broken)
     }
@@ -82,7 +82,7 @@ impl LeaseState {
 /// The request for a lease, and the state of its nodes then.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// None where it is of a switch.
+    /// Empty if the lease covers a switch.
     pub nodes: BTreeSet<NodeName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch: Option<LeasedSwitch>,
@@ -94,16 +94,17 @@ pub struct Grant {
     /// The NO-GO or UNKNOWN that the owner overrode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrode: Option<OverriddenVerdict>,
-    /// What forbade it for what other nodes did, and was known when it was taken: it is no news.
+    /// The blocking reasons about other nodes that were known at the grant. They do not withdraw
+    /// the lease.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub stood_against: BTreeSet<(ReasonKind, Thing)>,
-    /// It waits for its end to be asked for, also when all is well again.
+    /// Whether the lease must be ended explicitly, even when all is healthy again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_end: bool,
-    /// By which he knows it again who asked for it, and was not answered. It may be empty.
+    /// Lets a client that got no answer recognise its lease. Can be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request_id: String,
-    /// Of its nodes, or of those that are plugged into its switch.
+    /// The health of the leased nodes, or of the nodes plugged into the leased switch.
     pub before: BTreeMap<NodeName, HealthBefore>,
 }
 
@@ -125,9 +126,10 @@ pub enum LeaseStep {
     Departed,
     Back,
     Settled,
-    /// The planned time is over. It goes on blocking.
+    /// The planned time is over. The lease still blocks others.
     Overdue,
-    /// `by` is nobody where all was well again, or the nodes are not part of the cluster any more.
+    /// `by` is `None` if the lease ended by itself: all was healthy again, or the nodes were
+    /// removed from the cluster.
     Ended {
         by: Option<String>,
         words: String,
@@ -140,9 +142,10 @@ pub enum LeaseStep {
     NoteAdded {
         text: String,
     },
-    /// Of no lease: the number is 0.
+    /// Belongs to no lease, so the transition's number is 0.
     Accepted(Box<Acceptance>),
-    /// Of no lease: the number is 0. `by` is nobody where what was accepted is over.
+    /// Belongs to no lease, so the transition's number is 0. `by` is `None` if the accepted problem
+    /// has ended.
     AcceptanceRevoked {
         kind: ReasonKind,
         subject: Thing,
@@ -150,7 +153,7 @@ pub enum LeaseStep {
     },
 }
 
-/// From where which step leads where; what is not here changes nothing.
+/// The state machine, as (state, step, next state). Other steps do not change the state.
 const TABLE: &[(LeaseState, &str, LeaseState)] = &[
     (LeaseState::Granted, "withdrawn", LeaseState::Withdrawn),
     (LeaseState::Granted, "departed", LeaseState::Departed),
@@ -190,7 +193,7 @@ impl LeaseStep {
     }
 }
 
-/// Where this step leads from that state, if it leads anywhere.
+/// The state after `step`, or `None` if the step does not apply to `from`.
 fn next(from: LeaseState, step: &LeaseStep) -> Option<LeaseState> {
     let row = TABLE
         .iter()
@@ -204,7 +207,7 @@ pub struct Lease {
     pub grant: Grant,
     pub began_unix_ms: i64,
     pub state: LeaseState,
-    /// Since when it has been in that state.
+    /// The time at which the lease entered `state`.
     pub since_unix_ms: i64,
     pub is_overdue: bool,
     /// The latest remark, for the list of leases: the owner's note, or why it was withdrawn, ended or broken.
@@ -228,7 +231,8 @@ impl Lease {
         self.grant.nodes.contains(node)
     }
 
-    /// Whether this is what its node may do: who may reboot may not stay away.
+    /// Whether the lease allows this kind of shutdown of `node`. A reboot lease does not allow a
+    /// power-off.
     pub fn covers(&self, node: &NodeName, kind: ShutdownKind) -> bool {
         let may = match self.grant.action {
             Action::Shutdown => true,
@@ -238,7 +242,7 @@ impl Lease {
         may && self.holds(node)
     }
 
-    /// Whether it is of this node or switch, by any of its names.
+    /// Whether the lease covers this node, or this switch by any of its names.
     pub fn is_of(&self, part: &Part) -> bool {
         match part {
             Part::Node(node) => self.holds(node),
@@ -250,13 +254,14 @@ impl Lease {
         }
     }
 
-    /// Whether it is of all that this is about.
+    /// Whether the lease covers every target of `request`.
     pub fn is_of_all(&self, request: &Request) -> bool {
         let mut parts = request.parts().peekable();
         parts.peek().is_some() && parts.all(|part| self.is_of(&part))
     }
 
-    /// Whether it is this that was granted, and nothing has come of it yet: who asks once more may be told so.
+    /// Whether this lease was granted for the same owner and request and is still unused. A
+    /// repeated request can then get the same answer.
     pub fn awaits(&self, owner: &str, request: &Request) -> bool {
         let Grant {
             owner: own,
@@ -268,7 +273,7 @@ impl Lease {
         self.state == LeaseState::Granted && own == owner && is_same && *action == request.action
     }
 
-    /// What it allows.
+    /// The request that this lease allows.
     pub fn request(&self) -> Request {
         let nodes = self.grant.nodes.iter().cloned();
         let mut request = Request::of_nodes(nodes, self.grant.action);
@@ -279,7 +284,8 @@ impl Lease {
         request
     }
 
-    /// Its nodes may be away, or not be themselves yet: until its time is over, or all was as before.
+    /// Whether the nodes are expected to be down or degraded. This ends when the lease is overdue
+    /// or has settled.
     pub fn excuses(&self) -> bool {
         let may_be = matches!(
             self.state,
@@ -288,7 +294,7 @@ impl Lease {
         may_be && !self.is_overdue
     }
 
-    /// A step that leads nowhere from here changes nothing.
+    /// Applies a step. A step that is invalid in the current state changes nothing.
     fn take(&mut self, step: &LeaseStep, at_unix_ms: i64) {
         match step {
             LeaseStep::Overdue => self.is_overdue = true,
@@ -320,7 +326,7 @@ impl Lease {
         }
     }
 
-    /// By which `quorate maintenance end` knows it: `pve-02`, `--switch sw-b`.
+    /// The argument for `quorate maintenance end`: `pve-02`, `--switch sw-b`.
     pub fn word(&self) -> String {
         match (&self.grant.switch, self.grant.nodes.first()) {
             (Some(switch), _) => format!("--switch {}", switch.name),
@@ -337,7 +343,8 @@ impl Lease {
         }
     }
 
-    /// What rules and pages group it by. That of a set is the cluster's.
+    /// The subject by which rules and pages group the lease. For several nodes, this is the
+    /// cluster.
     pub fn subject(&self) -> Thing {
         let mut nodes = self.grant.nodes.iter();
         match (&self.grant.switch, nodes.next(), nodes.next()) {
@@ -347,7 +354,8 @@ impl Lease {
         }
     }
 
-    /// So long all must be well without a break until it ends. A switch may start more than once in one maintenance.
+    /// The time for which everything must stay healthy before the lease ends. A switch gets longer,
+    /// because it can restart several times in one maintenance.
     pub fn settles_ms(&self) -> u64 {
         if self.grant.switch.is_some() {
             60_000
@@ -393,7 +401,7 @@ impl Lease {
     }
 }
 
-/// `2026-11-21 14:02 to 15:02 UTC`; the second date only if it is another one.
+/// `2026-11-21 14:02 to 15:02 UTC`. The second date appears only if it differs.
 fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
     let [Ok(from), Ok(to)] = [from_unix_ms, to_unix_ms].map(Timestamp::from_millisecond) else {
         return "for an unknown time".to_owned();
@@ -412,8 +420,8 @@ pub fn clock(unix_ms: i64) -> String {
     )
 }
 
-/// All leases of a cluster, and what its operators accept as it is: what its transitions add up to. One lease is held at a
-/// time.
+/// All leases and acceptances of a cluster, folded from its transitions. At most one lease is held
+/// at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leases {
     last: Number,
@@ -423,22 +431,22 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// The one that is held.
+    /// The lease that is held now.
     pub fn current(&self) -> Option<&Lease> {
         self.current.as_ref()
     }
 
-    /// The one that is held, if it is of this node or switch.
+    /// The current lease, if it covers this node or switch.
     pub fn of_part(&self, part: &Part) -> Option<&Lease> {
         self.current().filter(|lease| lease.is_of(part))
     }
 
-    /// The one that is held, if this node is its.
+    /// The current lease, if it covers this node.
     pub fn lease_of(&self, node: &NodeName) -> Option<&Lease> {
         self.current().filter(|lease| lease.holds(node))
     }
 
-    /// Those that are over, the newest last.
+    /// The finished leases, newest last.
     pub fn over(&self) -> impl DoubleEndedIterator<Item = &Lease> {
         self.over.iter()
     }
@@ -451,7 +459,8 @@ impl Leases {
         self.last.saturating_add(1)
     }
 
-    /// Adds one decision. One that does not fit (a second lease beside the one that is held) changes nothing.
+    /// Applies one transition. An invalid one, such as a second lease while one is held, changes
+    /// nothing.
     pub fn fold(&mut self, transition: &LeaseTransition) {
         let (number, at) = (transition.number, transition.at_unix_ms);
         if let LeaseStep::Granted(grant) = &transition.step {

@@ -1,4 +1,5 @@
-//! The lease beside what is seen: which of its steps come next, and who is away without one.
+//! Compares the lease with the observed cluster: its next steps, and nodes that are down without
+//! one.
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
-//! Maintenance without a lease: a node that went down, or is about to, and nobody had asked.
+//! Nodes that went down, or are about to, without a lease.
 //!
-//! It comes of the incident, which stands in the ledger: a collector that starts anew while the node is away lists it too.
+//! The list is derived from incidents, which are in the ledger. It therefore survives a collector
+//! restart while the node is down.
 
 use crate::cluster::{Cluster, GoingDown, Now, RememberedValue};
 use crate::incident::Incidents;
@@ -14,12 +15,12 @@ pub struct UnplannedShutdown {
     pub node: NodeName,
     pub kind: ShutdownKind,
     pub since_unix_ms: i64,
-    /// All of it as one finished sentence.
+    /// A complete sentence that describes the shutdown.
     pub sentence: String,
 }
 
 impl UnplannedShutdown {
-    /// Each, until it is heard with another kernel, says that it stays up after all, or leaves the cluster.
+    /// Lists each node until it reports a new boot, cancels the shutdown, or leaves the cluster.
     pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
         let open = incidents
             .open()
@@ -63,7 +64,6 @@ impl UnplannedShutdown {
     }
 }
 
-/// What is known of where it goes.
 fn what(kind: ShutdownKind) -> &'static str {
     match kind {
         ShutdownKind::Reboot => "a reboot",

@@ -1,5 +1,5 @@
-//! Which steps of the lease come next, from what is seen. What is remembered here is gone after a restart, and then time
-//! begins anew: a lease ends later by that, and never sooner.
+//! Decides the next lease steps from observations. A restart resets the timers here, which can end
+//! a lease later but never sooner.
 
 use std::collections::BTreeMap;
 
@@ -10,30 +10,32 @@ use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number
 use crate::recovery::{Reboot, has_rebooted, is_member, is_removed, missing};
 use crate::scene::Scene;
 
-/// So long what a lease was granted on must be gone until it is withdrawn: nodes tell of one thing at different moments.
+/// The time for which a blocking reason must last before the lease is withdrawn. Nodes report one
+/// event at different moments.
 const GROUND_MS: u64 = 6_000;
-/// So long what was accepted must not be told any more until it is over: what flaps comes back, and what a node does not tell for a
-/// moment is not mended.
+/// The time for which an accepted finding must be absent before its acceptance ends. A flapping
+/// fault comes back, and a short gap in reports is not a fix.
 const UNTOLD_MS: u64 = 600_000;
-/// The whole gate is asked for it: not with every word of a node.
+/// The interval between checks for withdrawal. Running the whole gate on every report costs too
+/// much.
 const GROUND_EVERY_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Default)]
 pub struct LeaseWatch {
-    /// Whose it is.
+    /// The lease that the timers below belong to.
     lease: Number,
-    /// Since when nothing is missing.
+    /// The time since which no sign of health has been missing.
     well_ms: Option<u64>,
-    /// Since when something stands against it, before the nodes have left.
+    /// The time since which a reason has blocked the lease, while its nodes are still up.
     against_ms: Option<u64>,
-    /// When that was looked at last.
+    /// The time of the last check for blocking reasons.
     judged_ms: Option<u64>,
-    /// Since when nothing is told of what was accepted.
+    /// The time since which each accepted finding has been absent.
     untold_ms: BTreeMap<(ReasonKind, Thing), u64>,
 }
 
 impl LeaseWatch {
-    /// What is to be written down, in this order. The caller folds it once it is.
+    /// Returns the transitions to store, in order. The caller folds them once they are stored.
     pub fn update(
         &mut self,
         leases: &Leases,
@@ -63,7 +65,7 @@ impl LeaseWatch {
         steps.into_iter().map(transition).chain(over).collect()
     }
 
-    /// What is remembered of a lease.
+    /// Resets the state that belongs to a lease.
     fn forget(&mut self) {
         let untold_ms = std::mem::take(&mut self.untold_ms);
         *self = Self {
@@ -72,7 +74,7 @@ impl LeaseWatch {
         };
     }
 
-    /// What was accepted and is over: the next time it is news.
+    /// Revokes the acceptances whose problem has ended, so that a recurrence warns again.
     fn over(
         &mut self,
         leases: &Leases,
@@ -106,7 +108,7 @@ impl LeaseWatch {
         over
     }
 
-    /// For how long nothing has been missing.
+    /// The time for which no sign of health has been missing.
     pub fn well_for_ms(&self, now_ms: u64) -> Option<u64> {
         self.well_ms.map(|since| now_ms.saturating_sub(since))
     }
@@ -145,8 +147,8 @@ impl LeaseWatch {
         }
     }
 
-    /// Withdrawn when something about the others has stood against it for a while: that its own nodes are on their way, and
-    /// their guests with them, is what the lease is for, and what stood against it already is no news.
+    /// Withdraws the lease once a new reason about other nodes has blocked it for a while. Reasons
+    /// about its own nodes and their guests are expected, and those known at the grant are ignored.
     fn ground(&mut self, lease: &Lease, found: &[Finding], scene: &Scene<'_>) -> Option<LeaseStep> {
         let request = lease.request();
         let now_ms = scene.now.mono_ms;
@@ -170,13 +172,14 @@ impl LeaseWatch {
     }
 }
 
-/// The state of the node or switch that was to be taken away.
+/// The observed state of the leased nodes or switch.
 struct LeasedPlace {
     is_away: bool,
-    /// It is away, or was.
+    /// The target is down, or has been.
     has_left: bool,
     is_back: bool,
-    /// All of it did what it was to do. Of a node that was silent when the lease was taken nobody knows whether it did.
+    /// All targets did the planned work. This cannot be known for a node that was silent when the
+    /// lease was taken.
     is_done: bool,
 }
 
@@ -209,7 +212,7 @@ impl LeasedPlace {
     }
 }
 
-/// It ends by itself if all was done, and nobody wants to look first.
+/// Settles the lease. Also ends it if the work is done and it does not wait for an explicit end.
 fn settled(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
     let mut steps = vec![LeaseStep::Settled];
     if is_done && !lease.grant.waits_for_end {
@@ -219,7 +222,8 @@ fn settled(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
     steps
 }
 
-/// Whether what was accepted is still so; `None` where that is not seen, or has no end but its time.
+/// Whether the accepted problem still exists. `None` if that is unknown, or if the acceptance ends
+/// only by expiry.
 fn is_there(one: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bool> {
     match (one.kind, &one.subject) {
         (ReasonKind::NodeDown, Thing::Node(node)) => {

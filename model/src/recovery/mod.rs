@@ -1,5 +1,5 @@
-//! Is a node back, and as it was before? What was well when the lease was taken must be well again; what was amiss then, or
-//! is amiss elsewhere, holds nobody up.
+//! Checks whether a node has recovered. Everything that was healthy when the lease was taken must
+//! be healthy again. Earlier faults and faults elsewhere do not block the end of the lease.
 
 mod switch;
 
@@ -19,15 +19,15 @@ use facts::power::PowerState;
 use facts::report::Facts as _;
 use facts::tasks::TaskKind;
 
-/// A thing that still keeps a lease from its end.
+/// A condition that still prevents a lease from ending.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingSign {
     pub node: NodeName,
-    /// Finished.
+    /// A complete sentence for display.
     pub sentence: String,
 }
 
-/// What is well on this node now.
+/// Records the node's current signs of health.
 pub fn before(scene: &Scene<'_>, name: &NodeName) -> HealthBefore {
     let Some(node) = scene.node(name) else {
         return HealthBefore::default();
@@ -51,7 +51,7 @@ fn signs(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<Sign> {
             port: port.name.clone(),
         }));
     }
-    // Without filtering the VLANs of a bridge are without effect.
+    // The VLANs of a bridge have no effect without filtering.
     let bridges = node.bridges().into_iter().flatten();
     let bridges = bridges.filter(|bridge| bridge.vlan_filtering == Some(true));
     for port in bridges
@@ -102,7 +102,7 @@ fn ceph_signs(node: &FreshNode<'_>, ceph: &Ceph) -> Vec<Sign> {
     signs
 }
 
-/// One that is being scrubbed is clean.
+/// Counts the unclean placement groups. A group that is being scrubbed is clean.
 fn unclean(pgs: &PgMap) -> Option<u64> {
     let is_clean = |group: &&PgState| group.state_name.starts_with("active+clean");
     let clean = pgs.pgs_by_state.iter().filter(is_clean);
@@ -110,7 +110,7 @@ fn unclean(pgs: &PgMap) -> Option<u64> {
     Some(pgs.num_pgs?.saturating_sub(clean))
 }
 
-/// Whether it can be told when the data of Ceph is whole again after this node was away.
+/// Whether `before` has the numbers needed to detect that Ceph has recovered.
 pub fn tells_of_ceph(before: &HealthBefore) -> bool {
     osds_up(&before.signs).is_some() && groups_unclean(&before.signs).is_some()
 }
@@ -129,14 +129,16 @@ fn groups_unclean(signs: &BTreeSet<Sign>) -> Option<u64> {
     })
 }
 
-/// Cards, bonds and VLANs. A bridge without a card is up while a guest is on it, and others come and go with what uses them.
+/// Whether the link is one of the node's own cards, bonds or VLANs. A bridge without a card is up
+/// only while a guest uses it, and other kinds come and go with their users.
 fn is_a_way(link: &Link) -> bool {
     let kind = link.kind.as_deref();
     let is_for_guests = link.master.as_ref().is_some_and(is_made_for_guests);
     matches!(kind, None | Some("bond" | "vlan")) && is_of_the_node(&link.name) && !is_for_guests
 }
 
-/// `vmbr0v30`: made by Proxmox VE when the first guest with that tag starts, and the VLAN below it too.
+/// Matches names like `vmbr0v30`. Proxmox VE creates this bridge and the VLAN below it when the
+/// first guest with that tag starts.
 fn is_made_for_guests(bridge: &IfaceName) -> bool {
     let numbers = bridge.as_str().strip_prefix("vmbr");
     let numbers = numbers.and_then(|rest| rest.split_once('v'));
@@ -144,7 +146,7 @@ fn is_made_for_guests(bridge: &IfaceName) -> bool {
     numbers.is_some_and(|(bridge, tag)| is_number(bridge) && is_number(tag))
 }
 
-/// Interfaces of guests come back when their guests do, under other names at times.
+/// Excludes guest interfaces. They return only with their guests, sometimes under other names.
 fn is_of_the_node(name: &IfaceName) -> bool {
     let of_guests = ["tap", "veth", "fwbr", "fwpr", "fwln"];
     !of_guests
@@ -184,20 +186,21 @@ fn knet(scene: &Scene<'_>, node: &FreshNode<'_>) -> Vec<Sign> {
     signs
 }
 
-/// Whether all who are heard and quorate have the node among their members; `None` where they do not agree, or nobody says.
+/// Whether the reporting quorate nodes list this node as a member. `None` if they disagree or none
+/// reports.
 pub(crate) fn is_member(scene: &Scene<'_>, name: &NodeName) -> Option<bool> {
     let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
     let (_, conf) = nodelist(&heard)?;
     all_have(&heard, id_of(conf, name)?)
 }
 
-/// The nodelist of those who are quorate does not have it any more. That its certificate was sent away says nothing of it.
+/// Whether the node is gone from the quorate nodes' nodelist. A revoked certificate does not count.
 pub(crate) fn is_removed(scene: &Scene<'_>, name: &NodeName) -> bool {
     let quorate: Vec<FreshNode<'_>> = scene.nodes().filter(|node| is_quorate(node)).collect();
     nodelist(&quorate).is_some_and(|(_, conf)| id_of(conf, name).is_none())
 }
 
-/// Does it run another kernel than when the lease was taken? Unknown is no.
+/// Whether the node's boot id has changed since the lease was taken. `false` if unknown.
 pub(crate) fn has_rebooted(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> bool {
     let before = lease.grant.before.get(name);
     let before = before.map_or("", |before| before.boot_id.as_str());
@@ -208,15 +211,15 @@ pub(crate) fn has_rebooted(scene: &Scene<'_>, lease: &Lease, name: &NodeName) ->
     })
 }
 
-/// Whether somebody may ask for the end although the kernel is the same.
+/// Whether ending the lease requires a reboot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reboot {
     AsPlanned,
-    /// Its owner thought better of it.
+    /// The owner decided not to reboot.
     NotDone,
 }
 
-/// All that keeps the lease from its end.
+/// All conditions that still prevent the lease from ending.
 pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<MissingSign> {
     if lease.grant.switch.is_some() {
         return behind_switch(scene, lease, reboot);
@@ -242,7 +245,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
         .before
         .get(name)
         .is_some_and(|before| !before.boot_id.is_empty());
-    // Of a node that was silent when the lease was taken nobody knows what ran.
+    // A node that was silent when the lease was taken has no boot id to compare with.
     if must_reboot
         && reboot == Reboot::AsPlanned
         && has_boot_id
@@ -268,7 +271,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
             "{name} does not report if it is running or shutting down"
         )),
     }
-    // Nothing was done to a node that has not left, so that nothing can be amiss by it.
+    // A node that never left was not worked on, so the work cannot have broken anything.
     let is_untouched = reboot == Reboot::NotDone
         && matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn);
     if !is_untouched {
@@ -277,7 +280,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
     sentences.into_iter().map(missing).collect()
 }
 
-/// A switch is back when all that was well on the way to it is so again.
+/// A switch is back once the network signs of all its nodes are healthy again.
 fn behind_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<MissingSign> {
     let has_left = !matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn);
     if reboot == Reboot::NotDone && !has_left {
@@ -298,7 +301,7 @@ fn behind_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Missin
             }
         };
         for sentence in sentences {
-            // Of Ceph all say the same.
+            // All nodes report the same about Ceph.
             if all.iter().all(|one| one.sentence != sentence) {
                 let node = name.clone();
                 all.push(MissingSign { node, sentence });
@@ -327,7 +330,7 @@ fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<
         services(node).any(|(one, service)| one == id && service.state == Some(ServiceState::Error))
     };
     let is_demanded = |sign: &&Sign| match sign {
-        // It may run on another node by now.
+        // The service can be on another node by now.
         Sign::Service(id) => has_given_up(id),
         sign => sign.is_demanded(scene, lease.grant.action, &now),
     };
@@ -337,8 +340,9 @@ fn not_as_before(scene: &Scene<'_>, lease: &Lease, node: &FreshNode<'_>) -> Vec<
 }
 
 impl Sign {
-    /// Whether its absence is this node's: a peer that is away, or of which nothing is heard, is told by itself; VLANs may be
-    /// listed in other ranges; and a change of the network changes ports.
+    /// Whether the absence of this sign counts against the node. It does not if the peer is down or
+    /// silent (reported separately), if the VLANs are only listed in other ranges, or if a planned
+    /// network change affects the port.
     fn is_demanded(&self, scene: &Scene<'_>, action: Action, now: &BTreeSet<Self>) -> bool {
         let is_there = |peer| is_member(scene, peer) == Some(true);
         match self {
@@ -367,7 +371,7 @@ impl Sign {
         }
     }
 
-    /// Whether a switch that is away can be why it is gone.
+    /// Whether the loss of a switch can remove this sign.
     fn is_of_network(&self) -> bool {
         match self {
             Self::Link(_)
@@ -383,7 +387,7 @@ impl Sign {
         }
     }
 
-    /// It was so before, and is not seen now.
+    /// Describes this sign as missing.
     fn missing(&self, node: &NodeName, now: &BTreeSet<Self>) -> String {
         match self {
             Self::Service(id) => format!("HA has given up on {id}, which ran on {node}"),
@@ -452,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_did_not_reboot_is_not_back() {
+    fn node_is_not_back_until_rebooted() {
         let mut world = world();
         let lease = held(&world, "pve-02");
         expect!["pve-02 has not rebooted yet"].assert_eq(&sentences(&world, &lease).join("\n"));
@@ -461,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_well_before_must_be_well_again_and_what_was_amiss_must_not() {
+    fn only_previously_healthy_signs_are_required() {
         let mut world = world();
         world.edit("pve-02", |report| {
             let bonds = crate::cluster::testing::value(&mut report.bonds);
@@ -479,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_not_back_while_ha_has_given_up_a_guest_of_it() {
+    fn failed_ha_service_blocks_recovery() {
         let mut world = world();
         let service = |state| {
             let service = HaService {
@@ -506,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_ceph_is_back_when_no_placement_group_is_worse_than_before() {
+    fn ceph_must_return_to_its_previous_state() {
         let mut world = world();
         let ceph = |up, clean| {
             let state = PgState {
@@ -547,7 +551,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_was_not_used_is_given_back_whatever_befell_the_others() {
+    fn unused_lease_ends_despite_faults_elsewhere() {
         let mut world = world();
         let lease = held(&world, "pve-02");
         world.leave(3);
@@ -556,7 +560,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_that_is_not_known_any_more_is_no_sign() {
+    fn unknown_reading_is_not_a_sign() {
         let mut world = world();
         let lease = held(&world, "pve-02");
         world.reboot("pve-02");

@@ -1,4 +1,4 @@
-//! A switch that is in maintenance: which ports of the nodes are plugged into it, and whether they are dark.
+//! A switch in maintenance: the node ports that are plugged into it, and their link state.
 
 use crate::lease::LeasedSwitch;
 use crate::rule::ports_at;
@@ -7,7 +7,7 @@ use crate::topology::{PortId, Topology};
 use facts::report::Facts as _;
 
 impl LeasedSwitch {
-    /// The one of this name or id, if a port of a node is plugged into it.
+    /// Finds a switch by name or id. Only switches that a node is plugged into are known.
     pub fn find(scene: &Scene<'_>, called: &str) -> Option<Self> {
         let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
         let mut switches = topology.switches.iter();
@@ -20,7 +20,7 @@ impl LeasedSwitch {
         })
     }
 
-    /// Its ports at nodes that are heard: how many have a link, and how many have none.
+    /// Counts the switch's ports on reporting nodes, as (with link, without link).
     pub(crate) fn links(&self, scene: &Scene<'_>) -> (usize, usize) {
         let has_link = |(node, iface): &PortId| {
             let node = scene.node(node)?;

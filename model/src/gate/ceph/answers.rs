@@ -1,5 +1,5 @@
-//! What Ceph is asked for a verdict, and what it said. Whoever asks brings the answers with their age; what they are worth is
-//! judged here, by the daemons that there are now.
+//! The questions to Ceph for a verdict, and its answers. The caller supplies the answers with their
+//! age. This module checks them against the current daemons.
 
 use std::collections::BTreeSet;
 
@@ -11,21 +11,22 @@ use facts::ceph::OkToStop;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
-/// An answer that is older says nothing of now. It is less than a verdict is valid for: nobody acts on what is older than
-/// both together.
+/// The maximum age of a usable answer. It is shorter than a verdict's validity, and nobody acts on
+/// an answer older than the sum of both.
 pub const OLDEST_ANSWER_MS: u64 = 20_000;
-/// An agent asks about no more of a kind at once.
+/// The limit of daemons of one kind that an agent asks about at once.
 pub const MOST_DAEMONS: usize = 64;
 
 /// The questions to Ceph for one verdict, and the nodes that can answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CephQuestions {
     pub questions: Vec<CephQuestion>,
-    /// Nodes that stay, are heard and tell of Ceph; by name.
+    /// The reporting nodes that stay up and have Ceph data, sorted by name.
     pub of: Vec<NodeName>,
 }
 
-/// What must be asked before [`crate::gate::check`] can say GO; `None` where there is nothing to ask, or nobody.
+/// The questions to ask before [`crate::gate::check`] can say GO. `None` if there are none, or if
+/// no node can answer.
 pub fn ceph_asking(scene: &Scene<'_>, request: &Request) -> Option<CephQuestions> {
     let case = Case::new(scene, request, false);
     let mut questions = DaemonList::from_case(&case).questions(&request.nodes);
@@ -39,18 +40,18 @@ pub(super) fn askable<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a NodeNa
     tell.map(|node| node.name())
 }
 
-/// The worth of an answer for exactly this question at this moment.
+/// The current state of the answer to one question.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum AnswerState<'a> {
     Yes(&'a CephAnswer),
     No(&'a CephAnswer, &'a OkToStop),
-    /// Nobody asked.
+    /// The question was not asked.
     NotAsked,
-    /// There is no answer that counts, and why.
+    /// There is no usable answer, for the given reason.
     None(String),
 }
 
-/// The youngest answer to this question.
+/// The newest answer to this question.
 pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> AnswerState<'a> {
     let answers = scene.ceph_answers.iter();
     let to_this = answers.filter(|answer| answer.question == *question);
@@ -75,7 +76,7 @@ pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> A
         _ if is_other || (!ids.is_empty() && ids != question.ids) => {
             AnswerState::None(format!("the answer from {node} is about other daemons"))
         }
-        // A no need not name whom it is about; a yes that does not is none.
+        // A no counts even if it names no daemons. A yes does not.
         Some(false) => AnswerState::No(answer, said),
         Some(true) if ids.is_empty() => {
             AnswerState::None(format!("the answer from {node} names no daemon"))
@@ -88,7 +89,7 @@ pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> A
     }
 }
 
-/// How old the answer is, for those who quote it.
+/// The age of the answer, for use in evidence.
 pub(super) fn age_ms(scene: &Scene<'_>, answer: &CephAnswer) -> u64 {
     scene.now.mono_ms.saturating_sub(answer.asked_at_ms)
 }

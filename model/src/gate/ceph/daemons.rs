@@ -1,5 +1,5 @@
-//! Which daemons of Ceph are on which node. The monitors know it (`ceph node ls`), and every node that has Ceph tells what
-//! they say; so it is known of a node that is silent, too.
+//! Maps Ceph daemons to nodes. The monitors know this (`ceph node ls`), and every Ceph node reports
+//! their list. The daemons of a silent node are therefore known too.
 
 use std::collections::BTreeSet;
 
@@ -9,13 +9,13 @@ use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
-/// The daemons that all heard nodes list together: one that only some tell of is asked about.
+/// The union of the daemon lists of all reporting nodes.
 #[derive(Debug, Default)]
 pub(super) struct DaemonList<'a> {
     daemons: Vec<&'a Daemon>,
     /// At least one node's list agrees with Ceph's maps, and no node's maps count a daemon that is in no list.
     pub(super) is_whole: bool,
-    /// Why the list is not whole of the first, by name, who has none.
+    /// The reason why the list is incomplete, from the first node by name that has a gap.
     pub(super) gap: Option<String>,
 }
 
@@ -45,8 +45,9 @@ impl<'a> DaemonList<'a> {
         listing
     }
 
-    /// What all lists together still lack: one that is older can look whole beside one that knows of more, and a daemon whose
-    /// host is no node can be on the very node that names none of its own.
+    /// Finds a gap in the union of all lists. An older list can look complete although another
+    /// node's maps count more daemons. A daemon on an unknown host could be on a target that lists
+    /// none.
     fn lacks(&self, case: &Case<'_>) -> Option<String> {
         let ids = |kind| self.of_kind(kind).map(|daemon| daemon.id.as_str());
         let told = || case.heard.iter().filter_map(|node| node.ceph());
@@ -79,7 +80,8 @@ impl<'a> DaemonList<'a> {
         ))
     }
 
-    /// All of a kind on these nodes are one question: each alone could be spared where both together cannot.
+    /// Builds one question per kind for all daemons on these nodes. Daemons that can each stop
+    /// alone might not be able to stop together.
     pub(super) fn questions(&self, nodes: &BTreeSet<NodeName>) -> Vec<CephQuestion> {
         let question = |what: CephDaemons| {
             let of_kind = self.of_kind(what.kind());
@@ -94,7 +96,7 @@ impl<'a> DaemonList<'a> {
         self.of_kind(DaemonKind::Osd).any(|osd| is_on(osd, node))
     }
 
-    /// Whether there is a manager, and none that stays.
+    /// Whether there are managers and all of them are on `nodes`.
     pub(super) fn takes_all_managers(&self, nodes: &BTreeSet<NodeName>) -> bool {
         let stays = |daemon: &Daemon| !nodes.iter().any(|node| is_on(daemon, node));
         let mut managers = self.of_kind(DaemonKind::Mgr).peekable();
@@ -107,7 +109,7 @@ impl<'a> DaemonList<'a> {
     }
 }
 
-/// Ceph asks the kernel for the host's name, which may have the domain behind it.
+/// Ceph uses the kernel's host name, which can include the domain.
 fn is_on(daemon: &Daemon, node: &NodeName) -> bool {
     let (host, node) = (daemon.host.as_str(), node.as_str());
     let is = |host: &str| host.eq_ignore_ascii_case(node);

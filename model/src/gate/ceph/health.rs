@@ -1,5 +1,5 @@
-//! Is Ceph worse off than usual? Ok-to-stop says whether data stays available; what it costs if one more fails meanwhile is
-//! seen by its health.
+//! Checks whether Ceph's health is worse than usual. Ok-to-stop only says that data stays
+//! available. The health shows the risk of another failure in the meantime.
 
 use crate::cluster::FreshNode;
 use crate::finding::Thing;
@@ -10,7 +10,8 @@ use crate::text::Text;
 use facts::ceph::{CephHealth, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
 
-/// What these complain of stands for months, and takes nothing away (doc/rados/operations/health-checks.rst).
+/// Health checks that often last for months and cost no redundancy
+/// (`doc/rados/operations/health-checks.rst`).
 const USUAL: &[&str] = &[
     "AUTH_INSECURE_GLOBAL_ID_RECLAIM",
     "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED",
@@ -30,7 +31,7 @@ const USUAL: &[&str] = &[
     "TOO_FEW_PGS",
 ];
 
-/// Flags that are set before a maintenance, or that let nothing but scrubbing wait.
+/// Flags that are set before a maintenance, or that only pause scrubbing.
 const USUAL_FLAGS: &[&str] = &["noout", "norebalance", "noscrub", "nodeep-scrub"];
 
 pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
@@ -56,7 +57,7 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     reasons
 }
 
-/// All nodes speak of the same Ceph; the one who asked it last knows best.
+/// The most recently read health. All nodes report on the same Ceph cluster.
 fn newest<'a>(case: &'a Case<'_>) -> Option<(&'a FreshNode<'a>, &'a CephHealth, &'a HealthStatus)> {
     let told = case.heard.iter().filter_map(|node| {
         let health = node.ceph()?.health.as_ref()?;

@@ -1,7 +1,9 @@
-//! May the Ceph daemons of the node be stopped? Only Ceph knows, and only when it is asked at that moment: what is to be asked
-//! says [`ceph_asking`], the answers come with the scene, and here they are judged.
+//! Checks whether the targets' Ceph daemons can stop. Only Ceph knows, and it must be asked at that
+//! moment. [`ceph_asking`] lists the questions, the scene carries the answers, and this module
+//! judges them.
 //!
-//! A change of the network is judged like a reboot: daemons that nobody reaches are as gone as those that are stopped.
+//! A network change is judged like a reboot, because unreachable daemons are as lost as stopped
+//! ones.
 
 mod answers;
 mod daemons;
@@ -24,10 +26,10 @@ use facts::ceph::OkToStop;
 use facts::name::enumerated;
 use facts::report::Facts as _;
 
-/// Placement groups that a sentence names.
+/// The limit of placement groups named in a sentence.
 const FEW_PGS: usize = 5;
 
-/// There is no Ceph on any node asked about, or it says that all of its daemons there may be stopped.
+/// Proof that no target has Ceph, or that Ceph allows all daemons there to stop.
 #[derive(Debug)]
 pub(super) struct MayStop(());
 
@@ -55,7 +57,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
     is_enough.then_some(MayStop(()))
 }
 
-/// Nodes asked about that are heard, and say neither what of Ceph is there nor that none is.
+/// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
 fn unread(case: &Case<'_>) -> impl Iterator<Item = Reason> {
     let targets = case.targets();
     let unread = targets.filter(|node| node.ceph().is_none() && !case.is_absent(node, FAMILY));
@@ -73,8 +75,9 @@ fn unread(case: &Case<'_>) -> impl Iterator<Item = Reason> {
     })
 }
 
-/// Which daemons there are must be known before Ceph can be asked about all of them. Who is heard and has no Ceph by his own
-/// word has none unless the monitors name some; of one that is silent the others must tell, unless they have no Ceph either.
+/// A reason if the daemon list is needed but incomplete: Ceph must be asked about all daemons. A
+/// node that reports no Ceph has none unless the monitors list some. For a silent node the others
+/// must supply the list, unless they have no Ceph either.
 fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     if listing.is_whole {
         return None;
@@ -97,7 +100,7 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     ))
 }
 
-/// Ceph's yes to one question as a note, or what stands against it.
+/// Judges the answer to one question. A yes is a note; anything else prevents a GO.
 fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
     let names = case.request.names();
     // Proxmox names a monitor or an MDS after its node.
@@ -181,10 +184,10 @@ fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence
     }
 }
 
-/// Ceph's own, and the placement groups that would wait.
+/// Ceph's explanation, and the placement groups that would block I/O.
 fn words(said: &OkToStop) -> String {
     let text = Some(said.text.trim().to_owned()).filter(|text| !text.is_empty());
-    // One can stand there twice: it waits already, and would wait.
+    // A group can be listed twice: as inactive now, and as becoming inactive.
     let groups: BTreeSet<&str> = said.inactive_pgs.iter().map(String::as_str).collect();
     let few: Vec<&str> = groups.iter().copied().take(FEW_PGS).collect();
     let more = match groups.len() - few.len() {
@@ -204,7 +207,7 @@ fn words(said: &OkToStop) -> String {
     words.join("; ")
 }
 
-/// The same question as a command to type; it only reads.
+/// A remedy with the read-only command that asks the same question.
 fn by_hand(question: &CephQuestion) -> String {
     let daemons = match question.what {
         CephDaemons::Mon => "mon",
@@ -219,7 +222,7 @@ fn by_hand(question: &CephQuestion) -> String {
     )
 }
 
-/// What to do, and how to undo it.
+/// The remedy for a refusal, and its undo.
 fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
     match what {
         CephDaemons::Mon => (
@@ -239,8 +242,8 @@ fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
     }
 }
 
-/// A manager holds no data, and its standby takes over by itself. Where there is none left, nothing is counted, and ok-to-stop
-/// has no answer any more.
+/// Warns if no manager would be left. A manager holds no data, and a standby takes over by itself.
+/// Without any, Ceph has no statistics and cannot answer ok-to-stop.
 fn managers(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     let nodes = &case.request.nodes;
     if !listing.takes_all_managers(nodes) {
