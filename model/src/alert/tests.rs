@@ -1,4 +1,4 @@
-//! What a chat hears of incidents that begin, change, hide each other, end and come back.
+//! Tests the messages for incidents that open, change, hide each other, close and come back.
 
 mod grouping;
 
@@ -52,13 +52,13 @@ fn patterns(texts: &[&str]) -> Vec<crate::pattern::Pattern> {
     patterns.collect()
 }
 
-/// A cluster whose incidents a test makes, and what is owed because of them.
+/// A cluster with hand-made incidents, and the resulting alerts.
 struct World {
     incidents: Incidents,
     alerts: Alerts,
     policy: Policy,
     now: i64,
-    /// Receiver, kind, incident, in this order.
+    /// The sent messages as (receiver, kind, incident).
     heard: Vec<(String, MessageKind, Number)>,
     delivers: bool,
     owed_since: Vec<Owed>,
@@ -88,7 +88,7 @@ impl World {
     }
 
     fn step(&mut self, number: Number, step: incident::IncidentStep) {
-        // What a test opens has been there for long enough to be told.
+        // Backdate a new incident so that it is already due.
         let is_begin = matches!(
             step,
             incident::IncidentStep::Opened { .. } | incident::IncidentStep::CameBack { .. }
@@ -104,7 +104,7 @@ impl World {
         });
     }
 
-    /// What the rules find: all that is open.
+    /// One finding for each open incident.
     fn findings(&self) -> Vec<Finding> {
         let of = |open: &incident::Incident| {
             let said = &open.said;
@@ -162,7 +162,7 @@ impl World {
         });
     }
 
-    /// Time passes, and what is owed then arrives.
+    /// Advances the clock and sends the messages that are due.
     fn after(&mut self, ms: i64) -> &mut Self {
         self.now += ms;
         self.look();
@@ -214,7 +214,7 @@ impl World {
         }
     }
 
-    /// What was heard since this was asked last.
+    /// Asserts the messages sent since the last check.
     #[track_caller]
     fn check(&mut self, expect: &[(MessageKind, Number)]) {
         let heard = std::mem::take(&mut self.heard);
@@ -239,7 +239,7 @@ fn said(severity: Severity, sentence: &str) -> IncidentDetails {
 }
 
 #[test]
-fn an_incident_is_told_once_and_its_end_once() {
+fn opening_and_end_are_sent_once() {
     let mut world = World::one();
     world.degrades(1, "pve-01");
     world
@@ -251,7 +251,7 @@ fn an_incident_is_told_once_and_its_end_once() {
 }
 
 #[test]
-fn who_was_told_and_when_is_remembered_beyond_the_end() {
+fn deliveries_outlive_the_incident() {
     let mut world = World::new(vec![route(&["chat", "phone"])]);
     world.degrades(1, "pve-01");
     world.after(0);
@@ -270,7 +270,7 @@ fn who_was_told_and_when_is_remembered_beyond_the_end() {
 }
 
 #[test]
-fn what_comes_back_is_told_again_and_its_next_end_is_held_back() {
+fn returning_incident_delays_its_next_end() {
     let mut world = World::one();
     world.degrades(1, "pve-01");
     world.after(0);
@@ -293,7 +293,7 @@ fn what_comes_back_is_told_again_and_its_next_end_is_held_back() {
 }
 
 #[test]
-fn an_effect_is_not_told_and_a_cause_that_comes_later_goes_on_with_its_thread() {
+fn later_cause_takes_over_the_thread() {
     let mut world = World::one();
     world.degrades(1, "pve-01");
     world.degrades(2, "pve-02");
@@ -312,7 +312,7 @@ fn an_effect_is_not_told_and_a_cause_that_comes_later_goes_on_with_its_thread() 
     world.degrades(4, "pve-04");
     world.under(4, 3);
     world.after(10_000).check(&[]);
-    // By and by the message says how much it explains.
+    // A later edit updates the number of effects.
     world.after(MIN).check(&[(MessageKind::Changed, 3)]);
     for number in [1, 2, 4, 3] {
         world.closes(number);
@@ -321,7 +321,7 @@ fn an_effect_is_not_told_and_a_cause_that_comes_later_goes_on_with_its_thread() 
 }
 
 #[test]
-fn a_cause_that_is_worse_calls_again() {
+fn worse_cause_notifies_again() {
     let mut world = World::one();
     world.degrades(1, "pve-01");
     world.after(0);
@@ -334,7 +334,7 @@ fn a_cause_that_is_worse_calls_again() {
 }
 
 #[test]
-fn what_a_lease_takes_under_itself_ends_quietly_and_is_told_again_if_it_outlives_the_lease() {
+fn effect_of_maintenance_is_resent_if_it_remains() {
     let mut world = World::one();
     world.degrades(1, "pve-01");
     world.after(0);
@@ -349,7 +349,7 @@ fn what_a_lease_takes_under_itself_ends_quietly_and_is_told_again_if_it_outlives
 }
 
 #[test]
-fn a_silence_holds_until_its_end_and_then_what_is_still_there_is_told() {
+fn open_incident_is_sent_when_silence_expires() {
     let mut world = World::one();
     world.fold(AlertStep::Silenced(Silence {
         id: 1,
@@ -369,7 +369,7 @@ fn a_silence_holds_until_its_end_and_then_what_is_still_there_is_told() {
 }
 
 #[test]
-fn what_somebody_knows_of_is_not_repeated_and_survives_a_blip_and_worse_is_told() {
+fn acknowledgement_suppresses_repeats_but_not_escalation() {
     let hourly = Route {
         repeat_ms: Some(60 * MIN),
         ..route(&["chat"])
@@ -399,7 +399,7 @@ fn what_somebody_knows_of_is_not_repeated_and_survives_a_blip_and_worse_is_told(
 }
 
 #[test]
-fn routes_choose_by_severity_rule_node_cluster_and_hour() {
+fn routes_filter_by_severity_rule_node_and_cluster() {
     let of = |rules: &[&str], nodes: &[&str], clusters: &[&str]| Route {
         rules: patterns(rules),
         nodes: patterns(nodes),
@@ -423,7 +423,7 @@ fn routes_choose_by_severity_rule_node_cluster_and_hour() {
 }
 
 #[test]
-fn hours_are_those_of_their_zone_and_a_night_belongs_to_the_day_on_which_it_begins() {
+fn night_hours_use_their_zone_and_starting_day() {
     let night = Times {
         days: vec![Weekday::Friday],
         from_min: 22 * 60,
@@ -443,7 +443,7 @@ fn hours_are_those_of_their_zone_and_a_night_belongs_to_the_day_on_which_it_begi
 }
 
 #[test]
-fn incidents_of_one_group_share_a_message_until_the_last_is_over() {
+fn grouped_incidents_share_a_message() {
     let together = Route {
         grouping: Grouping::Cluster,
         ..route(&["chat"])
@@ -465,7 +465,7 @@ fn incidents_of_one_group_share_a_message_until_the_last_is_over() {
 }
 
 #[test]
-fn late_history_is_told_and_not_ended() {
+fn late_history_closes_quietly() {
     let mut world = World::one();
     let rule = "late-history";
     world.opens(1, rule, Thing::Cluster, Severity::Critical);
@@ -475,7 +475,7 @@ fn late_history_is_told_and_not_ended() {
 }
 
 #[test]
-fn a_receiver_that_is_new_is_told_of_what_is_open_and_the_others_are_not_told_again() {
+fn only_a_new_receiver_gets_open_incidents() {
     let mut world = World::one();
     world.degrades(1, "pve-01");
     world.after(0);
@@ -490,7 +490,7 @@ fn a_receiver_that_is_new_is_told_of_what_is_open_and_the_others_are_not_told_ag
 }
 
 #[test]
-fn what_is_owed_is_in_order_and_a_changed_word_gives_way_to_a_newer_one() {
+fn pending_alerts_keep_order_and_coalesce_updates() {
     let mut world = World::one();
     world.delivers = false;
     world.degrades(1, "pve-01");
@@ -512,7 +512,7 @@ fn what_is_owed_is_in_order_and_a_changed_word_gives_way_to_a_newer_one() {
 }
 
 #[test]
-fn a_silence_of_everything_in_the_past_or_for_ever_is_refused() {
+fn invalid_silence_requests_are_refused() {
     let world = World::one();
     let silence = |subject: Option<&str>, until_unix_ms| {
         let asked = SilenceRequest::Silence(Silence {
@@ -541,7 +541,7 @@ fn a_silence_of_everything_in_the_past_or_for_ever_is_refused() {
     assert_eq!(refused, Err(SilenceRefusal::NoSilence { id: 7 }));
 }
 
-/// Numbers that look drawn, the same in every run.
+/// A deterministic pseudo-random generator.
 struct Dice(u64);
 
 impl Dice {
@@ -553,14 +553,14 @@ impl Dice {
     }
 }
 
-/// Each thread of each receiver begins with a first word, and after its end there is nothing but that it is there again.
+/// Asserts that each thread starts with `Opened`, and that only a reopening follows its end.
 fn check_order(world: &World, seed: u64, heard: &mut BTreeMap<(String, Number), bool>) {
     for owed in &world.owed_since {
         for receiver in &owed.to {
             let is_open = heard.get(&(receiver.clone(), owed.head)).copied();
             let kind = owed.message.kind;
             let fits = match kind {
-                // What ended long ago is told as if it were new.
+                // An incident that ended long ago is sent as new.
                 MessageKind::Opened => is_open != Some(true),
                 MessageKind::Again => is_open == Some(false),
                 _ => is_open == Some(true),
@@ -576,7 +576,7 @@ fn check_order(world: &World, seed: u64, heard: &mut BTreeMap<(String, Number), 
 }
 
 #[test]
-fn whatever_happens_every_thread_begins_goes_on_and_ends() {
+fn random_threads_open_and_end_in_order() {
     for seed in 1..=400_u64 {
         let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
         let grouped = Route {
@@ -605,7 +605,7 @@ fn whatever_happens_every_thread_begins_goes_on_and_ends() {
 }
 
 impl World {
-    /// Something happens to some incident.
+    /// Applies a random change to a random incident.
     fn draws(&mut self, dice: &mut Dice, numbers: &mut Number) {
         let some = 1 + dice.below((*numbers).max(1));
         let is_open = |number| {
@@ -649,11 +649,11 @@ impl World {
 }
 
 #[test]
-fn a_week_ends_with_one_message_also_when_all_was_well() {
+fn weekly_message_is_sent_even_without_alerts() {
     const DAY: i64 = 86_400_000;
     let mut world = World::one();
     world.policy.weekly = Some(TimeZone::UTC);
-    // It begins on a Friday at eight.
+    // The test begins on a Friday at 08:00.
     world.after(0).after(3 * DAY - 1).check(&[]);
     world.after(1).after(MIN).check(&[(MessageKind::Weekly, 0)]);
     let sentence = |world: &World| world.owed_since.last().unwrap().message.summary();
@@ -682,7 +682,7 @@ fn a_week_ends_with_one_message_also_when_all_was_well() {
         note: weak point: corosync-single-link of the cluster
         note: ended by itself: bond0 of pve-02 has 1 of 2 ports"#]]
     .assert_eq(&week.text());
-    // Nothing is said twice.
+    // The next week repeats nothing.
     world.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
     expect!["WEEKLY pve: all was well for 7 days"].assert_eq(&sentence(&world));
 }

@@ -30,7 +30,7 @@ mod ha_capacity;
 mod local;
 mod properties;
 
-/// Eight ordinary nodes: guests without HA, no Ceph, two switches.
+/// A healthy cluster with guests but no HA, no Ceph, and two switches.
 fn ordinary(nodes: u32) -> World {
     let mut world = World::with_nodes(nodes);
     world.edit_all(|_, report| {
@@ -109,7 +109,7 @@ fn expect(verdict: &Verdict, answer: Answer, kind: ReasonKind) {
 }
 
 #[test]
-fn each_of_eight_healthy_ordinary_nodes_may_be_rebooted() {
+fn every_healthy_node_is_safe_to_reboot() {
     let world = ordinary(8);
     for node in world.cluster.nodes.keys() {
         let verdict = reboot(&world, node.as_str());
@@ -139,7 +139,7 @@ fn each_of_eight_healthy_ordinary_nodes_may_be_rebooted() {
 }
 
 #[test]
-fn a_set_of_nodes_is_judged_as_a_set() {
+fn several_nodes_are_judged_together() {
     let world = ordinary(8);
     let of = |nodes: &[&str]| judged(&world, nodes, Action::Shutdown);
     expect(
@@ -163,7 +163,7 @@ fn a_set_of_nodes_is_judged_as_a_set() {
 }
 
 #[test]
-fn a_collector_that_has_just_started_says_unknown() {
+fn freshly_started_collector_answers_unknown() {
     let mut world = ordinary(8);
     for id in 1..=8 {
         world.hearing(&format!("pve-{id:02}"), Hearing::NeverHeard);
@@ -174,7 +174,7 @@ fn a_collector_that_has_just_started_says_unknown() {
 }
 
 #[test]
-fn one_witness_of_the_votes_is_not_enough_and_two_that_differ_are_none() {
+fn votes_need_two_agreeing_nodes() {
     let mut world = ordinary(8);
     for id in 3..=8 {
         world.hearing(&format!("pve-{id:02}"), Hearing::Silent);
@@ -227,7 +227,7 @@ fn never_two_nodes_at_once() {
         Answer::NoGo,
         ReasonKind::NodeDown,
     );
-    // Who is out already loses nothing by it.
+    // A node that is already out has no vote to lose.
     let verdict = reboot(&world, "pve-05");
     expect(&verdict, Answer::Warn, ReasonKind::TargetSilent);
 
@@ -245,7 +245,7 @@ fn never_two_nodes_at_once() {
 }
 
 #[test]
-fn no_node_goes_while_one_that_announced_its_shutdown_is_going_or_away() {
+fn announced_shutdown_blocks_other_nodes() {
     let mut world = ordinary(8);
     world.edit("pve-05", |report| {
         value(&mut report.power).announce(Some(AnnouncedShutdown {
@@ -274,7 +274,7 @@ fn no_node_goes_while_one_that_announced_its_shutdown_is_going_or_away() {
 }
 
 #[test]
-fn a_node_that_would_not_come_back_stays_up() {
+fn node_that_would_not_return_is_no_go() {
     let mut world = ordinary(8);
     world.edit("pve-03", |report| {
         value(&mut report.boot).file_systems = Some(vec![FileSystem {
@@ -289,7 +289,7 @@ fn a_node_that_would_not_come_back_stays_up() {
 }
 
 #[test]
-fn a_node_that_nobody_reaches_is_down_before_corosync_takes_it_out() {
+fn unreachable_member_counts_as_down() {
     let mut world = ordinary(8);
     world.edit_all(|_, report| {
         let links = value(&mut report.corosync).links.as_mut().unwrap();
@@ -300,7 +300,7 @@ fn a_node_that_nobody_reaches_is_down_before_corosync_takes_it_out() {
             peer.connected = Some(false);
         }
     });
-    // It may still hear them.
+    // By its own report, pve-05 still reaches the others.
     assert_ne!(reboot(&world, "pve-03").answer, Answer::NoGo);
     world.hearing("pve-05", Hearing::Silent);
     expect(
@@ -340,7 +340,7 @@ fn task(kind: TaskKind, alive: Option<bool>) -> RunningTask {
 }
 
 #[test]
-fn what_runs_on_the_node_is_waited_for() {
+fn running_tasks_and_locks_block_a_reboot() {
     let run = |kind, alive| {
         let mut world = ordinary(8);
         let task = task(kind, alive);
@@ -386,7 +386,7 @@ fn what_runs_on_the_node_is_waited_for() {
 }
 
 #[test]
-fn a_reading_of_which_a_part_is_missing_is_no_evidence() {
+fn partial_reading_is_not_evidence() {
     for family in ["power", "boot", "interfaces", "tasks", "guests", "ha"] {
         let mut world = ordinary(8);
         with_service(&mut world, None, &ServiceState::Started);
@@ -441,7 +441,7 @@ fn with_service(world: &mut World, policy: Option<&ShutdownPolicy>, state: &Serv
 }
 
 #[test]
-fn a_service_that_cannot_move_holds_a_shutdown_up_only_where_it_would_be_moved() {
+fn tied_service_blocks_only_with_migrate_policy() {
     for (policy, answer) in [
         (None, Answer::Go),
         (Some(ShutdownPolicy::Freeze), Answer::Go),
@@ -471,7 +471,7 @@ fn a_service_that_cannot_move_holds_a_shutdown_up_only_where_it_would_be_moved()
 }
 
 #[test]
-fn ceph_that_was_not_asked_and_the_collector_on_the_node_are_no_go_or_unknown() {
+fn unknown_ceph_or_hosted_collector_prevents_go() {
     let mut world = ordinary(8);
     world.edit("pve-03", |report| report.ceph = Reading::NeverHeard);
     expect(
@@ -493,7 +493,7 @@ fn ceph_that_was_not_asked_and_the_collector_on_the_node_are_no_go_or_unknown() 
 }
 
 #[test]
-fn a_lost_link_elsewhere_is_worse_than_usual_and_the_nodes_own_is_not() {
+fn lost_link_warns_only_on_other_nodes() {
     let mut world = ordinary(8);
     world.edit("pve-05", |report| {
         value(&mut report.links)[1].carrier = Some(false);
@@ -508,7 +508,7 @@ fn a_lost_link_elsewhere_is_worse_than_usual_and_the_nodes_own_is_not() {
 }
 
 #[test]
-fn an_upgrade_wants_backups_that_were_seen() {
+fn upgrade_warns_without_recent_backups() {
     let mut world = ordinary(8);
     let upgrade = |world: &World| judged(world, &["pve-03"], Action::Upgrade);
     expect(&upgrade(&world), Answer::Warn, ReasonKind::NoBackupSeen);
@@ -530,7 +530,7 @@ fn without_these(world: &World, things: &[Part]) -> Verdict {
 }
 
 #[test]
-fn a_switch_or_a_corosync_network_that_nobody_needs_may_be_taken_down() {
+fn only_a_redundant_path_can_go_down() {
     let world = ordinary(8);
     let verdict = without_these(&world, &[Part::Network(0)]);
     expect(&verdict, Answer::Go, ReasonKind::PathsGone);
@@ -543,7 +543,7 @@ fn a_switch_or_a_corosync_network_that_nobody_needs_may_be_taken_down() {
 }
 
 #[test]
-fn every_kind_has_a_name_of_its_own() {
+fn reason_kinds_have_unique_names() {
     let names: BTreeSet<&str> = ReasonKind::ALL.iter().map(|kind| kind.name()).collect();
     assert_eq!(names.len(), ReasonKind::ALL.len());
     assert_eq!(

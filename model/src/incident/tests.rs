@@ -27,7 +27,7 @@ impl Watched {
         }
     }
 
-    /// The rules look, and again once what they found has settled.
+    /// Evaluates the rules twice, three seconds apart, so that findings settle.
     fn look(&mut self) -> Vec<IncidentTransition> {
         let mut steps = self.look_once();
         self.world.advance_s(3);
@@ -35,9 +35,9 @@ impl Watched {
         steps
     }
 
-    /// The rules look, and what comes of it is written down.
+    /// Evaluates the rules and folds the resulting transitions.
     fn look_once(&mut self) -> Vec<IncidentTransition> {
-        // What else is worth telling of eight healthy nodes is not what these tests are about.
+        // Other findings on eight healthy nodes are irrelevant here.
         let mut found = rule::findings(&self.world.scene());
         found.retain(|finding| finding.rule.name.starts_with("bond-"));
         self.look_at(&found)
@@ -59,7 +59,7 @@ impl Watched {
         });
     }
 
-    /// Looks every ten seconds.
+    /// Advances the clock, evaluating every ten seconds.
     fn wait_s(&mut self, seconds: u64) {
         for _ in 0..seconds / 10 {
             self.world.advance_s(10);
@@ -67,7 +67,7 @@ impl Watched {
         }
     }
 
-    /// These are found every second, for so long.
+    /// Reports these findings once a second for the given time.
     fn found_for_s(&mut self, seconds: u64, found: &[Finding]) {
         for _ in 0..seconds {
             self.look_at(found);
@@ -75,7 +75,7 @@ impl Watched {
         }
     }
 
-    /// Rules of what is open, and the incident that each is under.
+    /// The number, rule and cause of each open incident.
     fn placed(&self) -> Vec<(Number, &str, Option<Number>)> {
         let open = self.incidents.open();
         open.map(|open| (open.number, open.rule.name, open.under))
@@ -90,7 +90,7 @@ impl Watched {
 }
 
 #[test]
-fn a_finding_opens_an_incident_once_and_closes_it_after_a_calm() {
+fn incident_opens_once_and_closes_after_calm() {
     let mut watched = Watched::healthy();
     assert!(watched.look().is_empty());
     watched.port(MiiStatus::Down);
@@ -130,7 +130,7 @@ fn only_fresh_data_without_the_fault_means_recovering() {
 }
 
 #[test]
-fn silence_never_closes_an_incident() {
+fn silent_node_never_closes_an_incident() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -140,7 +140,7 @@ fn silence_never_closes_an_incident() {
 }
 
 #[test]
-fn a_family_that_cannot_be_read_any_more_does_not_close_an_incident() {
+fn unreadable_family_keeps_the_incident_open() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -154,7 +154,7 @@ fn a_family_that_cannot_be_read_any_more_does_not_close_an_incident() {
 }
 
 #[test]
-fn a_node_that_left_the_cluster_takes_its_incidents_with_it() {
+fn removing_a_node_closes_its_incidents() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -168,7 +168,7 @@ fn a_node_that_left_the_cluster_takes_its_incidents_with_it() {
 }
 
 #[test]
-fn what_comes_back_is_the_same_incident_and_what_flaps_stays_open() {
+fn flapping_fault_stays_one_open_incident() {
     let mut watched = Watched::healthy();
     for _ in 0..4 {
         watched.port(MiiStatus::Down);
@@ -187,7 +187,7 @@ fn what_comes_back_is_the_same_incident_and_what_flaps_stays_open() {
 }
 
 #[test]
-fn a_collector_that_starts_anew_neither_closes_nor_doubles_an_incident() {
+fn restart_neither_closes_nor_duplicates_incidents() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -204,7 +204,7 @@ fn a_collector_that_starts_anew_neither_closes_nor_doubles_an_incident() {
 }
 
 #[test]
-fn of_many_that_are_over_those_that_may_come_back_keep_their_numbers() {
+fn recently_closed_incidents_keep_their_numbers() {
     let said = IncidentDetails {
         severity: Severity::Warning,
         text: "it is wrong".into(),
@@ -250,7 +250,7 @@ fn of_many_that_are_over_those_that_may_come_back_keep_their_numbers() {
 }
 
 #[test]
-fn what_is_gone_before_it_has_settled_is_nothing() {
+fn unsettled_finding_opens_no_incident() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     assert!(watched.look_once().is_empty());
@@ -285,7 +285,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
 }
 
 #[test]
-fn what_its_cause_left_behind_is_under_it_also_when_it_is_told_in_other_words() {
+fn reworded_effect_stays_under_its_ending_cause() {
     let mut watched = Watched::healthy();
     let (switch, [one, other]) = switch_and_bonds();
     let both = one.symptoms.union(&other.symptoms).cloned();
@@ -310,7 +310,7 @@ fn what_its_cause_left_behind_is_under_it_also_when_it_is_told_in_other_words() 
 }
 
 #[test]
-fn what_began_after_its_cause_was_gone_stands_by_itself_at_once() {
+fn fault_after_its_cause_ended_stands_alone() {
     let mut watched = Watched::healthy();
     let (switch, [one, other]) = switch_and_bonds();
     watched.found_for_s(5, &[switch, one]);
@@ -320,7 +320,7 @@ fn what_began_after_its_cause_was_gone_stands_by_itself_at_once() {
 }
 
 #[test]
-fn what_was_told_before_its_cause_and_is_told_in_other_words_goes_under_it() {
+fn earlier_reworded_effect_moves_under_its_cause() {
     let mut watched = Watched::healthy();
     let (switch, [one, _]) = switch_and_bonds();
     let again = Finding {
@@ -338,7 +338,7 @@ fn what_was_told_before_its_cause_and_is_told_in_other_words_goes_under_it() {
 }
 
 #[test]
-fn what_is_over_when_another_cause_of_it_appears_was_not_of_that() {
+fn ended_fault_is_not_attributed_to_later_cause() {
     let mut watched = Watched::healthy();
     let (switch, [one, other]) = switch_and_bonds();
     watched.found_for_s(5, &[one]);
@@ -346,7 +346,7 @@ fn what_is_over_when_another_cause_of_it_appears_was_not_of_that() {
     assert!(watched.placed().contains(&(1, "bond-degraded", None)));
 }
 
-/// Guests that are found and not found, and take each other in ever new ways.
+/// Random findings about guests that cause each other at random.
 fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     const GUESTS: u32 = 5;
     let found = |guest| {
@@ -366,10 +366,10 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
 }
 
 #[test]
-fn however_causes_change_nothing_is_hidden_by_what_is_hidden_under_it() {
+fn causes_never_form_a_cycle() {
     for seed in 0..200 {
         let mut chance = fastrand::Rng::with_seed(seed);
-        // What is found is about guests alone.
+        // The findings are only about guests, so one node is enough.
         let mut watched = Watched::of(World::with_nodes(1));
         for _ in 0..50 {
             let found = by_chance(&mut chance);

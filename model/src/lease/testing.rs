@@ -1,4 +1,4 @@
-//! Leases for the tests of all that looks at them.
+//! Lease helpers for tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use crate::cluster::testing::{World, name};
 use crate::recovery::before;
 use crate::request::Action;
 
-/// A lease to reboot this node, as of now.
+/// The transition that grants a reboot lease for `node` now.
 pub(crate) fn granted(world: &World, number: Number, node: &str) -> LeaseTransition {
     let node = name(node);
     let grant = Grant {
@@ -42,7 +42,7 @@ pub(crate) fn take(world: &mut World, node: &str) {
     world.leases.as_mut().unwrap().fold(&step);
 }
 
-/// A lease to take this switch down, as of now.
+/// Grants a lease for `switch` now.
 pub(crate) fn take_switch(world: &mut World, switch: &str) {
     let number = world.leases.as_ref().unwrap().next_number();
     let mut step = granted(world, number, "pve-01");
@@ -61,7 +61,7 @@ pub(crate) fn take_switch(world: &mut World, switch: &str) {
     world.leases.as_mut().unwrap().fold(&step);
 }
 
-/// What becomes of the lease that is held.
+/// Applies a step to the current lease.
 pub(crate) fn step(world: &mut World, step: LeaseStep) {
     let leases = world.leases.as_mut().unwrap();
     let transition = LeaseTransition {

@@ -39,7 +39,7 @@ fn steps() -> Vec<LeaseStep> {
     ]
 }
 
-/// Everything that the rules and the gate say after these steps: the people, and all the rest.
+/// The output of the rules and the gate after these steps, as (attributions, everything else).
 fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
     let mut world = World::with_nodes(3);
     world.edit_all(|_, report| report.guests = crate::cluster::testing::known(one_guest()));

@@ -1,4 +1,4 @@
-//! What a lease goes through, from what is seen.
+//! Tests how observations move a lease through its states.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ fn world() -> World {
     world
 }
 
-/// The names of the steps that come of a look, and they are taken in.
+/// Updates the watch, folds its transitions, and returns the names of their steps.
 fn look(world: &mut World, watch: &mut LeaseWatch) -> Vec<&'static str> {
     let leases = world.leases.clone().unwrap();
     let scene = world.scene();
@@ -38,7 +38,7 @@ fn look(world: &mut World, watch: &mut LeaseWatch) -> Vec<&'static str> {
 }
 
 #[test]
-fn a_reboot_goes_from_granted_to_ended_by_itself() {
+fn reboot_lease_ends_by_itself() {
     let mut world = world();
     let mut watch = LeaseWatch::default();
     take(&mut world, "pve-02");
@@ -59,7 +59,7 @@ fn a_reboot_goes_from_granted_to_ended_by_itself() {
 }
 
 #[test]
-fn a_node_that_never_leaves_holds_its_lease_and_is_overdue() {
+fn unused_lease_becomes_overdue_and_stays_held() {
     let mut world = world();
     let mut watch = LeaseWatch::default();
     take(&mut world, "pve-02");
@@ -73,7 +73,7 @@ fn a_node_that_never_leaves_holds_its_lease_and_is_overdue() {
 }
 
 #[test]
-fn a_lease_whose_ground_falls_away_before_the_node_has_left_is_withdrawn() {
+fn new_blocker_withdraws_an_unused_lease() {
     let mut world = world();
     let mut watch = LeaseWatch::default();
     take(&mut world, "pve-02");
@@ -84,13 +84,13 @@ fn a_lease_whose_ground_falls_away_before_the_node_has_left_is_withdrawn() {
     let lease = world.leases.as_ref().unwrap().current().unwrap();
     expect!["pve-04 is already down or cut off: this would be the second node down"]
         .assert_eq(&lease.words);
-    // It leaves all the same: then it is waited for.
+    // If the node leaves anyway, the lease waits for it.
     world.leave(2);
     assert_eq!(look(&mut world, &mut watch), ["departed"]);
 }
 
 #[test]
-fn what_was_known_when_it_was_taken_withdraws_nothing_and_what_is_news_does() {
+fn only_blockers_new_since_the_grant_withdraw() {
     let mut world = world();
     let mut watch = LeaseWatch::default();
     world.leave(4);
@@ -112,7 +112,7 @@ fn what_was_known_when_it_was_taken_withdraws_nothing_and_what_is_news_does() {
 }
 
 #[test]
-fn of_a_set_all_must_have_rebooted_before_it_ends_by_itself() {
+fn automatic_end_needs_all_nodes_rebooted() {
     let mut world = world();
     let mut watch = LeaseWatch::default();
     let (first, second) = (granted(&world, 1, "pve-02"), granted(&world, 1, "pve-03"));
@@ -138,7 +138,7 @@ fn of_a_set_all_must_have_rebooted_before_it_ends_by_itself() {
 }
 
 #[test]
-fn a_switch_goes_dark_and_its_lease_ends_when_all_is_back_for_a_minute() {
+fn switch_lease_ends_after_a_healthy_minute() {
     let mut world = world();
     let mut watch = LeaseWatch::default();
     take_switch(&mut world, "sw-b");
@@ -147,7 +147,7 @@ fn a_switch_goes_dark_and_its_lease_ends_when_all_is_back_for_a_minute() {
             value(&mut report.links)[place].carrier = Some(is_up);
         });
     };
-    // One after the other.
+    // The ports go down one after the other.
     link(&mut world, 1, false);
     assert_eq!(look(&mut world, &mut watch), [""; 0]);
     link(&mut world, 2, false);
@@ -166,7 +166,7 @@ fn a_switch_goes_dark_and_its_lease_ends_when_all_is_back_for_a_minute() {
 }
 
 #[test]
-fn the_lease_of_a_switch_waits_for_each_link_that_was_there() {
+fn switch_lease_waits_for_every_previous_link() {
     let mut world = world();
     let mut watch = LeaseWatch::default();
     take_switch(&mut world, "sw-b");
@@ -190,7 +190,7 @@ fn the_lease_of_a_switch_waits_for_each_link_that_was_there() {
 }
 
 #[test]
-fn there_are_never_two() {
+fn second_lease_is_ignored() {
     let mut world = world();
     take(&mut world, "pve-02");
     let before = world.leases.clone();
@@ -207,7 +207,7 @@ fn there_are_never_two() {
     };
     let leases = world.leases.as_mut().unwrap();
     leases.fold(&broken);
-    // A number is not given again.
+    // A lease number is never reused.
     leases.fold(&granted(&World::with_nodes(5), 1, "pve-03"));
     assert!(leases.current().is_none());
     leases.fold(&second);
@@ -215,7 +215,7 @@ fn there_are_never_two() {
 }
 
 #[test]
-fn only_what_was_granted_and_not_used_yet_is_told_again() {
+fn only_an_unused_grant_can_be_repeated() {
     let mut world = world();
     take(&mut world, "pve-02");
     let awaits = |world: &World, owner: &str, node: &str, action| {
@@ -233,7 +233,7 @@ fn only_what_was_granted_and_not_used_yet_is_told_again() {
 }
 
 #[test]
-fn a_lease_survives_its_json() {
+fn lease_round_trips_through_json() {
     let transition = granted(&world(), 1, "pve-02");
     let text = serde_json::to_string(&transition).unwrap();
     let again: LeaseTransition = serde_json::from_str(&text).unwrap();

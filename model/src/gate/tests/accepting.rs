@@ -1,4 +1,4 @@
-//! What operators accept is a note; what cannot be accepted stays what it is.
+//! Tests that accepted problems become notes, and that others cannot be accepted.
 
 use super::*;
 use crate::gate::{AcceptRequest, OutcomeStatus, RequestOutcome, accept, revoke_acceptance};
@@ -49,7 +49,7 @@ fn refused(world: &World, asked: &AcceptRequest, expect: &Expect) {
 }
 
 #[test]
-fn a_node_that_is_off_for_good_keeps_nobody_back_once_that_is_accepted() {
+fn accepted_down_node_does_not_block() {
     let mut world = ordinary(8);
     world.leave(8);
     expect(
@@ -63,7 +63,7 @@ fn a_node_that_is_off_for_good_keeps_nobody_back_once_that_is_accepted() {
     let note = verdict.of_weight(Weight::Note);
     let mut of_kind = note.filter(|note| note.kind == ReasonKind::NodeDown);
     expect!["pve-08 is already down or cut off: this would be the second node down; accepted until 2027-02-14 08:00 UTC; accepted by operator anna (a spare, switched off)"].assert_eq(&of_kind.next().unwrap().text.attributed());
-    // Another one that is away is news, and votes are votes.
+    // The acceptance does not cover a second node.
     world.leave(7);
     expect(
         &reboot(&world, "pve-03"),
@@ -73,7 +73,7 @@ fn a_node_that_is_off_for_good_keeps_nobody_back_once_that_is_accepted() {
 }
 
 #[test]
-fn what_was_accepted_is_over_with_its_time_or_when_the_node_is_there_again() {
+fn acceptance_ends_on_expiry_or_rejoin() {
     let mut world = ordinary(8);
     world.leave(8);
     accepted(&mut world, "node-down", "pve-08");
@@ -103,7 +103,7 @@ fn what_was_accepted_is_over_with_its_time_or_when_the_node_is_there_again() {
 }
 
 #[test]
-fn only_what_is_there_now_can_be_accepted() {
+fn only_current_problems_can_be_accepted() {
     let mut world = ordinary(8);
     world.leave(8);
     let asked = wanted(&world, "node-down", "pve-07");
@@ -179,7 +179,7 @@ fn acceptance_ends_when_the_fault_grows() {
 }
 
 #[test]
-fn what_is_mended_for_a_while_is_not_accepted_any_more() {
+fn acceptance_ends_after_a_lasting_fix() {
     let mut world = ordinary(8);
     let one = dead_switch(rule::switch_down::RULE, 2);
     let asked = wanted(&world, "redundancy", "switch sw-a");
@@ -203,7 +203,7 @@ fn what_is_mended_for_a_while_is_not_accepted_any_more() {
 }
 
 #[test]
-fn a_guest_that_needs_no_backup_is_left_out_of_those_that_have_none() {
+fn accepted_guest_is_omitted_from_backup_warning() {
     let mut world = ordinary(3);
     world.edit("pve-02", |report| {
         value(&mut report.guests).here = vec![guest(104), guest(105)];

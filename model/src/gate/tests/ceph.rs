@@ -1,4 +1,5 @@
-//! Nodes with daemons of Ceph: monitors on the first three, two OSDs on each, MDS and managers on the first two.
+//! Tests the gate with Ceph: monitors on the first three nodes, two OSDs on each, and MDS and
+//! managers on the first two.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +66,7 @@ fn ids(ids: &[&str]) -> BTreeSet<String> {
     ids.iter().map(|id| (*id).to_owned()).collect()
 }
 
-/// Asked a second ago of pve-05.
+/// Adds an answer to a question that was put to pve-05 a second ago.
 fn answer(world: &mut World, what: CephDaemons, of: &[&str], said: Result<OkToStop, String>) {
     let answer = CephAnswer {
         question: CephQuestion { what, ids: ids(of) },
@@ -103,7 +104,7 @@ fn asked(world: &World, nodes: &[&str], action: Action) -> Option<(Vec<String>, 
 }
 
 #[test]
-fn all_daemons_of_the_nodes_are_asked_about_as_a_set_on_nodes_that_stay() {
+fn remaining_nodes_are_asked_about_all_daemons() {
     let world = with_ceph();
     let strings = |all: &[&str]| all.iter().map(|one| (*one).to_owned()).collect::<Vec<_>>();
     let (questions, of) = asked(&world, &["pve-02"], Action::Reboot).unwrap();
@@ -125,7 +126,7 @@ fn all_daemons_of_the_nodes_are_asked_about_as_a_set_on_nodes_that_stay() {
 }
 
 #[test]
-fn ceph_is_go_only_with_a_yes_to_every_question() {
+fn go_needs_a_yes_to_every_question() {
     let mut world = with_ceph();
     let not_asked = reboot(&world, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
@@ -143,7 +144,7 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
         Ceph keeps its own quorum without monitor pve-03
         Ceph I/O goes on without OSDs 4 and 5 on pve-03: redundancy is lower meanwhile"#]]
     .assert_eq(&sentences(&verdict, ReasonKind::CephOk).join("\n"));
-    // Each for itself is not both together.
+    // A yes for each node alone is not a yes for both together.
     yes(&mut world, CephDaemons::Osd, &["6", "7"]);
     let both = judged(&world, &["pve-03", "pve-04"], Action::Reboot);
     assert_eq!(
@@ -154,7 +155,7 @@ fn ceph_is_go_only_with_a_yes_to_every_question() {
 }
 
 #[test]
-fn a_no_of_ceph_is_no_go_in_its_own_words() {
+fn refusal_is_no_go_and_quotes_ceph() {
     let mut world = with_ceph();
     yes(&mut world, CephDaemons::Mon, &["pve-03"]);
     let (osds, text) = (
@@ -170,7 +171,7 @@ fn a_no_of_ceph_is_no_go_in_its_own_words() {
     let blocker = verdict.of_weight(Weight::Blocker).next().unwrap();
     assert!(!blocker.remedy.is_empty() && !blocker.undo.is_empty());
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
-    // A no need not name them.
+    // A no need not name the daemons.
     no.ids.clear();
     world.ceph_answers.pop();
     answer(&mut world, CephDaemons::Osd, &osds, Ok(no));
@@ -193,7 +194,7 @@ fn check_no_answer(said: Result<OkToStop, String>, age_ms: u64, snapshot: &Expec
 }
 
 #[test]
-fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
+fn stale_mismatched_or_unclear_answer_is_unknown() {
     let osds = ["8", "9"];
     let yes = || said(CephDaemons::Osd, &osds, Some(true), "");
     check_no_answer(
@@ -249,7 +250,7 @@ fn an_answer_that_is_old_of_others_without_names_or_none_is_no_evidence() {
 }
 
 #[test]
-fn a_node_without_daemons_is_not_asked_about_and_one_whose_daemons_are_not_known_is_unknown() {
+fn node_without_daemons_needs_a_complete_list() {
     let without = |world: &mut World, node: &str| {
         world.edit_all(|_, report| {
             let ceph = value(&mut report.ceph);
@@ -262,7 +263,7 @@ fn a_node_without_daemons_is_not_asked_about_and_one_whose_daemons_are_not_known
     without(&mut world, "pve-04");
     let verdict = reboot(&world, "pve-04");
     assert_eq!(verdict.answer, Answer::Go, "{}", verdict.sentence());
-    // One OSD that nobody knows the place of may be anywhere.
+    // An OSD with an unknown host could be on any node.
     world.edit_all(|_, report| {
         value(&mut report.ceph).osdmap.as_mut().unwrap().num_osds = Some(9);
     });
@@ -272,7 +273,7 @@ fn a_node_without_daemons_is_not_asked_about_and_one_whose_daemons_are_not_known
     expect![[r#"
         the Ceph daemons on pve-04 are unknown: the monitors know the nodes of only 8 of 9 OSDs"#]]
     .assert_eq(&told[0]);
-    // So may a monitor.
+    // So could a monitor.
     let mut world = with_ceph();
     world.edit_all(|_, report| {
         let daemons = value(&mut report.ceph).daemons.as_mut().unwrap();
@@ -284,7 +285,7 @@ fn a_node_without_daemons_is_not_asked_about_and_one_whose_daemons_are_not_known
 }
 
 #[test]
-fn what_a_node_does_not_tell_of_ceph_is_unknown_and_of_a_silent_one_the_others_tell() {
+fn missing_ceph_report_still_needs_an_answer() {
     let mut world = with_ceph();
     yes(&mut world, CephDaemons::Osd, &["8", "9"]);
     assert_eq!(reboot(&world, "pve-05").answer, Answer::Go);
@@ -300,7 +301,7 @@ fn what_a_node_does_not_tell_of_ceph_is_unknown_and_of_a_silent_one_the_others_t
         Answer::Unknown,
         ReasonKind::CephNotAsked,
     );
-    // It says that it has none, as it does without /etc/pve; the monitors know better.
+    // The node reports no Ceph, as it does without `/etc/pve`, but the monitors list its daemons.
     world.edit("pve-05", |report| report.ceph = Reading::Absent);
     world.ceph_answers.clear();
     expect(
@@ -321,7 +322,7 @@ fn what_a_node_does_not_tell_of_ceph_is_unknown_and_of_a_silent_one_the_others_t
 }
 
 #[test]
-fn where_nobody_who_stays_has_ceph_nobody_can_ask() {
+fn no_remaining_ceph_node_means_no_question() {
     let mut world = with_ceph();
     for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
         world.edit(node, |report| report.ceph = Reading::Absent);
@@ -335,7 +336,7 @@ fn where_nobody_who_stays_has_ceph_nobody_can_ask() {
 }
 
 #[test]
-fn more_osds_than_can_be_asked_about_at_once_are_unknown() {
+fn too_many_osds_are_unknown() {
     let mut world = with_ceph();
     world.edit_all(|_, report| {
         let ceph = value(&mut report.ceph);
@@ -367,7 +368,7 @@ fn complains(world: &mut World, name: &str, severity: &HealthStatus, summary: &s
 }
 
 #[test]
-fn health_that_is_worse_than_usual_is_a_warning_and_what_is_set_for_a_maintenance_a_note() {
+fn only_unusual_health_warns() {
     let check = |name: &str, severity: HealthStatus, summary: &str, answer| {
         let mut world = with_ceph();
         yes(&mut world, CephDaemons::Osd, &["8", "9"]);
@@ -417,7 +418,7 @@ fn health_that_is_worse_than_usual_is_a_warning_and_what_is_set_for_a_maintenanc
         "pauserd,pausewr flag(s) set",
         Answer::Warn,
     );
-    // That it cannot be seen is a warning, too.
+    // Unknown health is a warning too.
     let mut world = with_ceph();
     yes(&mut world, CephDaemons::Osd, &["8", "9"]);
     world.edit_all(|_, report| value(&mut report.ceph).health = None);
@@ -440,7 +441,7 @@ fn health_that_is_worse_than_usual_is_a_warning_and_what_is_set_for_a_maintenanc
 }
 
 #[test]
-fn the_only_manager_is_a_warning_and_one_of_two_is_not() {
+fn only_the_last_manager_warns() {
     let mut world = with_ceph();
     for (what, of) in [
         (CephDaemons::Mon, ["pve-01"].as_slice()),
@@ -463,7 +464,7 @@ fn the_only_manager_is_a_warning_and_one_of_two_is_not() {
 
 /// 10.0.0.0/24 is on a bond over both switches, 10.1.0.0/24 on one card at sw-b.
 #[test]
-fn a_switch_may_be_taken_down_where_every_node_keeps_cephs_networks() {
+fn switch_can_go_down_if_ceph_networks_survive() {
     let (bond, card) = ("10.0.0.0/24", "10.1.0.0/24");
     let judged = |networks: Option<(&str, &str)>, thing: Part| {
         let mut world = with_ceph();
@@ -478,7 +479,7 @@ fn a_switch_may_be_taken_down_where_every_node_keeps_cephs_networks() {
     let on_bond = |thing| judged(Some((bond, bond)), thing);
     expect(&on_bond(switch("sw-a")), Answer::Go, ReasonKind::CephOk);
     expect(&on_bond(Part::Network(1)), Answer::Go, ReasonKind::CephOk);
-    // Corosync's second link is on it, and how long LACP may take is not known.
+    // Corosync's second link uses sw-b, and the LACP failover time is unknown.
     expect(&on_bond(switch("sw-b")), Answer::Warn, ReasonKind::CephOk);
     let on_card = |thing| judged(Some((bond, card)), thing);
     expect(&on_card(switch("sw-a")), Answer::Go, ReasonKind::CephOk);
@@ -492,7 +493,7 @@ fn a_switch_may_be_taken_down_where_every_node_keeps_cephs_networks() {
     expect![[r#"
         pve-01, pve-02, pve-03, pve-04 and pve-05 would lose Ceph's network without switch sw-b"#]]
     .assert_eq(&sentences(&lost, ReasonKind::CephNotOk).join("\n"));
-    // Whichever networks are Ceph's: without sw-a nobody loses any.
+    // Without sw-a no node loses any network, so it does not matter which ones Ceph uses.
     expect(
         &judged(None, switch("sw-a")),
         Answer::Go,
@@ -506,7 +507,7 @@ fn a_switch_may_be_taken_down_where_every_node_keeps_cephs_networks() {
 }
 
 #[test]
-fn by_its_own_word_a_node_with_ceph_is_unknown() {
+fn local_check_with_ceph_is_unknown() {
     let world = with_ceph();
     let seen = &world.cluster.nodes[&name("pve-05")].seen;
     let mut alone = Cluster::default();

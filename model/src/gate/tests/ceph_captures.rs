@@ -70,7 +70,7 @@ fn healthy_ceph_without_cephfs_is_go() {
 }
 
 #[test]
-fn a_missing_kind_of_daemon_that_exists_is_unknown() {
+fn unlisted_kind_of_daemon_is_unknown() {
     for kind in ["mon", "osd", "mgr"] {
         check_unknown(STATUS, &without(NODE_LS, kind));
     }
@@ -78,7 +78,7 @@ fn a_missing_kind_of_daemon_that_exists_is_unknown() {
 }
 
 #[test]
-fn a_missing_kind_of_daemon_needs_confirmation_by_the_status() {
+fn status_must_confirm_an_absent_kind() {
     check_unknown(&without(STATUS, "fsmap"), NODE_LS);
     check_unknown(&without(STATUS, "osdmap"), &without(NODE_LS, "osd"));
     check_unknown(&without(STATUS, "mgrmap"), &without(NODE_LS, "mgr"));

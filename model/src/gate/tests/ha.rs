@@ -1,4 +1,4 @@
-//! Promises about HA that a real cluster once belied.
+//! Regression tests for HA behaviour that was seen on a real cluster.
 
 use super::*;
 use expect_test::{Expect, expect};
@@ -27,7 +27,7 @@ fn service_is_said(verdict: &Verdict, expect: &Expect) {
 }
 
 #[test]
-fn without_a_master_the_shutdown_of_a_node_with_services_would_hang() {
+fn missing_master_blocks_a_node_with_services() {
     let mut world = with(&ServiceState::Started);
     assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
     manager(&mut world, |manager| manager.is_old = Some(true));
@@ -40,7 +40,7 @@ fn without_a_master_the_shutdown_of_a_node_with_services_would_hang() {
 }
 
 #[test]
-fn of_a_master_that_was_restarted_its_own_node_knows_first() {
+fn masters_own_report_of_staleness_counts() {
     let mut world = with(&ServiceState::Started);
     manager(&mut world, |manager| {
         manager.master_node = Some(name("pve-01"))
@@ -68,7 +68,7 @@ fn disarmed(service: &ServiceState) -> World {
 }
 
 #[test]
-fn while_ha_is_disarmed_a_service_goes_down_with_its_node() {
+fn disarmed_service_goes_down_with_its_node() {
     let world = disarmed(&ServiceState::Freeze);
     let verdict = reboot(&world, "pve-03");
     assert_eq!(verdict.answer, Answer::Warn);
@@ -82,7 +82,7 @@ fn while_ha_is_disarmed_a_service_goes_down_with_its_node() {
 }
 
 #[test]
-fn disarmed_with_ignore_nobody_freezes_a_service_and_the_shutdown_would_hang() {
+fn disarm_with_ignore_blocks_the_shutdown() {
     let world = disarmed(&ServiceState::Started);
     expect(
         &reboot(&world, "pve-03"),
@@ -93,7 +93,7 @@ fn disarmed_with_ignore_nobody_freezes_a_service_and_the_shutdown_would_hang() {
 }
 
 #[test]
-fn what_ha_was_asked_a_moment_ago_is_waited_for() {
+fn queued_ha_command_blocks_affected_nodes() {
     for (command, answer) in [
         ("migrate vm:100 pve-01", Answer::NoGo),
         ("disarm-ha freeze", Answer::NoGo),
@@ -108,7 +108,7 @@ fn what_ha_was_asked_a_moment_ago_is_waited_for() {
 }
 
 #[test]
-fn a_node_that_a_colleague_has_put_into_maintenance_may_go_down_any_moment() {
+fn other_node_in_ha_maintenance_warns() {
     let mut world = with(&ServiceState::Started);
     manager(&mut world, |manager| {
         let states = &mut manager.node_status;
@@ -123,7 +123,7 @@ fn a_node_that_a_colleague_has_put_into_maintenance_may_go_down_any_moment() {
 }
 
 #[test]
-fn a_service_in_error_is_not_said_to_move() {
+fn service_in_error_does_not_move() {
     let verdict = reboot(&with(&ServiceState::Error), "pve-03");
     assert_eq!(verdict.answer, Answer::Go);
     service_is_said(
@@ -135,7 +135,7 @@ fn a_service_in_error_is_not_said_to_move() {
 }
 
 #[test]
-fn a_migration_concerns_the_node_that_a_guest_leaves_and_the_one_it_comes_to() {
+fn migration_blocks_source_and_destination() {
     let mut by_ha = with(&ServiceState::Migrate);
     manager(&mut by_ha, |manager| {
         let mut services = manager.service_status.iter_mut().flatten();
@@ -155,7 +155,7 @@ fn a_migration_concerns_the_node_that_a_guest_leaves_and_the_one_it_comes_to() {
 
 /// On a real cluster the reboot went through, and a minute later another node reset itself.
 #[test]
-fn nobody_goes_down_while_pmxcfs_of_another_node_hangs() {
+fn hung_pmxcfs_elsewhere_blocks_a_reboot() {
     let hangs = |error: ReadError| {
         let mut world = with(&ServiceState::Started);
         world.edit("pve-05", |report| report.members = Reading::Failed(error));
@@ -176,7 +176,7 @@ fn nobody_goes_down_while_pmxcfs_of_another_node_hangs() {
 }
 
 #[test]
-fn a_master_whose_pmxcfs_hangs_leads_no_more() {
+fn master_with_hung_pmxcfs_counts_as_missing() {
     let mut world = with(&ServiceState::Started);
     manager(&mut world, |manager| {
         manager.master_node = Some(name("pve-05"));
@@ -193,7 +193,7 @@ fn a_master_whose_pmxcfs_hangs_leads_no_more() {
 }
 
 #[test]
-fn nobody_goes_down_while_another_node_is_about_to_reset_itself() {
+fn imminent_reset_elsewhere_blocks_a_reboot() {
     let mut world = with(&ServiceState::Started);
     let lrm = facts::ha::LrmStatus {
         state: Some(facts::ha::LrmState::Active),

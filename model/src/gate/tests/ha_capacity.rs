@@ -1,4 +1,4 @@
-//! Room elsewhere for the services that HA takes away.
+//! Tests whether other nodes have room for the services that HA moves.
 
 use super::*;
 use expect_test::expect;
@@ -6,7 +6,7 @@ use facts::guests::GuestDisk;
 use facts::ha_config::{Affinity, HaRule, HaRuleKind};
 use facts::storage::{ReplicationJob, Storage, StorageConfig, StorageKind, StorageSeen};
 
-/// Guest 100 of pve-03, which HA takes to another node, has so much memory.
+/// A cluster in which HA fails over guest 100 of pve-03, with the given memory.
 fn failover(memory_gib: u64) -> World {
     let mut world = ordinary(3);
     let policy = ShutdownPolicy::Failover;
@@ -34,13 +34,13 @@ fn nowhere(world: &World) -> String {
 }
 
 #[test]
-fn a_service_that_fits_elsewhere_is_a_note() {
+fn service_that_fits_elsewhere_is_go() {
     let verdict = reboot(&failover(8), "pve-03");
     assert_eq!(verdict.answer, Answer::Go, "{:#?}", verdict.reasons);
 }
 
 #[test]
-fn a_service_that_is_larger_than_what_is_free_anywhere_is_a_warning() {
+fn service_too_large_for_any_node_warns() {
     let mut world = failover(64);
     world.edit("pve-02", |report| report.host = known(free_memory(40)));
     expect![
@@ -52,7 +52,7 @@ fn a_service_that_is_larger_than_what_is_free_anywhere_is_a_warning() {
 }
 
 #[test]
-fn what_comes_to_a_node_before_takes_its_room() {
+fn earlier_placements_use_up_memory() {
     let mut world = failover(20);
     world.edit("pve-02", |report| report.host = known(free_memory(1)));
     assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
@@ -76,7 +76,7 @@ fn what_comes_to_a_node_before_takes_its_room() {
 }
 
 #[test]
-fn a_service_that_is_tied_to_the_node_and_one_that_may_run_where_no_room_is_fit_nowhere() {
+fn tied_or_restricted_service_fits_nowhere() {
     let mut world = failover(8);
     edit_guest(&mut world, |config| {
         config.passthrough = vec![Passthrough {
@@ -108,7 +108,7 @@ fn a_service_that_is_tied_to_the_node_and_one_that_may_run_where_no_room_is_fit_
     .assert_eq(&nowhere(&world));
 }
 
-/// Its one disk is on this storage, which pve-02 alone is seen to have besides.
+/// Puts the guest's only disk on a storage that is active on the nodes in `seen_on`.
 fn on_storage(world: &mut World, kind: StorageKind, seen_on: &[&str]) {
     edit_guest(world, |config| {
         config.disks = vec![GuestDisk {
@@ -141,19 +141,19 @@ fn on_storage(world: &mut World, kind: StorageKind, seen_on: &[&str]) {
 }
 
 #[test]
-fn a_storage_that_is_not_seen_on_another_node_is_no_place_there() {
+fn storage_must_be_active_on_the_destination() {
     let mut world = failover(8);
     on_storage(&mut world, StorageKind::Nfs, &["pve-02", "pve-03"]);
     assert_eq!(reboot(&world, "pve-03").answer, Answer::Go);
     on_storage(&mut world, StorageKind::Nfs, &["pve-03"]);
     expect!["no other node has enough free memory for vm:100 (8.0 GiB): no node that can run it reports its memory"].assert_eq(&nowhere(&world));
-    // Who does not tell of any is not known to have this one.
+    // If the storage is not reported active anywhere, no node counts as having it.
     on_storage(&mut world, StorageKind::Nfs, &[]);
     nowhere(&world);
 }
 
 #[test]
-fn a_copy_is_only_where_its_job_brings_it() {
+fn replicated_disk_limits_the_destination() {
     let mut world = failover(8);
     on_storage(
         &mut world,
@@ -182,7 +182,7 @@ fn a_copy_is_only_where_its_job_brings_it() {
 }
 
 #[test]
-fn a_node_in_maintenance_takes_nothing() {
+fn node_in_maintenance_takes_no_services() {
     let mut world = failover(8);
     world.edit_all(|_, report| {
         let manager = value(&mut report.ha).manager.as_mut().unwrap();
@@ -195,7 +195,7 @@ fn a_node_in_maintenance_takes_nothing() {
 }
 
 #[test]
-fn a_set_of_nodes_is_one_crowd() {
+fn services_of_all_targets_compete_for_memory() {
     let mut world = ordinary(5);
     let policy = ShutdownPolicy::Failover;
     with_service(&mut world, Some(&policy), &ServiceState::Started);
@@ -220,7 +220,7 @@ fn a_set_of_nodes_is_one_crowd() {
 }
 
 #[test]
-fn a_rule_about_other_services_is_not_counted_and_said_so() {
+fn resource_affinity_rule_warns() {
     let mut world = failover(8);
     world.edit_all(|_, report| {
         let rule = HaRule {
@@ -239,7 +239,7 @@ fn a_rule_about_other_services_is_not_counted_and_said_so() {
 }
 
 #[test]
-fn when_the_node_dies_the_message_says_where_to_make_room() {
+fn lost_node_finding_says_where_to_free_memory() {
     let mut world = failover(64);
     world.edit_all(|_, report| report.host = known(free_memory(8)));
     world.edit("pve-02", |report| report.host = known(free_memory(32)));

@@ -1,4 +1,4 @@
-//! A node that is judged by its own word alone.
+//! Tests the local check, which uses only the node's own report.
 
 use super::*;
 use crate::cluster::{Cluster, Now};
@@ -10,7 +10,7 @@ use facts::report::{Family, NodeReport};
 
 const NODE: &str = "pve-03";
 
-/// What the node says, read a second ago.
+/// The node's report, read a second ago.
 fn word(world: &World) -> NodeReport {
     let mut report = NodeReport::never_heard();
     let at = Timestamp::from_millisecond(world.now.unix_ms - 1_000).unwrap();
@@ -38,21 +38,21 @@ fn alone(world: &World) -> Verdict {
 }
 
 #[test]
-fn by_its_own_word_alone_a_healthy_node_is_a_warn() {
+fn healthy_node_is_warn_at_best() {
     let verdict = alone(&ordinary(8));
     expect(&verdict, Answer::Warn, ReasonKind::OwnWordAlone);
     expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked: it does not know if somebody works on another node"].assert_eq(&verdict.sentence());
 }
 
 #[test]
-fn what_an_agent_prints_can_be_read_again() {
+fn report_round_trips_through_json() {
     let report = word(&ordinary(8));
     let json = serde_json::to_string(&report).unwrap();
     assert_eq!(serde_json::from_str::<NodeReport>(&json).unwrap(), report);
 }
 
 #[test]
-fn a_member_that_is_missing_and_votes_that_are_short_stand_against_it_alone_too() {
+fn missing_member_or_votes_prevent_warn() {
     let mut world = ordinary(8);
     world.leave(8);
     expect(&alone(&world), Answer::NoGo, ReasonKind::NodeDown);
@@ -64,7 +64,7 @@ fn a_member_that_is_missing_and_votes_that_are_short_stand_against_it_alone_too(
 }
 
 #[test]
-fn what_it_does_not_know_of_itself_is_unknown() {
+fn missing_own_fact_is_unknown() {
     let world = ordinary(8);
     let whole = word(&world);
     for family in [
@@ -90,7 +90,7 @@ fn what_it_does_not_know_of_itself_is_unknown() {
 }
 
 #[test]
-fn a_word_that_is_old_or_of_the_future_is_none() {
+fn stale_or_future_report_is_unknown() {
     let world = ordinary(8);
     let report = word(&world);
     for by_ms in [-60_000, 24 * 3_600_000] {

@@ -1,4 +1,4 @@
-//! What holds for every cluster and every question: drawn, and the same at each run.
+//! Property tests with random clusters and requests. The seeds are fixed.
 
 mod by_hand;
 mod ceph;
@@ -22,7 +22,7 @@ use rename::Names;
 use situation::{Device, Question, Rules, Situation, id_of};
 use spoil::{Spoiling, Word};
 
-/// How often something was so, and the shortest of the cases.
+/// The number of cases in each category, with the shortest as an example.
 #[derive(Default)]
 struct Table(BTreeMap<String, (u32, String)>);
 
@@ -48,7 +48,7 @@ impl fmt::Display for Table {
     }
 }
 
-/// How many of these cases are drawn: a third while a person waits for `cargo xtask test`.
+/// The number of cases to run. The quick `cargo xtask test` runs a third of them.
 fn drawn(cases: u32) -> u32 {
     match std::env::var_os("QUORATE_QUICK") {
         Some(_) => cases / 3,
@@ -60,7 +60,7 @@ fn is_allowed(verdict: &Verdict) -> bool {
     matches!(verdict.answer, Answer::Go | Answer::Warn)
 }
 
-/// What weighs more than a note.
+/// The kinds of the reasons that weigh more than a note.
 fn against(verdict: &Verdict) -> BTreeSet<ReasonKind> {
     let reasons = verdict.reasons.iter();
     let weighs = reasons.filter(|reason| reason.weight > Weight::Note);
@@ -73,14 +73,14 @@ fn named(verdict: &Verdict) -> String {
     names.join(", ")
 }
 
-/// The readings that the reasons quote, of nodes that are heard.
+/// The readings that the reasons quote as evidence.
 fn rests_on(verdict: &Verdict) -> Vec<(u32, Family)> {
     let quoted = verdict.reasons.iter().flat_map(|reason| &reason.evidence);
     let reading = |seen: &ReasonEvidence| (id_of(&seen.node), seen.family);
     quoted.map(reading).collect()
 }
 
-/// The node whose reading is spoiled, how, and of whom it says something else than the others.
+/// Picks the node whose reading is spoiled, the method, and the node that a contradiction is about.
 fn spoiling(
     random: &mut Rng,
     situation: &Situation,
@@ -106,7 +106,7 @@ fn spoiling(
 }
 
 #[test]
-fn to_forget_to_age_or_to_contradict_a_reading_never_makes_a_go() {
+fn spoiled_reading_never_produces_a_go() {
     let mut random = Rng::with_seed(6);
     let (mut tried, mut made) = (0, Table::default());
     let cases = drawn(1_000);
@@ -119,10 +119,10 @@ fn to_forget_to_age_or_to_contradict_a_reading_never_makes_a_go() {
         }
         for _ in 0..4 {
             let (node, how, other) = spoiling(&mut random, &situation, &question, &before);
-            // Who alone says where the qnetd is contradicts nobody.
+            // The only node that claims the qnetd contradicts nobody.
             let is_news = situation.device == Device::Somewhere
                 && matches!(how, Spoiling::Contradict(Word::QnetdToo));
-            // Who says again what all others say contradicts nobody.
+            // Flipping a wrong `quorate` flag makes the node agree with the others again.
             let is_mended = matches!(how, Spoiling::Contradict(Word::Quorate))
                 && situation.has(|fault| matches!(fault, Fault::SaysNoQuorum(on) if *on == node));
             if !situation.is_heard(node) || is_news || is_mended {
@@ -148,7 +148,7 @@ fn to_forget_to_age_or_to_contradict_a_reading_never_makes_a_go() {
 }
 
 #[test]
-fn every_go_leaves_enough_votes_counted_by_hand_and_by_the_quorum_machine() {
+fn allowed_request_leaves_enough_votes() {
     let mut random = Rng::with_seed(7);
     let (mut answers, mut wrong) = (BTreeMap::<Answer, u32>::new(), Table::default());
     let mut by_tie_breaker = 0;
@@ -163,7 +163,8 @@ fn every_go_leaves_enough_votes_counted_by_hand_and_by_the_quorum_machine() {
         }
         let case = || format!("{}; {question:?}; {situation:?}", verdict.sentence());
         let is_enough = by_hand::enough_stay(&situation, &question.nodes);
-        // Fewer votes than are needed, and the half that stays goes on all the same: what the fingers do not know.
+        // The simple count ignores the tie-breaker, which keeps one half quorate with too few
+        // votes.
         let by_tie = situation.rules == Rules::TieBreaker && verdict.answer == Answer::Warn;
         if !is_enough && by_tie {
             by_tie_breaker += 1;
@@ -182,7 +183,7 @@ fn every_go_leaves_enough_votes_counted_by_hand_and_by_the_quorum_machine() {
 }
 
 #[test]
-fn to_rename_the_nodes_changes_nothing() {
+fn renaming_nodes_does_not_change_verdicts() {
     let mut random = Rng::with_seed(8);
     let mut answers = BTreeMap::<Answer, u32>::new();
     for _ in 0..drawn(500) {
@@ -210,7 +211,7 @@ fn to_rename_the_nodes_changes_nothing() {
 }
 
 #[test]
-fn where_nothing_is_wrong_every_node_may_be_rebooted() {
+fn healthy_cluster_of_any_size_is_go() {
     let mut random = Rng::with_seed(9);
     let mut answers = BTreeMap::<Answer, u32>::new();
     for nodes in 3..=32 {
@@ -230,7 +231,7 @@ fn where_nothing_is_wrong_every_node_may_be_rebooted() {
             let said = (verdict.answer, against(&verdict));
             let expect = (Answer::Go, BTreeSet::new());
             assert_eq!(said, expect, "{situation:?}: {}", verdict.sentence());
-            // Of three or four votes none can be spared, ever.
+            // With three or four votes, a reboot never leaves a spare one.
             let mut kinds = verdict.reasons.iter().map(|reason| reason.kind);
             let is_told = kinds.any(|kind| kind == ReasonKind::NoMargin);
             assert_eq!(is_told, !by_hand::has_margin(&situation), "{situation:?}");
@@ -241,7 +242,7 @@ fn where_nothing_is_wrong_every_node_may_be_rebooted() {
 }
 
 #[test]
-fn what_is_harmless_is_allowed_and_what_is_not_never_is() {
+fn only_harmless_requests_are_allowed() {
     let mut random = Rng::with_seed(10);
     let mut harmless = BTreeMap::<Answer, u32>::new();
     let (mut harmful, mut let_go) = (Table::default(), Table::default());
@@ -281,7 +282,7 @@ fn what_is_harmless_is_allowed_and_what_is_not_never_is() {
 }
 
 #[test]
-fn of_two_nodes_one_may_go_only_where_the_other_keeps_quorum() {
+fn one_of_two_nodes_needs_surviving_quorum() {
     let devices = [
         Device::None,
         Device::External,
@@ -313,7 +314,7 @@ fn of_two_nodes_one_may_go_only_where_the_other_keeps_quorum() {
 }
 
 #[test]
-fn what_is_written_down_of_a_verdict_gives_the_same_verdict_again() {
+fn stored_basis_reproduces_the_verdict() {
     let mut random = Rng::with_seed(11);
     let mut answers = BTreeMap::<Answer, u32>::new();
     for _ in 0..drawn(300) {

@@ -1,5 +1,6 @@
-//! Whether it is harmless to stop a node, judged from what is so and not from what is told: by the operator's own rules,
-//! and by counting votes on fingers. The quorum machine counts once more, in its own way.
+//! An independent oracle for whether stopping a node is harmless. It uses the true state instead of
+//! reports, an operator's rules of thumb, and a simple vote count. The quorum machine provides a
+//! second count.
 
 use std::collections::BTreeSet;
 
@@ -21,13 +22,13 @@ use quorum::forecast::{Forecast, Outlook};
 pub(super) struct Side {
     pub(super) nodes: BTreeSet<u32>,
     pub(super) was_quorate: bool,
-    /// With these nodes gone.
+    /// The votes without the target nodes.
     pub(super) votes_after: u32,
     pub(super) needed: u32,
 }
 
-/// What both sides have, with and without the nodes asked about. A qdevice that nobody knows the place of counts for
-/// nobody afterwards.
+/// The votes of both sides, with and without the targets. A qdevice with an unknown location counts
+/// as lost afterwards.
 pub(super) fn sides(situation: &Situation, gone: &BTreeSet<u32>) -> Vec<Side> {
     let all: BTreeSet<u32> = (1..=situation.nodes).collect();
     let rest = &all - &situation.away;
@@ -39,7 +40,7 @@ pub(super) fn sides(situation: &Situation, gone: &BTreeSet<u32>) -> Vec<Side> {
     let has_device = situation.device != Device::None;
     let needed = (situation.nodes + u32::from(has_device)) / 2 + 1;
     let is_larger = |one: &BTreeSet<u32>, other: &BTreeSet<u32>| {
-        // Of two halves the device takes the one with the lowest node.
+        // In a tie, the qdevice picks the half with the lowest node id.
         (one.len(), std::cmp::Reverse(one.first()))
             > (other.len(), std::cmp::Reverse(other.first()))
     };
@@ -69,7 +70,7 @@ fn count(nodes: &BTreeSet<u32>) -> u32 {
     u32::try_from(nodes.len()).unwrap()
 }
 
-/// Everybody who had quorum and stays has it by the count of fingers.
+/// Whether every remaining node that had quorum keeps it, by the simple count.
 pub(super) fn enough_stay(situation: &Situation, gone: &BTreeSet<u32>) -> bool {
     let sides = sides(situation, gone);
     let stays = |side: &&Side| !side.nodes.is_subset(gone);
@@ -78,8 +79,8 @@ pub(super) fn enough_stay(situation: &Situation, gone: &BTreeSet<u32>) -> bool {
         && sides.iter().any(|side| side.was_quorate && stays(&side))
 }
 
-/// Everybody who had quorum and stays has it by the machine, whether the nodes are lost or leave in good order, and
-/// wherever the qdevice is that nobody knows the place of.
+/// Whether every remaining node that had quorum keeps it, by the quorum machine. This must hold for
+/// both a crash and an orderly leave, and wherever a qdevice with an unknown location runs.
 pub(super) fn machine_confirms(situation: &Situation, gone: &BTreeSet<u32>) -> bool {
     let before = situation.voters(situation.config());
     let quorate: Vec<NodeId> = before
@@ -115,7 +116,7 @@ pub(super) fn machine_confirms(situation: &Situation, gone: &BTreeSet<u32>) -> b
         })
 }
 
-/// Why it does harm to stop this node; `None`: it is harmless.
+/// The harm that stopping the node does, or `None` if it is harmless.
 pub(super) fn harm(situation: &Situation, question: &Question) -> Option<&'static str> {
     let target = *question.nodes.first().unwrap();
     let is_out = situation.away.contains(&target);
@@ -183,7 +184,7 @@ impl Situation {
     }
 }
 
-/// Without these of the node itself nobody knows what becomes of it.
+/// The target's own facts that a verdict needs.
 const NEEDED: &[Family] = &[
     Family::Power,
     Family::Boot,
@@ -196,7 +197,7 @@ const NEEDED: &[Family] = &[
     Family::Corosync,
 ];
 
-/// What is missing to judge it; `None`: the evidence is complete.
+/// The evidence that is missing for a verdict, or `None` if it is complete.
 pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static str> {
     let target = *question.nodes.first().unwrap();
     let is_out = situation.away.contains(&target);
@@ -246,7 +247,7 @@ impl Situation {
     }
 }
 
-/// Is there a vote to spare, whoever of a whole cluster is asked about?
+/// Whether a complete cluster has a spare vote with any one node down.
 pub(super) fn has_margin(situation: &Situation) -> bool {
     let gone = BTreeSet::from([1]);
     let mut sides = sides(situation, &gone).into_iter();

@@ -1,4 +1,4 @@
-//! Clusters that have Ceph, and what it may say: to what was asked, to something else, too late, or nothing.
+//! Property tests with Ceph's answers: valid, mismatched, stale or missing.
 
 use fastrand::Rng;
 
@@ -16,9 +16,9 @@ use facts::reading::Reading;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ceph {
     None,
-    /// On all nodes, of which each has an OSD.
+    /// Ceph runs on all nodes, and each has OSDs.
     Listed,
-    /// The agents are older, and do not tell of daemons.
+    /// The agents are older and do not report daemons.
     Unlisted,
 }
 
@@ -39,18 +39,18 @@ impl Ceph {
 pub(super) enum CephSays {
     Yes,
     No,
-    /// Neither.
+    /// Neither yes nor no.
     Unclear,
     NotAsked,
-    /// A yes of before.
+    /// A stale yes.
     Old,
-    /// A yes for other daemons, though the question was this one.
+    /// A yes to this question that names other daemons.
     OfOthers,
     /// A yes to another question.
     ToAnother,
-    /// A yes to a part of the question.
+    /// A yes to a larger question that includes this one.
     ToAPart,
-    /// A yes that names nobody.
+    /// A yes that names no daemons.
     OfNobody,
     Failed,
 }
@@ -123,7 +123,7 @@ impl CephSays {
 }
 
 #[test]
-fn an_answer_that_is_forgotten_old_of_others_or_failed_never_allows_it() {
+fn only_a_valid_yes_allows_a_request() {
     let mut random = Rng::with_seed(11);
     let (mut allowed, mut refused) = (0, 0);
     let cases = super::drawn(600);
@@ -158,7 +158,7 @@ fn an_answer_that_is_forgotten_old_of_others_or_failed_never_allows_it() {
 }
 
 #[test]
-fn with_ceph_on_all_nodes_and_its_yes_every_node_may_be_rebooted() {
+fn every_node_is_go_when_ceph_agrees() {
     for nodes in 3..=16 {
         let situation = Situation {
             ceph: Ceph::Listed,

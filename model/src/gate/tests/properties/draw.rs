@@ -1,4 +1,4 @@
-//! Draws situations and questions: the same at each run with the same seed.
+//! Generates random situations and questions, deterministically for a given seed.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ const NEVER_NEEDED: &[Family] = &[
     Family::Bridges,
 ];
 
-/// What a verdict rests on more often than on the others.
+/// The families that verdicts use most often.
 const TELLING: &[Family] = &[
     Family::Corosync,
     Family::CorosyncConf,
@@ -76,7 +76,8 @@ pub(super) fn action(random: &mut Rng) -> Action {
     one(random, &all)
 }
 
-/// One to three nodes, asked about by whoever; where a half can go on alone, the other half too.
+/// A question about one to three nodes, from the lease holder or anybody else. With a tie-breaker,
+/// it can also be about half of the cluster.
 pub(super) fn question(random: &mut Rng, situation: &Situation) -> Question {
     let of_lease = situation.lease.as_ref().map(|(nodes, _)| nodes.clone());
     let own = of_lease.filter(|_| random.bool());
@@ -94,7 +95,7 @@ pub(super) fn question(random: &mut Rng, situation: &Situation) -> Question {
     }
 }
 
-/// Small clusters with anything in them.
+/// A small cluster with arbitrary faults.
 pub(super) fn anything(random: &mut Rng) -> Situation {
     let mut drawn = Situation::nothing_wrong(random.u32(3..=8));
     let nodes = drawn.nodes;
@@ -112,7 +113,7 @@ pub(super) fn anything(random: &mut Rng) -> Situation {
     if one_in(random, 3) {
         drawn.accepted.clone_from(&drawn.away);
     }
-    // How qnetd hears the parts of a cluster that it runs in itself is another question.
+    // Do not split a cluster that hosts its own qnetd. Which side reaches it is not modelled.
     drawn.is_split = matches!(drawn.device, Device::None | Device::External) && random.bool();
     if one_in(random, 5) {
         drawn.silent = some_nodes(random, nodes, 2);
@@ -148,7 +149,7 @@ pub(super) fn anything(random: &mut Rng) -> Situation {
     drawn
 }
 
-/// What a cluster of any size is like on a day when somebody wants to take this node of it away.
+/// A cluster of any size with everyday faults, and a target node.
 pub(super) fn everyday(random: &mut Rng) -> (Situation, u32) {
     let mut drawn = Situation::nothing_wrong(random.u32(3..=32));
     let nodes = drawn.nodes;
@@ -190,8 +191,8 @@ pub(super) fn everyday(random: &mut Rng) -> (Situation, u32) {
 }
 
 impl Situation {
-    /// Who is away without being heard is silent, and of a silent node nobody hears what is wrong with it; nor of one
-    /// whose readings are lost. Nothing is wrong twice.
+    /// Makes the situation consistent. Nodes that are down are silent. Silent nodes and nodes with
+    /// lost readings report no faults. No fault occurs twice.
     fn settle(&mut self) {
         if !self.is_split {
             self.silent.extend(self.away.iter().copied());
@@ -201,7 +202,7 @@ impl Situation {
         let mut had = Vec::new();
         self.faults.retain(|fault| match fault {
             Fault::LinkDown(on) => !is_one_link && !silent.contains(on),
-            // The only link that they have would be cut.
+            // With a single link, this would cut the only connection.
             Fault::PairCut(one, other) => !is_one_link && one != other,
             Fault::Lost { on, .. } => !silent.contains(on),
             _ => {
@@ -227,7 +228,7 @@ impl Situation {
 }
 
 impl Fault {
-    /// The node of which nobody hears what is wrong with it.
+    /// The node whose other faults this fault hides.
     fn hides(&self) -> Option<u32> {
         match self {
             Self::Lost { on, family, .. } if TELLING.contains(family) => Some(*on),
@@ -269,7 +270,7 @@ fn collector(random: &mut Rng, nodes: u32) -> Collector {
     )
 }
 
-/// Of an odd number of votes no two halves can be made.
+/// A tie-breaker is used only with an even number of votes, since an odd number cannot tie.
 fn rules(random: &mut Rng, nodes: u32) -> Rules {
     match random.u32(0..8) {
         0 => Rules::WaitForAll,
@@ -287,7 +288,7 @@ fn ceph(random: &mut Rng) -> Ceph {
     one(random, &all)
 }
 
-/// Yes more often than all else.
+/// A random answer, most often a yes.
 pub(super) fn ceph_says(random: &mut Rng) -> CephSays {
     if random.bool() {
         return CephSays::Yes;

@@ -1,4 +1,4 @@
-//! One thing that is not as it always is, and how its node tells of it.
+//! Faults, and their effect on the nodes' reports.
 
 use super::super::{guest, task};
 use super::situation::{Situation, guest_of};
@@ -21,31 +21,31 @@ pub(super) enum Fault {
         on: u32,
         state: PowerState,
     },
-    /// One port of its bond.
+    /// One port of the node's bond is down.
     PortDown(u32),
-    /// Its second way to all others.
+    /// The node's second corosync link is down.
     LinkDown(u32),
-    /// These two do not hear each other over the first link.
+    /// The first link between these two nodes is down.
     PairCut(u32, u32),
     Task {
         on: u32,
         kind: TaskKind,
         alive: Option<bool>,
     },
-    /// Its guest has a lock.
+    /// The node's guest is locked.
     Held(u32),
     MoreGuests(u32),
-    /// Its guest is a service of HA.
+    /// The node's guest is an HA service.
     Service {
         on: u32,
         state: ServiceState,
-        /// It holds a device of the host.
+        /// The guest uses a device of the host.
         is_tied: bool,
     },
     DiskFull(u32),
-    /// It says that it has no quorum, among members that say that they have.
+    /// The node reports no quorum, while the other members report quorum.
     SaysNoQuorum(u32),
-    /// Forming anew takes half a minute.
+    /// Regrouping takes half a minute.
     SlowToken,
     OldBackups(u32),
     Lost {
@@ -56,7 +56,7 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    /// The node that tells of it, if it is one alone.
+    /// The node that reports the fault, if only one does.
     pub(super) fn on(&self) -> Option<u32> {
         match self {
             Self::Power { on, .. }
@@ -73,7 +73,7 @@ impl Fault {
         }
     }
 
-    /// What this node tells because of it.
+    /// Applies the fault to the report of node `id`.
     pub(super) fn tell(&self, situation: &Situation, id: u32, report: &mut NodeReport) {
         match self {
             Self::LinkDown(on) => link_down(*on, id, report),
@@ -149,7 +149,7 @@ impl Fault {
     }
 }
 
-/// What is known, to be changed; a reading that another fault took away stays away.
+/// The value of a known reading. A reading that another fault removed stays missing.
 pub(super) fn known_mut<T>(reading: &mut Reading<T>) -> Option<&mut T> {
     matches!(reading, Reading::Known { .. }).then(|| value(reading))
 }
@@ -174,7 +174,7 @@ fn link_down(on: u32, id: u32, report: &mut NodeReport) {
     }
 }
 
-/// It does not hear this peer over the link any more, or none of them.
+/// Disconnects `peer` on this link, or all peers if it is `None`.
 fn cut(report: &mut NodeReport, link: usize, peer: Option<u32>) {
     let links = known_mut(&mut report.corosync).and_then(|it| it.links.as_mut());
     let link = links.and_then(|links| links.get_mut(link));
@@ -197,7 +197,7 @@ fn tie(report: &mut NodeReport) {
     }
 }
 
-/// All nodes read the same files of HA.
+/// Adds an HA service. All nodes read the same HA files.
 fn service(situation: &Situation, on: u32, state: &ServiceState, report: &mut NodeReport) {
     if report.ha == Reading::Absent {
         report.ha = known(without_services(situation));

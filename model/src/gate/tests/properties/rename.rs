@@ -1,4 +1,5 @@
-//! The same world, its nodes called otherwise. Names stand in many facts: they are exchanged in the text of each.
+//! Renames the nodes of a world. Names occur in many facts, so they are replaced in each fact's
+//! JSON.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use facts::report::Fact;
 pub(super) struct Names(Vec<NodeName>);
 
 impl Names {
-    /// In another order than the ids have.
+    /// Random names that sort differently from the node ids.
     pub(super) fn drawn(random: &mut Rng, nodes: u32) -> Self {
         let mut numbers: Vec<u32> = (1..=nodes).collect();
         random.shuffle(&mut numbers);
@@ -57,7 +58,7 @@ impl Names {
         }
     }
 
-    /// What is so now, under these names; nothing is remembered of before.
+    /// The current state under these names, without any history.
     pub(super) fn world(&self, situation: &Situation, world: &World) -> World {
         let mut other = World::with_nodes(0);
         other.now = world.now;

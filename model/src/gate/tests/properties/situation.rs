@@ -1,5 +1,5 @@
-//! What may be so in a cluster, and the world in which everybody who is heard tells of it. Votes and members are told as
-//! the quorum machine has them, so that they fit each other.
+//! The true state of a cluster, and the reports that result from it. Votes and members come from
+//! the quorum machine, so they are consistent.
 
 use std::collections::BTreeSet;
 
@@ -30,15 +30,15 @@ use quorum::partition::PartitionVerdict;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Device {
     None,
-    /// Declared to be outside.
+    /// Declared to be outside the cluster.
     External,
-    /// Nobody knows where.
+    /// At an unknown location.
     Somewhere,
     /// Declared to be on this node.
     On(u32),
-    /// This node finds it in a guest of its own.
+    /// Detected in a guest of this node.
     FoundOn(u32),
-    /// It is there, and casts no vote.
+    /// Configured, but not voting.
     Mute,
 }
 
@@ -49,7 +49,7 @@ pub(super) enum Collector {
     On(u32),
     /// Declared to be in the first guest of this node.
     InGuestOf(u32),
-    /// Found by the boot id that this node tells.
+    /// Detected by this node's boot id.
     FoundOn(u32),
 }
 
@@ -70,13 +70,13 @@ pub(super) struct Situation {
     pub(super) device: Device,
     pub(super) rules: Rules,
     pub(super) collector: Collector,
-    /// Not in the membership of the rest.
+    /// The nodes outside the main membership.
     pub(super) away: BTreeSet<u32>,
-    /// Of them, those that an operator accepts to be away.
+    /// The nodes of `away` whose absence an operator has accepted.
     pub(super) accepted: BTreeSet<u32>,
-    /// They run, among themselves, and their agents are heard.
+    /// Whether the nodes of `away` form their own partition and still report.
     pub(super) is_split: bool,
-    /// Their agents are silent.
+    /// The nodes whose agents are silent.
     pub(super) silent: BTreeSet<u32>,
     pub(super) lease: Option<(BTreeSet<u32>, LeaseState)>,
     pub(super) policy: Option<ShutdownPolicy>,
@@ -198,7 +198,7 @@ impl Situation {
         }
     }
 
-    /// All votequorums, after what happened.
+    /// The votequorum state of all nodes in this situation.
     pub(super) fn voters(&self, config: QuorumConfig) -> Voters {
         let mut voters = Voters::healthy(config);
         if self.device == Device::Mute {
@@ -299,7 +299,7 @@ impl Situation {
         site
     }
 
-    /// How the lease came to be held, and what is accepted.
+    /// The transitions that create the acceptances and the lease.
     pub(super) fn transitions(&self, world: &World) -> Vec<LeaseTransition> {
         let accepted = |id: &u32| LeaseTransition {
             number: 0,
@@ -346,13 +346,13 @@ fn partition_of(voters: &Voters, id: u32) -> Option<PartitionVerdict> {
     partitions.find(|partition| partition.nodes.contains(&node_id(id)))
 }
 
-/// What is asked.
+/// A request to the gate.
 #[derive(Debug, Clone)]
 pub(super) struct Question {
     pub(super) nodes: BTreeSet<u32>,
     pub(super) action: Action,
     pub(super) is_holder: bool,
-    /// To every question that is to be asked.
+    /// Ceph's answer to every question.
     pub(super) ceph: CephSays,
 }
 
@@ -376,7 +376,7 @@ impl Question {
         self.ask_by(world, node_name)
     }
 
-    /// The same, where the nodes are called otherwise.
+    /// Like `ask`, with other node names.
     pub(super) fn ask_by(
         &self,
         world: &World,

@@ -1,4 +1,4 @@
-//! Takes a reading away, lets it grow old, or makes it say what the others deny.
+//! Spoils a reading: removes it, ages it, or makes it contradict the other nodes.
 
 use fastrand::Rng;
 
@@ -17,16 +17,16 @@ use facts::report::{Fact, Facts as _, Family, NodeReport};
 pub(super) enum Spoiling {
     Forget(Family),
     Fail(Family),
-    /// A part of it could not be read.
+    /// A part of the fact could not be read.
     Flaw(Family),
     Age(Family),
     Silence(Hearing),
-    /// It is connected and has not said anything for a while.
+    /// The node is connected, but has sent nothing for a while.
     SayNothing,
     Contradict(Word),
 }
 
-/// What a node says otherwise than the others.
+/// The value in which a node contradicts the others.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Word {
     Members,
@@ -81,7 +81,7 @@ impl Spoiling {
         }
     }
 
-    /// What this node tells, whose agent is heard. It contradicts in what it says of the other one.
+    /// Spoils the report of the reporting node `id`. Contradictions are about the node `other`.
     pub(super) fn spoil(self, random: &mut Rng, world: &mut World, id: u32, other: u32) {
         let name = node_name(id);
         match self {
@@ -216,7 +216,7 @@ fn miscount(word: Word, random: &mut Rng, other: u32, corosync: &mut Corosync) {
     }
 }
 
-/// Only where the other end is heard to say otherwise: who is alone with his word contradicts nobody.
+/// Flips a link's state, but only if the other end reports too. Otherwise nobody is contradicted.
 fn deny_a_link(world: &mut World, id: u32, other: u32) {
     let scene = world.scene();
     let is_told = scene
