@@ -97,7 +97,7 @@ impl History {
         }
     }
 
-    /// `from 2026-11-21 10:02:11 to 2026-11-21 10:05:40 UTC, reported late: pve-01 lost quorum; …`
+    /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01 and pve-02 lost quorum; …`
     pub(super) fn text(&self) -> Text {
         let clauses = self.who.iter();
         let clauses =
