@@ -1,4 +1,4 @@
-//! The files that pages load. Their names hold a hash of what is in them, so that a browser may keep them for ever.
+//! Static files. Their names contain a content hash, so browsers can cache them forever.
 
 use std::sync::LazyLock;
 
@@ -19,7 +19,8 @@ pub static SCRIPT: LazyLock<Asset> = LazyLock::new(|| {
     let bytes = include_bytes!("../assets/page.js");
     Asset::new("page", "js", "text/javascript; charset=utf-8", bytes)
 });
-/// idiomorph 0.8.0 (0BSD, <https://github.com/bigskysoftware/idiomorph>), as it is in `dist/idiomorph.min.js`.
+/// An unmodified `dist/idiomorph.min.js` of idiomorph 0.8.0 (0BSD,
+/// <https://github.com/bigskysoftware/idiomorph>).
 pub static MORPH: LazyLock<Asset> = LazyLock::new(|| {
     let bytes = include_bytes!("../assets/idiomorph.js");
     Asset::new("idiomorph", "js", "text/javascript; charset=utf-8", bytes)
@@ -29,7 +30,7 @@ pub static ICON: LazyLock<Asset> = LazyLock::new(|| {
     Asset::new("icon", "svg", "image/svg+xml", bytes)
 });
 
-/// In the place of [`ICON`] while something is bad, doubtful or unknown.
+/// Replacements for [`ICON`] while the state is bad, doubtful or unknown.
 pub static STATE_ICONS: LazyLock<[Asset; 3]> = LazyLock::new(|| {
     let icon = |name, bytes| Asset::new(name, "svg", "image/svg+xml", bytes);
     [
@@ -56,7 +57,7 @@ impl Asset {
     }
 }
 
-/// FNV-1a: it tells versions of a file apart, and protects nothing.
+/// FNV-1a. It only distinguishes versions of a file and is not a secure hash.
 fn fnv(bytes: &[u8]) -> u32 {
     let add = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
     bytes.iter().fold(0x811c_9dc5, add)
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_found_by_its_whole_name_alone() {
+    fn asset_is_found_only_by_hashed_name() {
         let named = |name: &str| all().find(|asset| asset.name == name);
         let name = &STYLE.name;
         assert!(named(name).is_some_and(|asset| asset.content_type.starts_with("text/css")));
@@ -76,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_own_script_stays_small() {
+    fn own_script_stays_small() {
         assert!(SCRIPT.bytes.len() < 10_000, "{}", SCRIPT.bytes.len());
     }
 }

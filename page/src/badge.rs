@@ -1,4 +1,4 @@
-//! One verdict as a picture, for pages of others: Proxmox VE shows pictures in the notes of a node.
+//! One verdict as an image for embedding, for example in a node's notes in Proxmox VE.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -6,7 +6,7 @@ use proto::v1::Answer;
 
 use crate::parts;
 
-/// After so long it is grey and says that it is old: an old GO is no GO.
+/// The age at which the badge turns grey and says that it is old. A stale GO is not a GO.
 const TRUE_FOR_S: u32 = 60;
 
 #[derive(Template)]
@@ -20,7 +20,8 @@ struct Badge<'a> {
     word_width: usize,
 }
 
-/// `at`: when it was judged. The browser loads the picture once, and the picture ages by itself, without script.
+/// Renders the badge for a verdict given at `at`. The image expires by itself, without a script or
+/// a reload.
 pub fn svg(name: &str, answer: Answer, at: Timestamp) -> String {
     let word = parts::answer_word(answer);
     let badge = Badge {
@@ -44,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_go_is_no_go() {
+    fn badge_expires_and_escapes_the_name() {
         let picture = svg("pve<01>\u{202e}", Answer::Go, Timestamp::UNIX_EPOCH);
         assert!(picture.contains("GO 00:00:00 UTC"), "{picture}");
         let end = "<set attributeName=\"visibility\" to=\"hidden\" begin=\"60s\"/>";

@@ -1,4 +1,4 @@
-//! What is plugged into what: what the map is drawn from.
+//! The connections between nodes and switches, from which the map is drawn.
 
 use std::collections::BTreeMap;
 
@@ -7,45 +7,46 @@ use model::topology::{PathState, PortGrouping, Stack, SwitchOf, Topology};
 
 use crate::parts;
 
-/// Filled by [`Cabling::of`]; a plain value, so that a map can be drawn of anything.
+/// The data of a map, usually built by [`Cabling::of`]. It is a plain value, so any cabling can be
+/// drawn.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cabling {
-    /// By name.
+    /// Sorted by name.
     pub switches: Vec<CablingSwitch>,
-    /// By name; also those that are not heard, without ports.
+    /// Sorted by name. Silent nodes are included, without ports.
     pub nodes: Vec<CablingNode>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CablingSwitch {
-    /// As `what-if --switch` takes it.
+    /// The id that `what-if --switch` accepts.
     pub id: String,
-    /// What people call it.
+    /// The display name.
     pub name: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CablingNode {
     pub name: String,
-    /// Those that something stands on, bond by bond.
+    /// The ports that are in use, sorted by bond.
     pub ports: Vec<CablingPort>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CablingPort {
     pub name: String,
-    /// The bond that it is of.
+    /// The bond that the port belongs to.
     pub bond: Option<String>,
-    /// Whether something passes through it; `None` if that is not known.
+    /// Whether the port passes traffic. `None` if unknown.
     pub is_up: Option<bool>,
-    /// The id of its switch; `None` if that is not known.
+    /// The id of the port's switch. `None` if unknown.
     pub switch: Option<String>,
-    /// The corosync links that stand on it.
+    /// The corosync links that use the port.
     pub links: Vec<u32>,
 }
 
 impl Cabling {
-    /// `nodes`: all that are known, heard or not.
+    /// `nodes` lists all known nodes, including silent ones.
     pub fn of(topology: &Topology, nodes: &[String]) -> Self {
         let switches = topology.switches.iter().map(|(id, switch)| CablingSwitch {
             id: id.0.clone(),
@@ -68,13 +69,14 @@ impl Cabling {
         self.switches.iter().find(|switch| switch.id == id)
     }
 
-    /// What people call the switch of a port.
+    /// The display name of a port's switch.
     pub(crate) fn switch_name(&self, port: &CablingPort) -> &str {
         let switch = port.switch.as_ref().and_then(|id| self.switch(id));
         switch.map_or("unknown", |switch| &switch.name)
     }
 
-    /// Weak places, alike ones together: `pve-01..08`, `all corosync links go through sw-a`
+    /// Single points of failure, grouped by text: `pve-01..08`,
+    /// `all corosync links go through sw-a`.
     pub(crate) fn weak_places(&self) -> Vec<(String, String)> {
         let mut places: Vec<(String, Vec<&str>)> = Vec::new();
         for node in &self.nodes {
@@ -92,7 +94,7 @@ impl Cabling {
             .collect()
     }
 
-    /// Nothing is said of a switch that is not known.
+    /// Returns `None` if one of the switches is unknown.
     fn weak_place(&self, node: &CablingNode) -> Option<String> {
         let mut switches: BTreeMap<u32, Vec<&str>> = BTreeMap::new();
         for port in node.ports.iter().filter(|port| port.is_up != Some(false)) {

@@ -1,18 +1,18 @@
-//! What is wrong, each cause once: the incidents of a cluster in the order in which a person wants them.
+//! A cluster's root causes, in display order.
 
 use std::cmp::Reverse;
 
 use model::rule::{self, Urgency};
 use proto::v1::{ClusterStatus, Incident, Severity};
 
-/// The open incidents that are no effect of another one.
+/// The open incidents that are not an effect of another one.
 #[derive(Debug, Default)]
 pub(crate) struct CauseList<'a> {
-    /// The worst first.
+    /// The causes to list, worst first.
     pub(crate) found: Vec<&'a Incident>,
-    /// They may be over soon, or cannot be looked at.
+    /// The causes that are not found now: they are ending, or their data is missing.
     pub(crate) not_found: Vec<&'a Incident>,
-    /// How the cluster is built, and not what happens to it.
+    /// Weaknesses of the setup, as opposed to events.
     pub(crate) weak_points: Vec<&'a Incident>,
 }
 
@@ -22,7 +22,7 @@ impl<'a> CauseList<'a> {
         let (weak_points, mut causes): (Vec<_>, Vec<_>) =
             causes.partition(|one| is_weak_point(one));
         causes.sort_by_key(|one| (Reverse(weight(one.severity())), one.number));
-        // What is worst is told also if it cannot be looked at.
+        // List severe causes even if they are unconfirmed.
         let is_told = |one: &&Incident| one.is_found || weight(one.severity()) > WARNING;
         let (found, not_found) = causes.into_iter().partition(is_told);
         Self {
@@ -38,7 +38,7 @@ pub(crate) fn open(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
     incidents.filter(|one| one.closed_unix_ms.is_none())
 }
 
-/// Those that another one hides, open or over as it is itself.
+/// The effects of an incident. Closed effects are included only if the incident itself is closed.
 pub(crate) fn effects<'a>(
     status: &'a ClusterStatus,
     of: &'a Incident,
@@ -56,7 +56,7 @@ pub(crate) fn is_weak_point(one: &Incident) -> bool {
 
 const WARNING: u8 = 1;
 
-/// The larger, the worse. A severity that this program does not know is no small one.
+/// A sort key: larger is worse. An unknown severity counts as high.
 pub(crate) fn weight(severity: Severity) -> u8 {
     match severity {
         Severity::Info => 0,

@@ -1,4 +1,4 @@
-//! What is taken down in a what-if, as a word of an address and as a person names it.
+//! The failures of a what-if, as URL values, display names and command-line options.
 
 use facts::name::enumerated;
 use proto::v1::failure::Part;
@@ -8,7 +8,7 @@ use crate::text::quoted;
 
 const QDEVICE: &str = "device:qdevice";
 const UNKNOWN_SWITCHES: &str = "switches:unknown";
-/// Before the word of a thing that keeps its carrier and passes nothing.
+/// The prefix for a part that keeps its carrier but passes no traffic.
 const MUTE: &str = "mute:";
 
 /// `pve-01`, `switch:sw-a`, `lacp:02:00:00:00:00:01`, `port:pve-01/eno1`, `link:1`, `vlan:20`
@@ -29,7 +29,8 @@ pub fn word(failure: &Failure) -> Option<String> {
     })
 }
 
-/// The values of `down` in an address. What is no word of these is a node's name, and the collector says that there is none.
+/// Parses the `down` values of a URL. An unrecognised value is taken as a node name, which the
+/// collector then rejects.
 pub fn from_words<S: AsRef<str>>(words: &[S]) -> Vec<Failure> {
     let failure = |word: &S| {
         let word = word.as_ref();
@@ -125,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_means_the_same_there_and_back() {
+    fn failures_round_trip_through_words() {
         let words = [
             "pve-01",
             "switch:sw a",

@@ -1,4 +1,4 @@
-//! The node or switch that a form or an address names.
+//! The node or switch that a form or a URL names.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ const SWITCH_PREFIX: &str = "switch:";
 #[serde(from = "String")]
 pub enum FormTarget {
     Node(String),
-    /// By name or id.
+    /// The switch's name or id.
     Switch(String),
 }
 
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn survives_its_encoding() {
+    fn round_trips_through_its_encoding() {
         for target in [
             FormTarget::Node("switch".to_owned()),
             FormTarget::Switch("aa:bb:cc:00:11:22".to_owned()),

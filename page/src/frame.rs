@@ -1,4 +1,4 @@
-//! What stands around each page: title, navigation, who is logged in, and whether the page is live.
+//! The frame around each page: title, navigation, the logged-in user, and the live indicator.
 
 use askama::Template;
 use proto::v1::Cluster;
@@ -8,22 +8,22 @@ use crate::links::Links;
 use crate::region::{Layout, Page, PageContext, Region, Tab};
 use crate::{live, parts};
 
-/// Seconds after which a browser without script loads the page again.
+/// The reload interval in seconds for browsers without scripts.
 const RELOAD_S: u32 = 4;
 
-/// Of one reader.
+/// The frame for one user.
 #[derive(Debug, Clone, Copy)]
 pub struct Frame<'a> {
     pub context: PageContext<'a>,
-    /// All that he may look at, to choose from.
+    /// All clusters that the user can choose from.
     pub clusters: &'a [Cluster],
-    /// The one that the page is of.
+    /// The cluster that the page shows.
     pub cluster: Option<&'a Cluster>,
-    /// Who is logged in.
+    /// The logged-in user.
     pub operator: Option<&'a str>,
-    /// Goes with every form as `token`.
+    /// The value that every form submits as `token`.
     pub token: &'a str,
-    /// Where the page's stream of events is ([`live`]); empty for a page that does not change.
+    /// The URL of the page's event stream ([`live`]). Empty for a static page.
     pub live: &'a str,
 }
 
@@ -39,7 +39,7 @@ struct Around<'a> {
 }
 
 impl Frame<'_> {
-    /// The whole page.
+    /// Renders the whole page.
     pub fn render(&self, page: &dyn Page) -> String {
         let around = Around {
             frame: self,
@@ -65,7 +65,7 @@ impl Frame<'_> {
 }
 
 impl Around<'_> {
-    /// Name, address, and whether it is the one that is shown.
+    /// Each tab's name and URL, and whether it is the current one.
     fn tabs(&self) -> Vec<(&'static str, String, bool)> {
         let links = self.links;
         let tabs = [

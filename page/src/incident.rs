@@ -1,4 +1,4 @@
-//! One incident: what it rests on, what to do, and all that happened around it on one axis over all nodes.
+//! The page of one incident: its evidence, its remedy, and a timeline of events on all nodes.
 
 use askama::Template;
 use proto::v1::{AlertDelivery, ClusterStatus, HistoryEntry, Incident};
@@ -13,10 +13,11 @@ use crate::time_axis::{self, AxisMoment, delta};
 #[template(path = "incident.html", blocks = ["incident", "axis", "lines", "act"])]
 pub struct IncidentPage<'a> {
     pub context: PageContext<'a>,
-    /// With the incidents that are over.
+    /// Includes closed incidents.
     pub status: &'a ClusterStatus,
     pub incident: &'a Incident,
-    /// `Query.ListHistory` from 30 s before it opened, the oldest first: events of nodes and steps of incidents.
+    /// Node events and incident steps from 30 s before the incident opened, oldest first
+    /// (`Query.ListHistory`).
     pub history: &'a [HistoryEntry],
 }
 
@@ -46,7 +47,7 @@ impl Page for IncidentPage<'_> {
     }
 }
 
-/// More lines than this are not shown.
+/// The limit of history lines shown.
 const MOST_LINES: usize = 400;
 
 impl IncidentPage<'_> {
@@ -70,7 +71,7 @@ impl IncidentPage<'_> {
         causes::effects(self.status, self.incident).collect()
     }
 
-    /// Each receiver with the messages to it, who was told first first.
+    /// The deliveries grouped by receiver, in the order of each receiver's first message.
     fn told(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
         let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
         for one in &self.incident.deliveries {
@@ -82,12 +83,12 @@ impl IncidentPage<'_> {
         receivers
     }
 
-    /// An effect does not count: the message is about its cause.
+    /// Whether no alert was sent. Always `false` for an effect, whose cause is reported instead.
     fn is_told_to_nobody(&self) -> bool {
         self.incident.deliveries.is_empty() && self.incident.cause.is_none()
     }
 
-    /// Steps of other incidents are left out, but for those that this one hides.
+    /// The timeline. Omits the steps of other incidents, except for this one's effects.
     fn moments(&self) -> Vec<AxisMoment<'_>> {
         let effects = causes::effects(self.status, self.incident);
         let mut own: Vec<u64> = effects.map(|effect| effect.number).collect();
@@ -100,7 +101,7 @@ impl IncidentPage<'_> {
         moments
     }
 
-    /// What the order of the lines is worth.
+    /// The spread of the nodes' clocks, which limits how reliable the order of the lines is.
     fn clocks_apart_ms(&self) -> i64 {
         let skews = self.status.nodes.iter().filter_map(|node| node.skew_ms);
         let (least, most) = (skews.clone().min(), skews.max());

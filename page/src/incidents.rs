@@ -1,4 +1,4 @@
-//! All incidents: those that are open, each cause once, and those that are over.
+//! The list of open and closed incidents, with each cause once.
 
 use askama::Template;
 use facts::identity::short_name;
@@ -13,7 +13,7 @@ use crate::text::count;
 #[template(path = "incidents.html", blocks = ["open", "over"])]
 pub struct IncidentsPage<'a> {
     pub context: PageContext<'a>,
-    /// With those that are over.
+    /// Includes closed incidents.
     pub status: &'a ClusterStatus,
 }
 
@@ -35,14 +35,14 @@ impl Page for IncidentsPage<'_> {
 }
 
 impl IncidentsPage<'_> {
-    /// The weak points last.
+    /// The open causes, with weak points last.
     fn causes(&self) -> Vec<&Incident> {
         let causes = CauseList::of(self.status);
         let all = causes.found.into_iter().chain(causes.not_found);
         all.chain(causes.weak_points).collect()
     }
 
-    /// The newest first.
+    /// The closed causes, newest first.
     fn past(&self) -> Vec<&Incident> {
         let all = self.status.incidents.iter();
         let mut past: Vec<&Incident> = all
@@ -59,7 +59,7 @@ impl IncidentsPage<'_> {
         }
     }
 
-    /// `2 effects, came back 3 times, anna knows of it`
+    /// `2 effects, came back 3 times, acknowledged by anna`
     fn remarks(&self, one: &Incident) -> String {
         let mut remarks = Vec::new();
         let effects = causes::effects(self.status, one).count();

@@ -1,4 +1,4 @@
-//! Who works on what, in words.
+//! Describes a lease in words.
 
 use facts::identity::short_name;
 use proto::v1::Lease;

@@ -1,8 +1,10 @@
-//! The pages of Quorate: pure functions from the collector's messages to HTML. No I/O, no clock, no state.
+//! Quorate's web pages: pure functions from the collector's messages to HTML, with no I/O, clock or
+//! state.
 //!
-//! Each page is a struct of what it shows and a [`Page`]: a list of regions. The whole page is [`frame::Frame::render`] around
-//! them; a page that is open gets the regions that changed as [`live`] says. [`links::Links`] has every address, [`assets`] every
-//! file, and nothing on a page needs another one.
+//! Each page is a struct of its data that implements [`Page`], which yields a list of regions.
+//! [`frame::Frame::render`] wraps them into a whole page. An open page receives changed regions as
+//! described in [`live`]. [`links::Links`] builds every URL, and [`assets`] holds every file that a
+//! page needs.
 
 pub mod assets;
 pub mod failure;
@@ -19,7 +21,7 @@ mod matrix;
 mod parts;
 mod time_axis;
 
-// The pages, as the navigation has them.
+// The pages in the navigation.
 pub mod cabling;
 pub mod corosync;
 pub mod incident;
@@ -30,7 +32,7 @@ pub mod now;
 pub mod risks;
 pub mod what_if;
 
-// Those that a link leads to.
+// The pages that are reached only by links.
 pub mod badge;
 pub mod notice;
 pub mod rules;

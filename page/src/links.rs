@@ -1,4 +1,4 @@
-//! Every address on every page. The pages may stand below any path, so nothing else writes one.
+//! Builds all URLs. The pages can be served below any path, so no other module writes a URL.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::v1::Failure;
@@ -6,7 +6,7 @@ use proto::v1::Failure;
 use crate::failure;
 use crate::form_target::FormTarget;
 
-/// What stays as it is in an address, so that people can read and write it.
+/// The characters to escape. A few are exempt so that URLs stay easy to read and type.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -15,17 +15,17 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b':');
 const ESCAPED_IN_QUERY: &AsciiSet = &ESCAPED.remove(b'/');
 
-/// Where the pages of one cluster are.
+/// The URLs of one cluster's pages.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Links {
-    /// `/quorate`: what stands before every path, without a slash at its end.
+    /// The prefix of every path, without a trailing slash: `/quorate`.
     pub base: String,
-    /// The cluster's name or id, which then is in every address; empty where the collector has only one.
+    /// The cluster's name or id, added to every URL. Empty if the collector has only one cluster.
     pub cluster: String,
 }
 
 impl Links {
-    /// The same pages of another cluster.
+    /// The same links for another cluster.
     pub fn of_cluster(&self, cluster: &str) -> Self {
         Self {
             base: self.base.clone(),
@@ -57,7 +57,7 @@ impl Links {
         self.address(&below("/node", name), &[])
     }
 
-    /// By its id, or by what people call it.
+    /// A switch's page, by id or name.
     pub fn switch(&self, id: &str) -> String {
         self.address(&below("/switch", id), &[])
     }
@@ -70,12 +70,12 @@ impl Links {
         self.address(&format!("/incidents/{number}"), &[])
     }
 
-    /// Takes `reason`.
+    /// The form target that acknowledges an incident. Takes `reason`.
     pub fn acknowledge(&self, number: u64) -> String {
         self.address(&format!("/incidents/{number}/acknowledge"), &[])
     }
 
-    /// Takes `reason` and `hours`.
+    /// The form target that silences an incident. Takes `reason` and `hours`.
     pub fn silence(&self, number: u64) -> String {
         self.address(&format!("/incidents/{number}/silence"), &[])
     }
@@ -84,17 +84,18 @@ impl Links {
         self.address("/maintenance", &[])
     }
 
-    /// The form to begin with, filled in for this node or switch.
+    /// The maintenance page, with this node or switch preselected.
     pub fn maintenance_of(&self, target: &FormTarget) -> String {
         self.address("/maintenance", &[("target", target.to_string().as_str())])
     }
 
-    /// Takes `of`, `action`, `minutes`, `reason` and `override`.
+    /// The form target that begins a maintenance. Takes `target`, `action`, `minutes`, `reason` and
+    /// `override`.
     pub fn begin(&self) -> String {
         self.address("/maintenance/begin", &[])
     }
 
-    /// Takes `of` and `not_rebooted`.
+    /// The form target that ends a maintenance. Takes `target` and `not_rebooted`.
     pub fn end(&self) -> String {
         self.address("/maintenance/end", &[])
     }
@@ -111,23 +112,23 @@ impl Links {
         self.address(&below("/rules", name), &[])
     }
 
-    /// For a screen on the wall: without login, by a key.
+    /// The wall display, which is authorised by a key instead of a login.
     pub fn wall(&self, key: &str) -> String {
         self.address(&below("/wall", key), &[])
     }
 
-    /// One node's verdict as a picture.
+    /// One node's verdict as an image.
     pub fn badge(&self, key: &str, node: &str) -> String {
         let folder = below("/badge", key);
         self.address(&format!("{}.svg", below(&folder, node)), &[])
     }
 
-    /// The button that uses a login link up.
+    /// The page whose button redeems a login token.
     pub fn login(&self, token: &str) -> String {
         self.address(&below("/login", token), &[])
     }
 
-    /// To where the provider asks who one is.
+    /// Redirects to the identity provider.
     pub fn provider(&self) -> String {
         self.address("/oidc", &[])
     }
@@ -136,7 +137,7 @@ impl Links {
         self.address("/logout", &[])
     }
 
-    /// A file of [`crate::assets`], by its name with its hash.
+    /// A file of [`crate::assets`], by its hashed name.
     pub fn asset(&self, name: &str) -> String {
         format!("{}/assets/{name}", self.base)
     }
@@ -165,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_others_stay_in_their_place() {
+    fn foreign_names_are_percent_encoded() {
         let links = Links {
             base: "/quorate".to_owned(),
             cluster: String::new(),

@@ -1,12 +1,13 @@
-//! How a page that is open stays true: server-sent events, which assets/page.js reads.
+//! Live updates for open pages: server-sent events, read by `assets/page.js`.
 //!
-//! Whoever opens the stream gets every region of the page, then [`ALIVE`] every [`ALIVE_EVERY_MS`], and a region again when its HTML
-//! has changed. Where nothing comes for [`SILENT_MS`], the page shows no verdict any more until the stream was opened anew.
+//! A new stream sends every region of the page. After that it sends [`ALIVE`] every
+//! [`ALIVE_EVERY_MS`], and a region whenever its HTML changes. If nothing arrives for
+//! [`SILENT_MS`], the page hides its verdicts until the stream has reconnected.
 
-/// The event with a region: its data is [`crate::Region::html`].
+/// The event that carries a region. Its data is [`crate::Region::html`].
 pub const REGION: &str = "region";
-/// The event that says that the collector lives; its data is its clock, in milliseconds since 1970.
+/// The heartbeat event. Its data is the collector's clock, in Unix milliseconds.
 pub const ALIVE: &str = "alive";
 pub const ALIVE_EVERY_MS: u64 = 2_000;
-/// The script is told by an attribute of the page.
+/// The stream's timeout. The script reads it from an attribute of the page.
 pub const SILENT_MS: u64 = 4_600;

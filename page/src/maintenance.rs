@@ -1,4 +1,4 @@
-//! The cluster's one maintenance: who works on what, and the forms to begin and end it.
+//! The maintenance page: the current lease, and the forms to begin and end one.
 
 use askama::Template;
 use proto::v1::{
@@ -17,9 +17,9 @@ use crate::text;
 pub struct MaintenancePage<'a> {
     pub context: PageContext<'a>,
     pub leases: &'a ListLeasesResponse,
-    /// All that can be chosen.
+    /// The selectable nodes and switches.
     pub targets: &'a [TakeDownTarget],
-    /// What was asked for, where the answer is no, or else what the form begins with.
+    /// The form's values: those of a refused request, or else the defaults.
     pub wanted: &'a BeginForm,
     /// The answer to the form that was just sent.
     pub answer: Option<&'a LeaseResponse>,

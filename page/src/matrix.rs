@@ -1,4 +1,4 @@
-//! Who has whom connected over one corosync link, as a picture and in words.
+//! The connectivity matrix of one corosync link, as an image and in words.
 
 use askama::Template;
 use proto::link_matrix::LinkMark;
@@ -7,9 +7,9 @@ use proto::v1::{LinkMatrix, LinkRows};
 use crate::parts::{self, Symbol};
 use crate::text::{count, cut};
 
-/// Letters of a name beside its row.
+/// The limit of characters in a row label.
 const MAX_NAME: usize = 16;
-/// Lines of what is not well; more are counted.
+/// The limit of problem lines. The rest are only counted.
 const MAX_LINES: usize = 8;
 
 /// One link between all nodes.
@@ -17,11 +17,11 @@ const MAX_LINES: usize = 8;
 pub(crate) struct LinkPicture<'a> {
     matrix: &'a LinkMatrix,
     pub(crate) link: u32,
-    /// Row by row.
+    /// The cells, row by row.
     marks: Vec<LinkMark>,
 }
 
-/// What the template draws: lines of one colour are one path, so that a thousand cells are a few bytes each.
+/// The template's data. All marks of one colour form one path, so each cell costs only a few bytes.
 #[derive(Template)]
 #[template(path = "matrix.svg")]
 struct MatrixDrawing {
@@ -60,7 +60,7 @@ impl<'a> LinkPicture<'a> {
         mark.copied().unwrap_or(LinkMark::Unknown)
     }
 
-    /// Each pair once.
+    /// Each configured pair of nodes, once.
     fn pairs(&self) -> impl Iterator<Item = (usize, usize, LinkMark)> {
         let count = self.matrix.nodes.len();
         let pairs = (0..count).flat_map(move |from| (from + 1..count).map(move |to| (from, to)));
@@ -68,7 +68,7 @@ impl<'a> LinkPicture<'a> {
         pairs.filter(|(_, _, mark)| *mark != LinkMark::NotConfigured)
     }
 
-    /// How all of it is.
+    /// The overall state of the link.
     pub(crate) fn symbol(&self) -> Symbol {
         let (mut is_down, mut is_unknown, mut is_any) = (false, false, false);
         for mark in &self.marks {
@@ -101,7 +101,7 @@ impl<'a> LinkPicture<'a> {
         }
     }
 
-    /// What is not well, a line each: first nodes that reach nobody, then pairs.
+    /// One line per problem: first the nodes that reach nobody, then pairs.
     pub(crate) fn troubles(&self) -> Vec<(Symbol, String)> {
         let count = self.matrix.nodes.len();
         let marks_of = |node: usize| {
@@ -209,9 +209,9 @@ impl<'a> LinkPicture<'a> {
     }
 }
 
-/// A cell of a large cluster, with small letters.
+/// The cell size for large clusters, which also use a smaller font.
 const SMALL: u32 = 11;
-/// Room for the names of the columns.
+/// The height of the column labels.
 const TOP: u32 = 18;
 
 fn one_way(from: &str, to: &str) -> String {
@@ -222,7 +222,7 @@ fn one_way(from: &str, to: &str) -> String {
 struct Paths {
     connected: String,
     disconnected: String,
-    /// The full half of a disc, on the side that works.
+    /// The filled half of a disc, on the side that works.
     half: String,
     ring: String,
     same: String,
@@ -270,14 +270,14 @@ impl Paths {
     }
 }
 
-/// What stands beside the rows and above the columns.
+/// The row and column labels.
 struct MatrixLabels {
     rows: Vec<String>,
     columns: Vec<String>,
 }
 
 impl MatrixLabels {
-    /// The end of each name where that is short, else its number.
+    /// Labels each column with the end of the node's name if that is short, or else with a number.
     fn of(matrix: &LinkMatrix) -> Self {
         let nodes = &matrix.nodes;
         if let Some(ends) = matrix.column_labels() {
@@ -288,7 +288,7 @@ impl MatrixLabels {
         }
         let numbered = nodes.iter().zip(1..);
         Self {
-            // A blank as wide as a digit.
+            // U+2007 is a space as wide as a digit.
             rows: numbered
                 .map(|(name, number)| format!("{number:\u{2007}>2} {}", cut(name, MAX_NAME)))
                 .collect(),

@@ -1,22 +1,23 @@
-//! Pages of one sentence: the login, and why there is nothing to see.
+//! The login page and the error page.
 
 use askama::Template;
 
 use crate::parts;
 use crate::region::{Layout, Page, PageContext, Region};
 
-/// The button that uses a login link up. Opening the link does not: programs that look at links before a person does would.
+/// The page whose button redeems a login link. Opening the link does not redeem it, because link
+/// scanners open it before the person does.
 #[derive(Debug, Template)]
 #[template(path = "login.html", blocks = ["login"])]
 pub struct LoginPage<'a> {
     pub context: PageContext<'a>,
-    /// Of the link; empty: there is none, and the page says how to get one.
+    /// The link's token. If empty, the page explains how to get one.
     pub token: &'a str,
-    /// Whose login it is.
+    /// The operator that the link logs in.
     pub operator: &'a str,
-    /// Where people can log in, too, as they know it; may be empty.
+    /// The display name of the identity provider. Can be empty.
     pub provider: &'a str,
-    /// What went wrong, as a sentence; may be empty.
+    /// A sentence about what went wrong. Can be empty.
     pub why: &'a str,
 }
 
@@ -34,7 +35,7 @@ impl Page for LoginPage<'_> {
     }
 }
 
-/// What failed, why, and what to do.
+/// An error page with the failure, its reason and its remedy.
 #[derive(Debug, Template)]
 #[template(path = "error.html", blocks = ["error"])]
 pub struct ErrorPage<'a> {

@@ -1,4 +1,4 @@
-//! Small pieces of HTML that several templates have.
+//! Small HTML fragments that several templates share.
 
 use std::fmt::Write as _;
 
@@ -9,14 +9,14 @@ use proto::v1::{Answer, Incident, Rank, Severity};
 
 use crate::text;
 
-/// What goes into a template as it is.
+/// HTML that a template inserts without escaping.
 pub(crate) type Html = Safe<String>;
 
-/// How something is: a shape, a colour and a word, never one of them alone.
+/// A state. It is always shown as a shape, a colour and a word together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Symbol {
     Good,
-    /// Nothing to judge.
+    /// Neutral: neither good nor bad.
     Plain,
     Doubtful,
     Unknown,
@@ -24,7 +24,7 @@ pub(crate) enum Symbol {
 }
 
 impl Symbol {
-    /// Of its shape in templates/symbols.svg, and of its colour.
+    /// The name of the shape in `templates/symbols.svg`, and of the colour.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Good => "good",
@@ -35,7 +35,7 @@ impl Symbol {
         }
     }
 
-    /// As a letter, for where there is no picture.
+    /// The symbol as a character, for places without images.
     pub(crate) fn mark(self) -> &'static str {
         match self {
             Self::Good => "✔",
@@ -59,7 +59,7 @@ impl Symbol {
         match severity {
             Severity::Info => Self::Plain,
             Severity::Warning => Self::Doubtful,
-            // One that this program does not know is no small one.
+            // An unknown severity counts as high.
             Severity::Critical | Severity::Unspecified => Self::Bad,
         }
     }
@@ -75,7 +75,7 @@ impl Symbol {
     }
 }
 
-/// The shape alone: a word stands beside it.
+/// The shape alone, for use next to a word.
 pub(crate) fn symbol(symbol: Symbol) -> Html {
     let name = symbol.name();
     Safe(format!(
@@ -83,7 +83,7 @@ pub(crate) fn symbol(symbol: Symbol) -> Html {
     ))
 }
 
-/// `GO`, as the terminal says it.
+/// The answer as the terminal prints it: `GO`.
 pub(crate) fn answer_word(answer: Answer) -> &'static str {
     match answer {
         Answer::Go => "GO",
@@ -93,7 +93,7 @@ pub(crate) fn answer_word(answer: Answer) -> &'static str {
     }
 }
 
-/// A shape and a word that no verdict is.
+/// A shape and a word for a state that is not a verdict.
 pub(crate) fn state(shape: Symbol, word: &str) -> Html {
     Safe(format!(
         "<span class=\"verdict {}\">{}<b>{}</b></span>",
@@ -111,7 +111,7 @@ pub(crate) fn port_state(is_up: Option<bool>) -> Html {
     }
 }
 
-/// A sentence in which `commands` stand as the terminal's documentation writes them.
+/// Escapes a sentence and renders text in backticks as code.
 pub(crate) fn words(sentence: &str) -> Html {
     let pieces: Vec<&str> = sentence.split('`').collect();
     let is_paired = pieces.len() % 2 == 1;
@@ -135,7 +135,7 @@ pub(crate) fn remedy(steps: &[String]) -> Html {
     ))
 }
 
-/// A verdict of which nothing is left on a page that is not live: the script turns it into UNKNOWN.
+/// A verdict. The script replaces it with UNKNOWN when the page is no longer live.
 pub(crate) fn verdict(answer: Answer) -> Html {
     let shape = Symbol::of_answer(answer);
     Safe(format!(
@@ -146,7 +146,7 @@ pub(crate) fn verdict(answer: Answer) -> Html {
     ))
 }
 
-/// `14:02`, or `21 Dec 14:02` on another day. The script shows it on the reader's clock.
+/// `14:02`, or `21 Dec 14:02` on another day. The script converts it to the reader's local time.
 pub(crate) fn moment(unix_ms: i64, now: Timestamp) -> Html {
     on_day(unix_ms, now, "moment", "%H:%M UTC")
 }
@@ -186,7 +186,7 @@ pub(crate) fn exact(unix_ms: i64) -> Html {
     }
 }
 
-/// `6 min`, and more while one looks.
+/// An age such as `6 min`, which keeps counting while the page is open.
 pub(crate) fn age_of(unix_ms: i64, now: Timestamp) -> Html {
     let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
         return Safe("unknown for how long".to_owned());
@@ -196,7 +196,7 @@ pub(crate) fn age_of(unix_ms: i64, now: Timestamp) -> Html {
     time(at, "age", &text::age(ms))
 }
 
-/// How long an incident was open.
+/// The time for which an incident was open.
 pub(crate) fn lasted(one: &Incident) -> String {
     let closed = one.closed_unix_ms.unwrap_or(one.opened_unix_ms);
     text::age(u64::try_from(closed.saturating_sub(one.opened_unix_ms)).unwrap_or_default())

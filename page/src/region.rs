@@ -1,4 +1,4 @@
-//! What a page is made of.
+//! The building blocks of a page.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -6,20 +6,20 @@ use jiff::Timestamp;
 use crate::links::Links;
 use crate::text;
 
-/// What every page knows of who looks at it.
+/// The request context that every page gets.
 #[derive(Debug, Clone, Copy)]
 pub struct PageContext<'a> {
     pub links: &'a Links,
     pub now: Timestamp,
-    /// An operator: the page has forms. Else he only looks.
+    /// Whether the user is an operator. Viewers get no forms.
     pub can_act: bool,
 }
 
-/// A part of a page that is rendered, and sent again, by itself. Nothing in it is of one reader alone, so that all who look
-/// with the same rights share one rendering.
+/// A part of a page that is rendered and updated on its own. It contains nothing user-specific, so
+/// all users with the same rights share one rendering.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Region {
-    /// Of its element, which is the whole of `html`.
+    /// The id of the single root element of `html`.
     pub id: &'static str,
     pub html: String,
 }
@@ -46,27 +46,28 @@ pub enum Tab {
     Maintenance,
 }
 
-/// What stands around the regions.
+/// The kind of frame around the regions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Layout {
-    /// With navigation; the entry that is marked.
+    /// With navigation, and the tab to highlight.
     Full(Option<Tab>),
-    /// For a screen that nobody touches.
+    /// For an unattended display.
     Wall,
-    /// For who is not logged in.
+    /// For users who are not logged in.
     Plain,
 }
 
 pub trait Page {
-    /// In a few words, for the browser's tab.
+    /// A short title for the browser's tab.
     fn title(&self) -> String;
 
     fn layout(&self) -> Layout;
 
-    /// Always the same ones in the same order, empty or not.
+    /// The regions, always the same ones in the same order, even if empty.
     fn regions(&self) -> Vec<Region>;
 
-    /// The ids of the forms in the regions: the frame hands each the reader's token, which a shared region cannot have.
+    /// The ids of the forms in the regions. The frame adds the user's token to each, because a
+    /// shared region cannot contain it.
     fn forms(&self) -> &'static [&'static str] {
         &[]
     }

@@ -1,4 +1,4 @@
-//! Every failure, played before it happens: the worst first, each a what-if.
+//! The risks page: all simulated failures, worst first, each linked to its what-if.
 
 use askama::Template;
 use proto::v1::{Failure, ListRisksResponse, Rank, Risk};
@@ -11,7 +11,7 @@ use crate::text;
 #[template(path = "risks.html", blocks = ["edge", "risks"])]
 pub struct RisksPage<'a> {
     pub context: PageContext<'a>,
-    /// Or why nothing can be played, as a sentence.
+    /// The risks, or a sentence on why they cannot be simulated.
     pub found: Result<&'a ListRisksResponse, &'a str>,
 }
 
@@ -32,7 +32,7 @@ impl Page for RisksPage<'_> {
     }
 }
 
-/// Those that cost the same.
+/// Risks of the same rank.
 struct RiskGroup<'a> {
     rank: Rank,
     worst: Rank,

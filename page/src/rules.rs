@@ -1,4 +1,4 @@
-//! What each rule means: the pages of docs/rules, to which every alert leads.
+//! The documentation of the rules, from `docs/rules`.
 
 use askama::Template;
 use askama::filters::Safe;
@@ -12,7 +12,7 @@ use crate::region::{Layout, Page, PageContext, Region};
 #[template(path = "rules.html", blocks = ["rules"])]
 pub struct RulesPage<'a> {
     pub context: PageContext<'a>,
-    /// [`rule::named`]; `None`: the list of all.
+    /// The rule to show, from [`rule::named`]. `None` lists all rules.
     pub rule: Option<RuleId>,
 }
 

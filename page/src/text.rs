@@ -1,4 +1,4 @@
-//! Words of others, and short words for times and counts.
+//! Escaping of untrusted text, and short formats for times and counts.
 
 use std::fmt::{self, Write};
 
@@ -6,7 +6,8 @@ use askama::filters::Escaper;
 pub(crate) use facts::text::counted as count;
 use facts::text::is_unprintable;
 
-/// The escaper of every template (askama.toml): no value is markup, and what cannot be seen is written out.
+/// The escaper of every template (`askama.toml`). It escapes markup and spells out unprintable
+/// characters.
 #[derive(Debug, Clone, Copy)]
 pub struct Foreign;
 
@@ -29,7 +30,7 @@ impl Escaper for Foreign {
     }
 }
 
-/// Text as it may stand in HTML that is not made by a template.
+/// Escapes text for HTML that is built without a template.
 pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::new();
     // Writing to a String cannot fail.
@@ -37,7 +38,7 @@ pub(crate) fn escape(text: &str) -> String {
     escaped
 }
 
-/// An age, to one unit: nobody acts on the seconds of an hour.
+/// Formats an age in a single unit.
 pub(crate) fn age(ms: u64) -> String {
     let s = ms / 1000;
     match s {
@@ -56,7 +57,8 @@ pub(crate) fn ago(ms: u64) -> String {
     }
 }
 
-/// With `…` in the middle where it is too long: names of one cluster mostly differ at their ends.
+/// Shortens a long name with `…` in the middle, because names in a cluster mostly differ at the
+/// end.
 pub(crate) fn cut(name: &str, most: usize) -> String {
     let count = name.chars().count();
     if count <= most {
@@ -68,7 +70,7 @@ pub(crate) fn cut(name: &str, most: usize) -> String {
     first.chain(['…']).chain(last).collect()
 }
 
-/// As a shell takes it.
+/// Quotes a value for a shell, if needed.
 pub(crate) fn quoted(value: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._:/,@".contains(letter);
     match value.chars().all(is_plain) {

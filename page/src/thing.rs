@@ -1,4 +1,5 @@
-//! One node or one switch: may it be taken down, every reason with its way out, and what belongs to it.
+//! The page of one node or switch: its verdict with reasons and remedies, its incidents, ports and
+//! history.
 
 use askama::Template;
 use proto::v1::failure::Part;
@@ -19,10 +20,10 @@ use crate::text;
 pub struct ThingPage<'a> {
     pub context: PageContext<'a>,
     pub status: &'a ClusterStatus,
-    /// Of a person who wants to know: Ceph was asked.
+    /// The verdict. A person requested this page, so Ceph was asked.
     pub take_down: &'a TakeDown,
     pub cabling: &'a Cabling,
-    /// What happened to a node lately, the oldest first (`Query.ListHistory` of the node); empty for a switch.
+    /// The node's recent history, oldest first (`Query.ListHistory`). Empty for a switch.
     pub history: &'a [HistoryEntry],
 }
 
@@ -45,7 +46,7 @@ impl Page for ThingPage<'_> {
     }
 }
 
-/// Lines of the history; the newest.
+/// The limit of history lines. The newest are shown.
 const MOST_LINES: usize = 60;
 
 impl ThingPage<'_> {
@@ -57,7 +58,7 @@ impl ThingPage<'_> {
         matches!(self.take_down.target, TakeDownTarget::Switch { .. })
     }
 
-    /// What forbids it first; notes last.
+    /// The reasons, with blockers first and notes last.
     fn reasons(verdict: &Verdict) -> Vec<&Reason> {
         let mut reasons: Vec<&Reason> = verdict.reasons.iter().collect();
         reasons.sort_by_key(|reason| std::cmp::Reverse(symbol_of(reason.weight())));
@@ -90,7 +91,7 @@ impl ThingPage<'_> {
         }
     }
 
-    /// The causes that are about it or affect it, and its own effects.
+    /// The causes that are about the target or affect it, and the effects that are about it.
     fn incidents(&self) -> Vec<&Incident> {
         let name = self.name();
         let is_own = |subject: &Subject| match &self.take_down.target {
@@ -112,7 +113,7 @@ impl ThingPage<'_> {
         those
     }
 
-    /// Node, port, and where it leads.
+    /// The target's ports, each with the name of its node.
     fn ports(&self) -> Vec<(&str, &CablingPort)> {
         let all = self.cabling.nodes.iter();
         let all = all.flat_map(|node| node.ports.iter().map(|port| (node.name.as_str(), port)));
@@ -153,7 +154,7 @@ impl ThingPage<'_> {
         }
     }
 
-    /// The newest first.
+    /// The history, newest first.
     fn lines(&self) -> impl Iterator<Item = &HistoryEntry> {
         self.history.iter().rev().take(MOST_LINES)
     }

@@ -1,4 +1,4 @@
-//! What happened on all nodes, on one axis that begins with the first sign.
+//! A timeline of events on all nodes, starting at the first event.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use crate::text;
 
 const WIDTH: f64 = 1120.0;
 const ROW: u32 = 22;
-/// Room for the words of the axis.
+/// The height of the axis labels.
 const TOP: u32 = 36;
-/// Of a name beside its row.
+/// The width of one character in a row label.
 const LETTER: u32 = 7;
 const MAX_NAME: usize = 20;
-/// Milliseconds since the first sign, and what stands there.
+/// The ticks, as milliseconds since the first event and a label.
 const TICKS: &[(u32, &str)] = &[
     (0, "0"),
     (10, "10 ms"),
@@ -28,7 +28,7 @@ const TICKS: &[(u32, &str)] = &[
     (3_600_000, "1 h"),
 ];
 
-/// Something that happened, and when since the first sign.
+/// An event and its time since the first event.
 #[derive(Debug)]
 pub(crate) struct AxisMoment<'a> {
     pub(crate) entry: &'a HistoryEntry,
@@ -56,7 +56,7 @@ struct AxisDot {
     words: String,
 }
 
-/// In the order in which it happened, by the clocks of the nodes.
+/// Sorts the entries chronologically, by the nodes' clocks.
 pub(crate) fn moments<'a>(entries: impl Iterator<Item = &'a HistoryEntry>) -> Vec<AxisMoment<'a>> {
     let at = |entry: &HistoryEntry| entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
     let mut entries: Vec<&HistoryEntry> = entries.collect();
@@ -69,7 +69,7 @@ pub(crate) fn moments<'a>(entries: impl Iterator<Item = &'a HistoryEntry>) -> Ve
     entries.into_iter().map(moment).collect()
 }
 
-/// A row for each node that something happened on, and the last one for the collector.
+/// Draws a row for each node with events, and a last row for the collector.
 pub(crate) fn draw(moments: &[AxisMoment<'_>]) -> Html {
     let mut rows: BTreeMap<(bool, String), Vec<&AxisMoment<'_>>> = BTreeMap::new();
     for moment in moments {
@@ -99,14 +99,15 @@ pub(crate) fn draw(moments: &[AxisMoment<'_>]) -> Html {
     Safe(axis.render().unwrap_or_default())
 }
 
-/// The first milliseconds say what came first, and get as much room as the minutes after them.
+/// A logarithmic scale. The first milliseconds show what failed first, so they get as much room as
+/// the following minutes.
 struct Scale {
     left: f64,
     last_ms: u32,
 }
 
 impl Scale {
-    /// A second at least.
+    /// The scale spans at least one second.
     fn new(left: u32, last_ms: u32) -> Self {
         Self {
             left: f64::from(left),

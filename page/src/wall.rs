@@ -1,13 +1,13 @@
-//! The first screen for a screen on the wall: large, without names of people, and nobody touches it.
+//! The start page for a wall display: large, unattended, and without names of people.
 
 use crate::now::NowPage;
 use crate::region::{Layout, Page, Region};
 
-/// Its [`NowPage::shows_people`] is false.
+/// The wall display. Its [`NowPage::shows_people`] is false.
 #[derive(Debug)]
 pub struct WallPage<'a>(pub NowPage<'a>);
 
-/// Nobody can scroll.
+/// The regions that fit without scrolling.
 const SHOWN: &[&str] = &["news", "votes", "next", "take-downs"];
 
 impl Page for WallPage<'_> {

@@ -1,4 +1,5 @@
-//! A failure, played before it happens. What fails stands in the address, and every thing is a link that adds or removes itself.
+//! The what-if page. The URL lists the simulated failures, and each part is a link that toggles its
+//! own failure.
 
 use askama::Template;
 use proto::v1::failure::Part;
@@ -16,15 +17,16 @@ pub struct WhatIfPage<'a> {
     pub context: PageContext<'a>,
     pub status: &'a ClusterStatus,
     pub cabling: &'a Cabling,
-    /// All at once, as [`failure::from_words`] reads them in the address; none: the present.
+    /// The simultaneous failures, parsed from the URL by [`failure::from_words`]. If empty, the
+    /// page shows the current state.
     pub failures: &'a [Failure],
-    /// Or why it cannot be played, as a sentence.
+    /// The result, or a sentence on why the failures cannot be simulated.
     pub played: Result<&'a WhatIfResponse, &'a str>,
-    /// What each further failure would do then, the worst first; may be empty.
+    /// The effect of each additional failure, worst first. Can be empty.
     pub one_more: &'a [OneMore],
 }
 
-/// One more failure on top of those that are played.
+/// One more failure on top of the simulated ones.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OneMore {
     pub failure: Failure,
@@ -62,7 +64,7 @@ fn symbol_of(partition: &Partition) -> Symbol {
     }
 }
 
-/// What becomes of some nodes.
+/// The simulated result for a set of nodes.
 struct Fate {
     symbol: Symbol,
     nodes: String,
@@ -128,7 +130,7 @@ impl WhatIfPage<'_> {
         map::draw(self.cabling, &marks, &|failure| self.toggled(&failure))
     }
 
-    /// The address with one more, or without it.
+    /// The URL with this failure added or removed.
     fn toggled(&self, failure: &Failure) -> String {
         let is_other = |other: &&Failure| other.part != failure.part;
         let mut failures: Vec<Failure> = self.failures.iter().filter(is_other).cloned().collect();
@@ -138,7 +140,7 @@ impl WhatIfPage<'_> {
         self.context.links.what_if(&failures)
     }
 
-    /// What is no thing of the map: the name, and whether it is taken down.
+    /// The parts that are not on the map, as (name, toggle URL, whether it is taken down).
     fn others(&self) -> Vec<(String, String, bool)> {
         let links = self
             .status
@@ -161,7 +163,7 @@ impl WhatIfPage<'_> {
         parts.map(other).collect()
     }
 
-    /// Parts that are alike are one line.
+    /// Partitions with the same result share a line.
     fn fates(&self) -> Vec<Fate> {
         let Ok(outcome) = self.played else {
             return Vec::new();
@@ -178,7 +180,7 @@ impl WhatIfPage<'_> {
         fates
     }
 
-    /// How each node fares, for the map.
+    /// The result for each node, for the map.
     fn tones(&self) -> Vec<(String, Symbol)> {
         let parts = self.played.iter().flat_map(|played| &played.partitions);
         let tones = parts.flat_map(|part| {
@@ -192,7 +194,7 @@ impl WhatIfPage<'_> {
         failure::command(self.failures)
     }
 
-    /// Without what the headline says already.
+    /// The URL with this failure added.
     fn adding(&self, more: &OneMore) -> String {
         let all = self.failures.iter().chain([&more.failure]).cloned();
         self.context.links.what_if(&Vec::from_iter(all))

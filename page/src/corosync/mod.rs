@@ -1,4 +1,4 @@
-//! Corosync's links between all nodes, and what of the network is not the same on all of them.
+//! The page of corosync's links, and of network settings that differ between nodes.
 
 mod setting;
 
@@ -39,10 +39,10 @@ impl Page for CorosyncPage<'_> {
     }
 }
 
-/// A thing that nodes have set up, and in how many ways.
+/// One setting, with its values across the nodes.
 struct SettingRow<'a> {
     what: &'a str,
-    /// The value of most, and who has it.
+    /// The most common value. `nodes` lists the nodes that have it.
     value: &'a str,
     nodes: Vec<&'a str>,
     odd: Vec<(&'a str, Vec<&'a str>)>,
@@ -119,7 +119,7 @@ impl CorosyncPage<'_> {
         ))
     }
 
-    /// What only one node has says nothing.
+    /// One row per setting. Skips settings for which no two nodes share a value.
     fn rows(&self) -> Vec<SettingRow<'_>> {
         let mut things: BTreeMap<&str, BTreeMap<&str, Vec<&str>>> = BTreeMap::new();
         for setting in self.settings {
@@ -161,11 +161,11 @@ impl CorosyncPage<'_> {
     }
 }
 
-/// Pairs of nodes that are named.
+/// The limit of node pairs that are named.
 const MOST_PAIRS: usize = 3;
-/// No more losses of one link are remembered.
+/// The history remembers at most this many losses of one link.
 const MOST_COUNTED: usize = 16;
-/// Nobody looks for less.
+/// The slowest pair is named only from this latency up.
 const WORTH_TELLING_US: u64 = 1_000;
 
 fn ms(us: u64) -> String {

@@ -1,4 +1,4 @@
-//! What nodes tell of their network, to be held against each other.
+//! The nodes' network settings and measurements, for comparison.
 
 use std::fmt::Display;
 
@@ -9,7 +9,7 @@ use facts::name::{NodeId, NodeName};
 use facts::report::Facts as _;
 use model::cluster::{Cluster, FreshNode, Now, TransitionTimes};
 
-/// One thing of one node. [`NodeSetting::of`] finds them all.
+/// One setting or measurement of one node. [`NodeSetting::of`] collects them all.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeSetting {
     /// `bond0 mode`, `802.3ad`
@@ -18,14 +18,15 @@ pub enum NodeSetting {
         what: String,
         value: String,
     },
-    /// How long packets take from a node to a peer over a corosync link, on average.
+    /// The average latency from a node to a peer over a corosync link.
     Latency {
         node: String,
         peer: String,
         link: u32,
         us: u64,
     },
-    /// How often a corosync link went down within the last day, as its one end saw it. Restarts of a node do not count.
+    /// The number of times a corosync link went down in the last day, as seen by `node`. Node
+    /// restarts do not count.
     Losses {
         node: String,
         peer: String,
@@ -37,7 +38,7 @@ pub enum NodeSetting {
 const DAY_MS: u64 = 86_400_000;
 
 impl NodeSetting {
-    /// Of every node that is heard: MTU, speed, bonds, VLANs, latency, lost links.
+    /// Collects MTUs, speeds, bonds, VLANs, latencies and link losses of all reporting nodes.
     pub fn of(cluster: &Cluster, now: Now) -> Vec<Self> {
         let mut settings = Vec::new();
         for node in cluster.fresh(now) {
@@ -92,7 +93,7 @@ fn values(node: &FreshNode<'_>) -> Vec<NodeSetting> {
     settings
 }
 
-/// Nothing of a guest, and not the loopback.
+/// Excludes guest interfaces and the loopback.
 fn is_of_node(link: &Link) -> bool {
     let kind = link.kind.as_deref();
     let is_wanted = matches!(kind, None | Some("bond" | "bridge" | "vlan"));
@@ -134,7 +135,7 @@ fn losses(node: &FreshNode<'_>, cluster: &Cluster, now: Now) -> Vec<NodeSetting>
         let (peer, link) = peer_and_link(key, cluster, now)?;
         let boots = cluster.nodes.get(&peer)?.past.boots.within(DAY_MS, now);
         let boots = boots + past.boots.within(DAY_MS, now);
-        // Each time it went down and came back; the last time it may be down still.
+        // A loss is two changes, down and up. The latest loss can still be down.
         let changes = changes.within(DAY_MS, now).saturating_sub(2 * boots);
         (changes > 0).then(|| NodeSetting::Losses {
             node: node.name().to_string(),
@@ -146,7 +147,7 @@ fn losses(node: &FreshNode<'_>, cluster: &Cluster, now: Now) -> Vec<NodeSetting>
     past.knet.iter().filter_map(loss).collect()
 }
 
-/// `2.link0`, as corosync's map has it.
+/// Parses a cmap key suffix such as `2.link0`.
 fn peer_and_link(key: &str, cluster: &Cluster, now: Now) -> Option<(NodeName, u32)> {
     let (id, link) = key.split_once(".link")?;
     let peer = cluster.name_of(NodeId::new(id.parse().ok()?).ok()?, now)?;

@@ -1,4 +1,4 @@
-//! The things of the map, each an own link, with their colours and words.
+//! The clickable elements of the map, with their colours and labels.
 
 use askama::Template;
 use proto::v1::failure::Part;
@@ -8,25 +8,25 @@ use super::MapMarks;
 use crate::cabling::{Cabling, CablingNode, CablingPort};
 use crate::text::cut;
 
-/// Each side of a port.
+/// The side length of a port.
 pub(super) const PORT: u32 = 18;
 
-/// A thing of the map that can be chosen.
+/// A clickable element of the map.
 pub(super) struct Spot {
     pub(super) address: String,
     pub(super) x: u32,
     pub(super) y: u32,
     pub(super) width: u32,
     pub(super) height: u32,
-    /// Colours and whether it is taken down.
+    /// The CSS classes for its colour and for being taken down.
     pub(super) kind: String,
     pub(super) title: String,
-    /// One line or two.
+    /// The label, in one or two lines.
     pub(super) lines: Vec<String>,
 }
 
 impl Spot {
-    /// Each line in the middle of the box.
+    /// Centres each line in the box.
     fn texts(&self) -> Vec<(u32, u32, &str)> {
         let (x, middle) = (self.x + self.width / 2, self.y + self.height / 2 + 4);
         match self.lines.as_slice() {
@@ -81,8 +81,7 @@ impl Artist<'_> {
         }
     }
 
-    /// Those that are known, and one that stands for all others where there are some. A port is at the last one if its switch
-    /// is not known.
+    /// The known switches, followed by a placeholder if any port's switch is unknown.
     pub(super) fn switches(&self, letters: usize) -> Vec<Spot> {
         let known = self.cabling.switches.iter().map(|switch| {
             let lines = vec![cut(&switch.name, letters)];
@@ -101,7 +100,7 @@ impl Artist<'_> {
         known.chain(unknown).collect()
     }
 
-    /// The place of its switch among [`Self::switches`].
+    /// The index of the port's switch in [`Self::switches`].
     pub(super) fn switch_of(&self, port: &CablingPort) -> usize {
         let mut switches = self.cabling.switches.iter();
         let known = switches.position(|switch| Some(&switch.id) == port.switch.as_ref());
@@ -125,7 +124,7 @@ impl Artist<'_> {
         Spot { kind, ..spot }
     }
 
-    /// As it is, or as it would be.
+    /// The port's state, including the effect of simulated failures.
     fn state(&self, node: &CablingNode, port: &CablingPort) -> &'static str {
         let parts = [
             Part::Node(node.name.clone()),

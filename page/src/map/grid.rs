@@ -1,4 +1,4 @@
-//! The map of many nodes: a row a switch, a column a node, the ports in the cell.
+//! The map for many nodes: a grid with a row per switch, a column per node, and ports in the cells.
 
 use super::artist::{Artist, Drawing, PORT, Spot, size};
 use crate::cabling::{Cabling, CablingNode, CablingPort};
@@ -48,7 +48,7 @@ impl Artist<'_> {
     }
 }
 
-/// How high each row of the grid is: the switches', and one for ports whose switch is not known.
+/// The height of each grid row: one per switch, and one for ports whose switch is unknown.
 struct MapRows(Vec<u32>);
 
 impl MapRows {
@@ -83,7 +83,7 @@ impl MapRows {
     }
 }
 
-/// The ports of a node at each switch, and then those whose switch is not known.
+/// A node's ports grouped by switch. Those with an unknown switch come last.
 fn by_row<'a>(cabling: &Cabling, node: &'a CablingNode) -> Vec<Vec<&'a CablingPort>> {
     let switches = cabling.switches.iter().map(|switch| Some(&switch.id));
     let at = |id: Option<&String>| {

@@ -4,14 +4,14 @@ use super::artist::{Artist, Cable, Drawing, PORT, Spot, size};
 use crate::cabling::{CablingNode, CablingPort};
 use crate::text::cut;
 
-/// Of a page, with the gap behind the last node.
+/// The page width, including the gap after the last node.
 const WIDTH: u32 = 1164;
 const SWITCH_TOP: u32 = 8;
 const SWITCH_HEIGHT: u32 = 40;
 const NODE_TOP: u32 = 210;
 const NODE_HEIGHT: u32 = 46;
 const NODE_GAP: u32 = 12;
-/// Between ports that are of no common bond.
+/// The gap between ports that do not share a bond.
 const PORT_GAP: u32 = 7;
 
 impl Artist<'_> {
@@ -35,7 +35,7 @@ impl Artist<'_> {
                 ..spot
             });
         }
-        // What leads to each switch, from left to right.
+        // The port end of each cable, from left to right.
         let mut ends: Vec<CableEnd> = Vec::new();
         for (node, place) in nodes.iter().zip(0..) {
             let x = inset + place * column;
@@ -66,15 +66,15 @@ impl Artist<'_> {
     }
 }
 
-/// A cable at its port.
+/// The port end of a cable.
 struct CableEnd {
-    /// Its place among the switches.
+    /// The index of the cable's switch.
     switch: usize,
     x: u32,
     kind: &'static str,
 }
 
-/// Ports of one bond touch each other. As many as fit.
+/// The x offsets of as many ports as fit. Ports of one bond touch each other.
 fn port_places(node: &CablingNode, width: u32) -> Vec<u32> {
     let mut places = Vec::new();
     let mut next = 0;
@@ -94,7 +94,7 @@ fn port_places(node: &CablingNode, width: u32) -> Vec<u32> {
     places
 }
 
-/// They end on each switch in the order in which they begin, so that few cross.
+/// Draws the cables. They reach each switch in the order of their ports, to reduce crossings.
 fn cables(switches: &[Spot], ends: &[CableEnd]) -> Vec<Cable> {
     let mut cables = Vec::new();
     for (switch, index) in switches.iter().zip(0..) {
@@ -114,18 +114,18 @@ fn cables(switches: &[Spot], ends: &[CableEnd]) -> Vec<Cable> {
             });
         }
     }
-    // What is broken lies on top.
+    // Draw broken cables on top.
     cables.sort_by_key(|cable| cable.kind == "cable broken");
     cables
 }
 
-/// A name on one line or two, in a box this wide.
+/// Wraps a name into at most two lines for a box of this width.
 fn broken(name: &str, width: u32) -> Vec<String> {
     let fits = usize::try_from((width - 8) / 7).unwrap_or(usize::MAX);
     if name.chars().count() <= fits {
         return vec![name.to_owned()];
     }
-    // Behind a hyphen if one is in reach, so that both halves can be read.
+    // Prefer to break after a separator, so that both halves are readable.
     let places = name.char_indices().take(fits);
     let hyphen = places.filter(|(_, letter)| "-_.".contains(*letter)).last();
     let hard = name

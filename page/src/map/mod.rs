@@ -1,4 +1,4 @@
-//! The cabling as a picture: switches above, nodes with their ports below, each always in the same place.
+//! The cabling map: switches above, nodes with their ports below, each in a stable position.
 
 mod artist;
 mod grid;
@@ -16,7 +16,7 @@ use crate::text;
 
 use artist::Artist;
 
-/// With more nodes lines would cross too often: it is a grid then.
+/// With more nodes than this, lines would cross too often and the map is a grid.
 const MOST_WITH_LINES: usize = 12;
 #[derive(Debug, Template)]
 #[template(path = "map.html", blocks = ["picture", "list"])]
@@ -63,18 +63,18 @@ impl MapPage<'_> {
     }
 }
 
-/// What is shown of things beside how they are.
+/// Annotations on top of the current state.
 #[derive(Default)]
 pub(crate) struct MapMarks<'a> {
-    /// Taken down, to see what happens.
+    /// The simulated failures.
     pub(crate) down: &'a [Failure],
-    /// How nodes fare then.
+    /// The simulated result for each node.
     pub(crate) nodes: Vec<(String, Symbol)>,
-    /// A click changes what is shown and does not leave the page.
+    /// Whether a click updates the page instead of leaving it.
     pub(crate) stays: bool,
 }
 
-/// `address` says where a click on a thing leads.
+/// Draws the map. `address` gives the link target of each element.
 pub(crate) fn draw(
     cabling: &Cabling,
     marks: &MapMarks<'_>,

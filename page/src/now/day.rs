@@ -1,4 +1,4 @@
-//! The last 24 hours on one axis: what was wrong when, and who worked on what.
+//! A timeline of the incidents and maintenance of the last 24 hours.
 
 use jiff::Timestamp;
 use proto::v1::subject::Kind;
@@ -10,9 +10,9 @@ use crate::leases;
 use crate::parts::{self, Html, Symbol};
 
 const MOST_ROWS: usize = 8;
-/// The axis is as long as a day has minutes.
+/// The length of the axis: one unit per minute.
 const MINUTES: i64 = 24 * 60;
-/// What was shorter would not be seen.
+/// The minimum length of a span. Shorter ones would be invisible.
 const SHORTEST: i64 = 8;
 
 pub(super) struct DayRow {
@@ -30,7 +30,7 @@ pub(super) struct DaySpan {
 }
 
 impl NowPage<'_> {
-    /// What is there now or was there last comes first.
+    /// The rows, most recently active first.
     pub(super) fn day_rows(&self) -> Vec<DayRow> {
         let mut rows: Vec<DayRow> = Vec::new();
         let causes = self.status.incidents.iter().filter(|one| {
@@ -39,7 +39,7 @@ impl NowPage<'_> {
         for one in causes {
             if let Some(span) = self.span(one) {
                 let address = self.context.links.incident(one.number);
-                // Of the cluster as a whole many things can be wrong.
+                // Many different problems have the whole cluster as their subject.
                 let name = match &one.subject {
                     None
                     | Some(Subject {
@@ -78,7 +78,7 @@ impl NowPage<'_> {
         self.part(one.opened_unix_ms, end, symbol, one.text().attributed())
     }
 
-    /// `None`: it was over before.
+    /// Returns `None` if the span ended before the axis begins.
     fn part(&self, from_ms: i64, to_ms: i64, symbol: Symbol, words: String) -> Option<DaySpan> {
         let now = self.context.now.as_millisecond();
         let minute = |ms: i64| (MINUTES - (now - ms) / 60_000).clamp(0, MINUTES);
@@ -92,7 +92,8 @@ impl NowPage<'_> {
         })
     }
 
-    /// Every six hours. To the minute, or the region would be another one each time that it is rendered.
+    /// The axis labels, one every six hours. They are rounded to the minute, so that the region
+    /// does not change with every rendering.
     pub(super) fn hours(&self) -> Vec<Html> {
         let now_s = self.context.now.as_second();
         let ago = |hours: i64| Timestamp::from_second(now_s - now_s % 60 - hours * 3_600);

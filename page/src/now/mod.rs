@@ -1,4 +1,4 @@
-//! The first screen: what is wrong, what one more failure would do, and what is safe to take down.
+//! The start page: current problems, the effect of one more failure, and what is safe to take down.
 
 mod day;
 mod news;
@@ -23,14 +23,14 @@ pub use take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 )]
 pub struct NowPage<'a> {
     pub context: PageContext<'a>,
-    /// With the incidents that are over: the last day is drawn from them.
+    /// Includes closed incidents, for the timeline of the last day.
     pub status: &'a ClusterStatus,
-    /// Every node, and then every switch, in an order that stays.
+    /// All nodes and then all switches, in a stable order.
     pub take_downs: &'a [TakeDown],
-    /// Every single failure; `None` if the present is not known.
+    /// All single failures. `None` if the current state is unknown.
     pub risks: Option<&'a ListRisksResponse>,
     pub leases: &'a [Lease],
-    /// Not on a wall.
+    /// `false` on a wall display.
     pub shows_people: bool,
 }
 
@@ -56,7 +56,7 @@ impl Page for NowPage<'_> {
     }
 }
 
-/// More votes than this are not drawn one by one.
+/// With more votes than this, no squares are drawn.
 const MOST_VOTES: u32 = 64;
 
 /// One vote as a square.
@@ -75,7 +75,7 @@ impl NowPage<'_> {
         CauseList::of(self.status).weak_points
     }
 
-    /// Those that are needed, those to spare, and those that are missing.
+    /// One square per vote: needed, spare or missing.
     fn squares(&self, word: &PartitionVotes) -> Vec<VoteSquare> {
         let (Some(votes), Some(needed)) = (word.votes, word.needed) else {
             return Vec::new();
@@ -105,7 +105,7 @@ impl NowPage<'_> {
     }
 }
 
-/// From one square to the next.
+/// The distance from one square to the next.
 const SQUARE: u32 = 20;
-/// Between the votes that are needed and those to spare.
+/// The gap between the needed and the spare votes.
 const GAP: u32 = 12;

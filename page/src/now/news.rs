@@ -1,4 +1,4 @@
-//! What is wrong, each cause once; or that nothing is, and how fresh that is.
+//! The current problems, each cause once, or an all-clear with the age of the data.
 
 use proto::v1::{AgentState, Incident, NodeStatus};
 
@@ -20,7 +20,7 @@ impl NowPage<'_> {
         CauseList::of(self.status)
     }
 
-    /// `3 more are not found now`
+    /// `3 more are unconfirmed: they have just ended, or their nodes do not report`
     pub(super) fn not_found(&self) -> Option<String> {
         match self.causes().not_found.len() {
             0 => None,
@@ -33,7 +33,7 @@ impl NowPage<'_> {
         }
     }
 
-    /// `one cause for 8 × bond-degraded, corosync-network-down`
+    /// `and 9 effects of it`
     pub(super) fn hides(&self, one: &Incident) -> Option<String> {
         let mut rules: Vec<(&str, usize)> = Vec::new();
         for effect in causes::effects(self.status, one) {
@@ -46,7 +46,7 @@ impl NowPage<'_> {
         (all > 0).then(|| format!("and {} of it", count(all, "effect")))
     }
 
-    /// For the browser's tab.
+    /// The status mark for the browser's tab.
     pub(super) fn mark(&self) -> String {
         match self.causes().found.len() {
             0 => self.calm().symbol.mark().to_owned(),
@@ -95,7 +95,7 @@ impl NowPage<'_> {
         }
     }
 
-    /// Whether an incident that there was would be here.
+    /// Whether the data is complete enough that any incident would be visible.
     fn is_all_seen(&self) -> bool {
         let status = self.status;
         let is_quorate = !status.votes.is_empty() && status.votes.iter().all(|word| word.quorate);
@@ -106,7 +106,7 @@ impl NowPage<'_> {
             && self.without_agent().is_empty()
     }
 
-    /// Nodes of the cluster that never joined.
+    /// The cluster's nodes that never joined the collector.
     fn without_agent(&self) -> Vec<&str> {
         let all = self
             .status
@@ -119,7 +119,7 @@ impl NowPage<'_> {
             .collect()
     }
 
-    /// Whoever works on the cluster now.
+    /// Describes the current maintenance.
     pub(super) fn at_work(&self) -> Option<String> {
         let lease = self.leases.iter().find(|lease| lease.is_held())?;
         Some(match self.shows_people {
@@ -128,7 +128,7 @@ impl NowPage<'_> {
         })
     }
 
-    /// Whether it decides, and what is wrong with the fleet itself.
+    /// Notices about the collector's authority and the fleet's own problems.
     pub(super) fn notices(&self) -> Vec<String> {
         let status = self.status;
         let mut notices = Vec::new();
@@ -155,7 +155,7 @@ impl NowPage<'_> {
     }
 }
 
-/// Rounded up, so that it does not change with every heartbeat.
+/// Rounds an age up, so that it does not change with every heartbeat.
 fn at_most(ms: u64) -> u64 {
     let steps = [1_500, 3_000, 5_000, 10_000, 30_000];
     let step = steps.into_iter().find(|step| ms <= *step);

@@ -1,4 +1,4 @@
-//! What one more failure would do: alike ones in one row, the worst first.
+//! The effects of one more failure, worst first. Failures with the same effect share a row.
 
 use proto::v1::failure::Part;
 use proto::v1::{Failure, Risk};
@@ -13,14 +13,14 @@ pub(super) struct NextRow {
     pub(super) symbol: Symbol,
     /// `sw-a`, `pve-01..08`
     pub(super) what: String,
-    /// The first of them, as a what-if.
+    /// The what-if URL of the row's first failure.
     pub(super) address: String,
     pub(super) rank: String,
     /// `quorum is kept: 7 of 8 votes, 5 needed`
     pub(super) words: String,
 }
 
-/// What fails by itself and costs the same.
+/// Single failures that have the same effect.
 struct Alike<'a> {
     risk: &'a Risk,
     failures: Vec<Failure>,
@@ -40,7 +40,7 @@ impl NowPage<'_> {
             if matches!(&failure.part, Some(Part::Switch(id)) if self.is_switch_down(id)) {
                 continue;
             }
-            // Its worse manner came first.
+            // The part's worse failure mode is already listed.
             if groups.iter().any(|group| has(group, failure)) {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! What is safe to take down: a cell for each node and each switch, and each reason once.
+//! The verdicts on taking down each node and switch, with each reason listed once.
 
 use proto::v1::{Answer, Reason, Verdict, Weight};
 
@@ -7,22 +7,22 @@ use crate::causes;
 use crate::form_target::FormTarget;
 use crate::parts::{self, Html, Symbol};
 
-/// Reasons in the list; more are counted.
+/// The limit of listed reasons. The rest are only counted.
 const MOST_REASONS: usize = 6;
 
-/// What can be taken down.
+/// A node or switch that can be taken down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TakeDownTarget {
     Node(String),
     Switch {
-        /// As `check --switch` takes it.
+        /// The id that `check --switch` accepts.
         id: String,
-        /// What people call it.
+        /// The display name.
         name: String,
     },
 }
 
-/// Whether one thing is safe to take down now.
+/// The current answer for one target.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakeDown {
     pub target: TakeDownTarget,
@@ -31,11 +31,11 @@ pub struct TakeDown {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum TakeDownAnswer {
-    /// `Gate.Check` of a reboot, or of the switch.
+    /// The result of `Gate.Check` for rebooting the node or taking down the switch.
     Verdict(Verdict),
-    /// Ceph would have to be asked, which is done only for a person who wants to know.
+    /// The verdict needs an answer from Ceph, which is asked only on a person's request.
     Ask,
-    /// It was not judged yet, or could not be.
+    /// There is no verdict yet, or the check failed.
     Unknown,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct TakeDownCell {
     pub(crate) name: String,
     pub(crate) address: String,
     pub(crate) word: Html,
-    /// For the order on a narrow screen.
+    /// Determines the order on a narrow screen.
     pub(crate) symbol: Symbol,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct SharedReason {
 }
 
 impl TakeDownTarget {
-    /// As a person calls it.
+    /// The display name.
     pub fn name(&self) -> &str {
         match self {
             Self::Node(name) | Self::Switch { name, .. } => name,
@@ -105,7 +105,7 @@ impl NowPage<'_> {
         }
     }
 
-    /// Nobody has to ask whether a dead switch may be taken down.
+    /// A switch that is already down needs no verdict.
     fn is_down(&self, target: &TakeDownTarget) -> bool {
         matches!(target, TakeDownTarget::Switch { id, .. } if self.is_switch_down(id))
     }
@@ -117,7 +117,7 @@ impl NowPage<'_> {
         })
     }
 
-    /// The worst first, and of these what is true of most.
+    /// The reasons, worst first, and then by the number of targets that share them.
     pub(super) fn reasons(&self) -> Vec<SharedReason> {
         let mut shared: Vec<(&Reason, Vec<&str>)> = Vec::new();
         let judged = self
@@ -167,7 +167,7 @@ pub(crate) fn symbol_of(weight: Weight) -> Symbol {
     match weight {
         Weight::Blocker => Symbol::Bad,
         Weight::Missing => Symbol::Unknown,
-        // One that a newer collector knows weighs at least as much as a warning.
+        // An unknown weight from a newer collector counts as a warning.
         Weight::Warning | Weight::Unspecified => Symbol::Doubtful,
         Weight::Note => Symbol::Plain,
     }
