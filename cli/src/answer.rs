@@ -1,4 +1,4 @@
-//! How an answer goes out: on standard output, with its exit code; and what is said where there is none.
+//! Prints answers and errors, and chooses the exit code.
 
 use std::error::Error;
 use std::io::ErrorKind;
@@ -10,7 +10,8 @@ pub(crate) use proto::json::to_line;
 
 use crate::{exit, terminal};
 
-/// Prints it and exits 0; without one says why, as JSON too if that was asked for, and exits 3.
+/// Prints the answer and exits 0. On an error, prints that (also as JSON, if requested) and exits
+/// 3.
 pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCode {
     match answer {
         Ok(text) if printed(&text) => ExitCode::SUCCESS,
@@ -45,16 +46,16 @@ pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
     format!("UNKNOWN - {why}\n")
 }
 
-/// Prints it and exits with its code. A GO that nobody could read is none.
+/// Prints `text` and exits with `code`, or with 3 if printing fails. An unread GO is not a GO.
 pub(crate) fn give_with(code: u8, text: &str) -> ExitCode {
     ExitCode::from(if printed(text) { code } else { exit::UNKNOWN })
 }
 
-/// Whether it went out; if not, that is said.
+/// Prints `text` and returns whether that worked.
 fn printed(text: &str) -> bool {
     let printed = terminal::print(text);
     if let Err(error) = &printed {
-        // Whoever closed the pipe knows; everything else is worth a word.
+        // A closed pipe needs no error message.
         if error.kind() != ErrorKind::BrokenPipe {
             terminal::print_error(&format!("cannot write the output: {error}"));
         }

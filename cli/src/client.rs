@@ -1,7 +1,8 @@
-//! The way to a collector: the operator's file, which says where it is, whom to trust and who asks; and the call. Root on a
-//! node needs no file: where there is none, the node's agent is asked to pass it on.
+//! The client for a collector.
 //!
-//! The file is what `quorate-collector operator add` writes. It holds a key, and is refused if others may read it.
+//! The operator's file holds the collector's addresses, the trusted CA and the operator's identity.
+//! `quorate-collector operator add` writes it. It contains a key, so it is rejected if others can
+//! read it. Root on a node needs no file: the node's agent forwards the requests.
 
 mod alerts;
 mod gate;
@@ -32,17 +33,17 @@ use server::{Line, Server};
 
 pub(crate) use history::{HistoryUpdate, notice};
 
-/// Names the operator's file, where no option does.
+/// The environment variable that names the operator's file if no option does.
 const VARIABLE: &str = "QUORATE_IDENTITY";
-/// Below the home directory.
+/// The user's own file, relative to the home directory.
 const OWN: &str = ".config/quorate/identity.json";
 const OF_THE_MACHINE: &str = "/etc/quorate/identity.json";
-/// Of this node's agent.
+/// The socket of this node's agent.
 pub(crate) const SOCKET: &str = "/run/quorate/agent.sock";
-/// Bits of a mode that let group and others in.
+/// The permission bits for group and others.
 const OTHERS: u32 = 0o077;
 const MOST_BYTES: u64 = 1 << 20;
-/// For the answer, once there is a connection.
+/// The timeout for an answer, once connected.
 const DEADLINE: Duration = Duration::from_secs(10);
 /// A status of 2,000 nodes has about 1 MiB.
 const MOST_ANSWER_BYTES: usize = 64 << 20;
@@ -151,7 +152,7 @@ impl ClientError {
         }
     }
 
-    /// The question may have been heard, and the answer was lost.
+    /// Whether the request might have arrived although the answer was lost.
     fn is_broken_off(&self) -> bool {
         let is_lost = |missed: &AddressError| {
             matches!(
@@ -165,7 +166,7 @@ impl ClientError {
     }
 }
 
-/// An address that gave no answer.
+/// The reason why one address gave no answer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AddressError {
     #[error(transparent)]
@@ -205,7 +206,7 @@ struct OperatorsFile {
     trust_pem: String,
 }
 
-/// A collector that can be asked.
+/// A client with the servers to try, in order.
 #[derive(Debug)]
 pub(crate) struct Client {
     ways: Vec<Server>,
@@ -280,7 +281,7 @@ impl Client {
         self.answered(&async |line| query(line).list_risks(request.clone()).await)
     }
 
-    /// A link that logs whoever asks into the page.
+    /// Creates a link that logs the caller into the web page.
     pub(crate) fn login(&self) -> Result<v1::LoginLink, ClientError> {
         let request = v1::CreateLoginRequest {};
         self.answered(&async |line| PageClient::new(line).create_login(request).await)
@@ -306,7 +307,7 @@ impl Client {
         self.answered(&async |line| query(line).list_verdicts(request.clone()).await)
     }
 
-    /// What the first collector that says something answers.
+    /// Returns the first collector's answer, with a refusal as an error.
     fn answered<T>(
         &self,
         question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
@@ -315,7 +316,8 @@ impl Client {
         answer.map_err(|status| ClientError::refused(address, status))
     }
 
-    /// Asks one collector after the other, until one says something, yes or no; and which it was.
+    /// Tries the collectors in turn until one answers or refuses. Returns its address and the
+    /// result.
     fn ask<T>(
         &self,
         question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
@@ -348,7 +350,8 @@ fn over_the_agent(whom: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, Clie
     Ok(Client { ways })
 }
 
-/// What the collector says, and which it is; an error only if another one is worth a try.
+/// Asks one server, and returns its address and result. Fails only if another server is worth
+/// trying.
 async fn ask_one<T>(
     way: &Server,
     question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
@@ -366,8 +369,8 @@ fn query(line: Line) -> QueryClient<Line> {
     QueryClient::new(line).max_decoding_message_size(MOST_ANSWER_BYTES)
 }
 
-/// Whether the connection failed, and not the question. A certificate that the collector does not take ends the
-/// connection after its handshake.
+/// Whether the connection failed, as opposed to the request. A rejected client certificate also
+/// counts, because it ends the connection after the handshake.
 fn is_of_the_way(status: &Status) -> bool {
     matches!(
         status.code(),
@@ -401,7 +404,7 @@ fn judged(
     }
 }
 
-/// The one that is named, which must be there; else the first that there is.
+/// Reads the named file, which must exist, or else the first default file that exists.
 fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), ClientError> {
     let variable = || std::env::var_os(VARIABLE).filter(|value| !value.is_empty());
     let named = named.map(Path::to_owned);

@@ -1,4 +1,4 @@
-//! Exit codes, in the manner of monitoring plugins: there is no way to get 0 without an answer.
+//! Exit codes, in the style of monitoring plugins. A command never exits 0 without an answer.
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -23,7 +23,7 @@ pub(crate) fn zero_means_go() -> ArgGroup {
 
 /// Prints help, the version or a usage error, and returns the exit code for it.
 pub(crate) fn of_parsing(error: &clap::Error, program: &Command, args: &[OsString]) -> ExitCode {
-    // If it cannot be printed, the code still tells.
+    // If printing fails, the exit code still reports the result.
     let _ = error.print();
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion if names_go_command(program, args) => {
@@ -61,9 +61,9 @@ fn names_go_command(program: &Command, args: &[OsString]) -> bool {
         .any(|group| group.get_id() == ZERO_MEANS_GO)
 }
 
-/// A panic is no answer.
+/// Installs a hook that prints a panic as one line.
 pub(crate) fn say_panics_in_a_line() {
-    // One line that can be reported; the backtrace of the default hook would say nothing to an operator.
+    // The default hook's backtrace would mean nothing to an operator.
     std::panic::set_hook(Box::new(|panic| {
         let _ = writeln!(
             anstream::stderr(),

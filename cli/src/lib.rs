@@ -1,4 +1,4 @@
-//! `quorate`: what is wrong, what would happen if, and may I?
+//! The `quorate` command line: shows problems, simulates failures and checks actions.
 
 mod answer;
 mod client;
@@ -14,12 +14,12 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
 
-/// The table of commands, for the manual.
+/// The clap definition of all commands, for the manual.
 pub fn command() -> clap::Command {
     command::Cli::command()
 }
 
-/// The program.
+/// Runs the program.
 pub fn main() -> ExitCode {
     exit::say_panics_in_a_line();
     let mut args: Vec<std::ffi::OsString> = std::env::args_os().collect();

@@ -1,4 +1,4 @@
-//! `quorate`: the program; everything is in the library beside it, where the manual finds it too.
+//! The `quorate` binary. All code is in the library, which the manual also uses.
 
 use std::process::ExitCode;
 

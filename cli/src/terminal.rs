@@ -1,4 +1,4 @@
-//! What all commands print alike: where it goes, how wide it is, its colours, and words of strangers.
+//! Output helpers for all commands: printing, width, colours, and escaping of untrusted text.
 
 use std::io::{self, Write as _};
 
@@ -12,10 +12,10 @@ pub(crate) const BAD: Style = AnsiColor::Red.on_default().bold();
 pub(crate) const DOUBTFUL: Style = AnsiColor::Yellow.on_default().bold();
 pub(crate) const HEAD: Style = Style::new().bold();
 
-/// Narrower than this nothing can be set; a terminal that says so is not believed.
+/// The minimum width. A narrower terminal is treated as this wide.
 const NARROWEST: usize = 20;
 
-/// Writes an answer; colours go only to a terminal whose user has not said NO_COLOR.
+/// Writes to standard output. Colours are used only on a terminal, and not with `NO_COLOR`.
 pub(crate) fn print(text: &str) -> io::Result<()> {
     let mut out = anstream::stdout().lock();
     out.write_all(text.as_bytes())?;
@@ -27,13 +27,13 @@ pub(crate) fn print_error(what: &str) {
     let _ = writeln!(err, "error: {what}");
 }
 
-/// How wide the terminal is; `None` where the answer goes to a file or another program, which has no edge.
+/// The terminal's width. `None` if the output goes to a file or a pipe.
 pub(crate) fn width() -> Option<usize> {
     let (terminal_size::Width(columns), _) = terminal_size::terminal_size_of(io::stdout())?;
     Some(usize::from(columns).max(NARROWEST))
 }
 
-/// Words that came over the wire: none of them moves the cursor or colours the screen.
+/// Escapes untrusted text, so that it cannot move the cursor or change colours.
 pub(crate) fn foreign(text: &str) -> String {
     let escaped = |letter: char| {
         if is_unprintable(letter) {
@@ -45,7 +45,7 @@ pub(crate) fn foreign(text: &str) -> String {
     text.chars().map(escaped).collect()
 }
 
-/// An age, to one unit: nobody acts on the seconds of an hour.
+/// Formats an age in a single unit.
 pub(crate) fn age(ms: u64) -> String {
     let s = ms / 1000;
     match s {
@@ -56,7 +56,7 @@ pub(crate) fn age(ms: u64) -> String {
     }
 }
 
-/// A moment on the clock of whoever reads it: `2026-11-21 14:00:03`.
+/// Formats a time in the local zone: `2026-11-21 14:00:03`.
 pub(crate) fn moment(unix_ms: i64) -> String {
     let Ok(at) = jiff::Timestamp::from_millisecond(unix_ms) else {
         return "at an unknown time".to_owned();
@@ -65,8 +65,8 @@ pub(crate) fn moment(unix_ms: i64) -> String {
     at.strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
-/// Breaks a line between words so that it fits; what follows is indented. A word that is too long is broken itself.
-/// Style codes take no room.
+/// Wraps a line between words and indents the continuation. Overlong words are split. Style codes
+/// have no width.
 pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
     let Some(width) = width.filter(|width| *width > indent + 1) else {
         return format!("{text}\n");
@@ -78,7 +78,7 @@ pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
     textwrap::fill(text, options) + "\n"
 }
 
-/// A remedy below its problem.
+/// Formats a remedy for printing below its problem.
 pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
     match remedy_steps(remedy).as_slice() {
         [] => String::new(),
@@ -91,7 +91,7 @@ pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
     }
 }
 
-/// How to undo a remedy; nothing if the remedy changes nothing.
+/// Formats the undo of a remedy. Empty if the remedy changes nothing.
 pub(crate) fn undo(undo: &str, width: Option<usize>) -> String {
     match undo {
         "" => String::new(),
@@ -104,7 +104,8 @@ pub(crate) fn remedy_steps(remedy: &[String]) -> Vec<String> {
     numbered(remedy).iter().map(|step| foreign(step)).collect()
 }
 
-/// `✔ `, before a line that says the same in words. Nothing where the output is no terminal, or cannot show it.
+/// A symbol such as `✔ ` for the start of a line. Empty if the output is not a terminal that can
+/// show it.
 pub(crate) fn symbol(style: Style) -> &'static str {
     let set = ["LC_ALL", "LC_CTYPE", "LANG"].map(|name| std::env::var(name).unwrap_or_default());
     let locale = set.iter().find(|value| !value.is_empty());
@@ -139,13 +140,13 @@ mod tests {
     }
 
     #[test]
-    fn a_step_cannot_add_lines() {
+    fn remedy_step_cannot_add_lines() {
         let steps = ["a".to_owned(), "b\nGO - c".to_owned()];
         assert_eq!(remedy_steps(&steps), ["1. a", "2. b\\nGO - c"]);
     }
 
     #[test]
-    fn an_age_has_one_unit() {
+    fn age_has_one_unit() {
         assert_eq!(age(999), "0 s");
         assert_eq!(age(119_999), "119 s");
         assert_eq!(age(120_000), "2 min");
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strangers_words_stay_words() {
+    fn foreign_text_is_escaped() {
         assert_eq!(foreign("pve\x1b[31m-01\n"), "pve\\u{1b}[31m-01\\n");
     }
 }

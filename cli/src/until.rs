@@ -1,4 +1,4 @@
-//! `--until`: a day, a time, or how long from now.
+//! Parses `--until`: a day, a time, or a duration from now.
 
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -9,7 +9,7 @@ pub(crate) fn until(text: &str) -> Result<Timestamp, String> {
     let of_day = |day: Date| day.to_zoned(TimeZone::UTC).map(|at| at.timestamp()).ok();
     let day = || text.parse::<Date>().ok().and_then(of_day);
     let at = || text.parse::<Timestamp>().ok();
-    // Days and weeks are as long as a clock makes them, whatever a calendar says.
+    // A day is always 24 hours here, regardless of the calendar.
     let later = || Timestamp::now().checked_add(duration(text)?).ok();
     at().or_else(day).or_else(later).ok_or_else(|| {
         "give a day (2027-03-01), a time (2027-03-01T12:00:00Z), or how long from now (90m, 8h, 90d, 2w)".to_owned()
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_a_time_and_a_while_are_understood() {
+    fn parses_days_times_and_durations() {
         let at = |text| until(text).unwrap().as_second();
         assert_eq!(at("2027-03-01"), 1_803_859_200);
         assert_eq!(at("2027-03-01T12:00:00+01:00"), 1_803_898_800);
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_of_these_is_refused() {
+    fn invalid_values_are_refused() {
         for text in [
             "",
             "d",

@@ -1,4 +1,4 @@
-//! A verdict of the gate at the terminal: its exit code and its words.
+//! The text and the exit code of a verdict.
 
 use facts::name_list::group_by_words;
 use model::gate::ReasonKind;
@@ -7,7 +7,7 @@ use proto::v1;
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 use crate::{exit, terminal};
 
-/// Whatever is not one of the other three is UNKNOWN.
+/// The exit code. An unrecognised answer counts as UNKNOWN.
 pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
     match verdict.answer() {
         v1::Answer::Go => 0,
@@ -17,12 +17,12 @@ pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
     }
 }
 
-/// A verdict to act on now: its notes are short.
+/// Formats a current verdict, with short notes.
 pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     lines(verdict, false, width)
 }
 
-/// A verdict of the past: its notes have their evidence and advice.
+/// Formats a past verdict, with evidence and advice on its notes too.
 pub(crate) fn render_replayed(verdict: &v1::Verdict, width: Option<usize>) -> String {
     lines(verdict, true, width)
 }
@@ -111,7 +111,7 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
         v1::Weight::Warning => ("warning", DOUBTFUL),
         v1::Weight::Note if reason.is(ReasonKind::Votes) => ("quorum meanwhile", PLAIN),
         v1::Weight::Note => ("note", PLAIN),
-        // One that a newer collector knows weighs at least as much as a warning.
+        // An unknown weight from a newer collector counts as a warning.
         v1::Weight::Unspecified => ("reason", DOUBTFUL),
     };
     let sentence = format!(
@@ -122,7 +122,7 @@ fn reason_line(reason: &v1::Reason, width: Option<usize>) -> String {
     format!("{style}{}{style:#}\n", wrapped.trim_end())
 }
 
-/// The people of a reason that the first line has already given, a line each.
+/// The attributions of the reason that the first line already states, one per line.
 fn people(reason: &v1::Reason, width: Option<usize>) -> String {
     let people = reason.text().people.into_iter();
     people

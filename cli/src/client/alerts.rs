@@ -1,4 +1,4 @@
-//! What is asked about alerts: silences and acknowledgements.
+//! Calls to the Alerts service: silences and acknowledgements.
 
 use proto::v1;
 use proto::v1::alerts_client::AlertsClient;

@@ -10,7 +10,7 @@ use proto::v1::gate_client::GateClient;
 
 use super::{Client, ClientError};
 
-/// To begin, where an answer was lost: a collector that is started anew takes seconds.
+/// The number of attempts at `begin` if an answer is lost. A collector restart takes seconds.
 const ATTEMPTS: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -19,7 +19,8 @@ impl Client {
         self.answered(&async |line| GateClient::new(line).check(request.clone()).await)
     }
 
-    /// An answer that was lost is asked for again: by the id of the request nobody gets a second lease.
+    /// Begins a maintenance, and retries if the answer is lost. The request id prevents a second
+    /// lease.
     pub(crate) fn begin(
         &self,
         mut request: v1::BeginRequest,
@@ -108,7 +109,7 @@ impl Client {
     }
 }
 
-/// No two are the same.
+/// A unique request id.
 fn random_id() -> String {
     let random = || RandomState::new().hash_one(std::process::id());
     format!("{:016x}{:016x}", random(), random())

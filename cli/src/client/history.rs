@@ -1,5 +1,5 @@
-//! What happened, as a stream. Whoever follows it is not left alone when the collector goes away: it is asked again until
-//! it answers, behind the last part that was read, so that nothing comes twice or is left out.
+//! Streams the history. When following, it reconnects after a lost connection and resumes after the
+//! last entry read, so nothing is repeated or skipped.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -18,21 +18,21 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) enum HistoryUpdate<'a> {
     Entry(&'a v1::HistoryEntry),
-    /// It is asked again until it answers.
+    /// The connection is lost. The client retries until it is back.
     Lost {
         why: String,
     },
-    /// It answers again, and goes on where it was.
+    /// The connection is back, and the stream resumes.
     Back {
         address: &'a str,
     },
 }
 
-/// The reason why no more came.
+/// The reason why the stream ended.
 enum HistoryEnd {
-    /// All was read.
+    /// All entries were read.
     All,
-    /// The reader has enough.
+    /// The reader asked to stop.
     Enough,
     Lost(AddressError),
     Refused(Status),
@@ -41,7 +41,8 @@ enum HistoryEnd {
 type Reader<'a> = dyn FnMut(HistoryUpdate<'_>) -> ControlFlow<()> + 'a;
 
 impl Client {
-    /// Reads what was asked for; with `follow` until the reader breaks off, else until all was read.
+    /// Passes the requested history to `reader`. With `follow`, it continues until the reader
+    /// stops.
     pub(crate) fn history(
         &self,
         request: v1::ListHistoryRequest,
@@ -106,7 +107,7 @@ impl Client {
         }
     }
 
-    /// The first collector that says something, yes or no.
+    /// Opens the stream on the first collector that answers or refuses.
     async fn open_history(
         &self,
         request: &v1::ListHistoryRequest,
@@ -144,7 +145,7 @@ async fn read(
                 {
                     return HistoryEnd::Enough;
                 }
-                // Only now: what the reader did not take is asked for again.
+                // Advance the cursor only after the reader has taken the entry.
                 request.after = cursor.or(request.after);
             }
             Ok(None) if request.follow => {
@@ -164,7 +165,7 @@ async fn read(
     }
 }
 
-/// What a person who follows is told on standard error.
+/// The notice for standard error about a change of the connection.
 pub(crate) fn notice(told: &HistoryUpdate<'_>) -> Option<String> {
     match told {
         HistoryUpdate::Entry(_) => None,

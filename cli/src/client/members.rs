@@ -1,4 +1,5 @@
-//! A collector of several members: each answers for its own clusters, and names who has the others.
+//! Requests to a collector with several members. Each member answers for its own clusters and
+//! redirects for the others.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use super::server::{Line, Server};
 use super::{AddressError, Client, ClientError, ask_one};
 
 impl Client {
-    /// The same person at other addresses. Root on a node has no such way: its agent knows the right member.
+    /// The same identity with other addresses. Root on a node gets none, because its agent picks
+    /// the right member.
     fn at(&self, addresses: &[String]) -> Self {
         let way = |address: &String| match self.ways.first()? {
             Server::Collector { tls, .. } => Some(Server::Collector {
@@ -23,7 +25,8 @@ impl Client {
         }
     }
 
-    /// The first collector that says something, yes or no. A member that names another one is followed.
+    /// The result from the first collector that answers or refuses. Follows redirects between
+    /// members.
     pub(super) async fn first_answer<T>(
         &self,
         question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,

@@ -1,5 +1,5 @@
-//! What the agent of this node says, asked over its socket: for when no collector answers. Ages are by this machine's clock,
-//! which is the agent's too.
+//! Reads this node's report from its agent's socket, for when no collector answers. Ages use this
+//! machine's clock, which the agent shares.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -13,12 +13,12 @@ use model::cluster::Now;
 
 use super::SOCKET;
 
-/// What it knows is at hand.
+/// The agent answers from memory, so this is ample.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A report of 2,000 guests has about 4 MiB.
 const MOST_BYTES: u64 = 64 << 20;
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
-/// Since when this machine runs does not matter: only differences count.
+/// An arbitrary monotonic time. Only differences matter.
 const MONO_MS: u64 = 1 << 52;
 
 /// The reason why this node's agent did not answer.
@@ -48,14 +48,14 @@ fn hint(error: &io::Error) -> &'static str {
     }
 }
 
-/// The report of this node, and when it was made.
+/// This node's report, and the time at which it was received.
 #[derive(Debug)]
 pub(crate) struct OwnReport {
     pub(crate) report: NodeReport,
     pub(crate) now: Now,
 }
 
-/// As Proxmox VE names a node: the first part of the machine's name.
+/// The node's name as Proxmox VE derives it: the first label of the host name.
 pub(crate) fn name() -> Result<NodeName, OwnNodeError> {
     let name =
         std::fs::read_to_string(HOSTNAME).map_err(|source| OwnNodeError::NoName { source })?;
@@ -63,7 +63,7 @@ pub(crate) fn name() -> Result<NodeName, OwnNodeError> {
     NodeName::new(name).map_err(|source| OwnNodeError::BadName { source })
 }
 
-/// The name of this machine, if it is a node: an agent runs on it.
+/// This machine's node name, if an agent runs here.
 pub(crate) fn here() -> Option<NodeName> {
     let is_node = Path::new(SOCKET).exists();
     is_node.then(name)?.ok()

@@ -1,5 +1,6 @@
-//! One way to a collector: to its address as who an operator's file says, or over the socket of this node's agent as root
-//! of the node. The agent passes bytes on with the node's certificate; what it may be asked so, the collector decides.
+//! One route to a collector: directly with an operator's identity, or through this node's agent as
+//! root. The agent forwards bytes with the node's certificate, and the collector decides what such
+//! a caller is allowed to do.
 
 use std::io;
 use std::path::PathBuf;
@@ -20,9 +21,9 @@ use tonic::{Request, Status};
 
 use super::AddressError;
 
-/// The agent looks for a collector before it answers.
+/// The agent connects to a collector before it answers.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The answer is one line, and what follows it is the collector's.
+/// The limit for the agent's one-line answer. The bytes after it come from the collector.
 const MOST_LINE_BYTES: usize = 4 << 10;
 
 #[derive(Debug)]
@@ -36,10 +37,10 @@ pub(super) enum Server {
     },
 }
 
-/// What questions are sent over.
+/// The channel that requests are sent over.
 pub(super) type Line = InterceptedService<Channel, AgentHeaders>;
 
-/// Says for whom the node asks, where it is a node that asks.
+/// Marks requests through the agent as made on behalf of root.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct AgentHeaders {
     is_root: bool,
@@ -55,7 +56,7 @@ impl Interceptor for AgentHeaders {
     }
 }
 
-/// A collector that is connected, and where it is.
+/// A connection to a collector, with its address.
 pub(super) struct ServerConnection {
     pub(super) address: String,
     pub(super) line: Line,
@@ -116,7 +117,7 @@ async fn through(socket: &PathBuf) -> Result<(String, UnixStream), AddressError>
     }
 }
 
-/// No byte behind the line is taken: it is not for us to read.
+/// Reads one line, byte by byte, so that none of the collector's bytes are consumed.
 async fn line(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     while line.len() < MOST_LINE_BYTES {

@@ -1,4 +1,4 @@
-//! `quorate accept`: a warning, or a condition that stands, is a note until a day.
+//! `quorate accept`: turns a known warning or condition into a note until a given day.
 
 use std::process::ExitCode;
 

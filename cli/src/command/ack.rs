@@ -1,4 +1,4 @@
-//! `quorate ack`: somebody knows of an incident.
+//! `quorate ack`: acknowledges an incident.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! What is to be done with a node, as an option.
+//! The `--action` option.
 
 use proto::v1;
 

@@ -1,4 +1,4 @@
-//! `quorate check`: may I?
+//! `quorate check`: asks whether an action is safe.
 
 use std::process::ExitCode;
 

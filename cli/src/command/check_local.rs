@@ -1,4 +1,5 @@
-//! `quorate check --local`: may this node be taken away? Its own agent is asked, because no collector answers.
+//! `quorate check --local`: judges this node from its own agent's report, for when no collector
+//! answers.
 
 use model::cluster::Cluster;
 use model::gate;
@@ -14,7 +15,7 @@ pub(super) fn check(action: ActionArg) -> Result<v1::Verdict, OwnNodeError> {
     let name = own_node::name()?;
     let OwnReport { report, now } = own_node::own_report()?;
     let cluster = Cluster::of_one(&name, &report, now);
-    // What the operator declared stands in the collector's configuration.
+    // The operator's thresholds and declarations are in the collector's configuration.
     let (thresholds, site) = (Thresholds::default(), Site::default());
     let scene = Scene::new(&cluster, now, &thresholds, &site);
     let found = rule::findings(&scene);

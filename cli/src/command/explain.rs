@@ -1,4 +1,4 @@
-//! `quorate explain RULE`: the page of a rule, as it stands in docs/rules.
+//! `quorate explain RULE`: prints a rule's page from `docs/rules`.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -94,7 +94,7 @@ fn set(page: &str, width: usize) -> String {
     text
 }
 
-/// The lines of the page as they are to be broken anew: what is one paragraph is one line.
+/// Joins each paragraph into one line, so that it can be wrapped again.
 fn blocks(page: &str) -> Vec<String> {
     let mut blocks: Vec<String> = Vec::new();
     for line in page.lines() {
@@ -116,7 +116,7 @@ fn begins_anew(line: &str) -> bool {
     line.starts_with('#') || marker(line) > 0
 }
 
-/// The rules of which one could have been meant.
+/// The rules with similar names.
 fn near(name: &str) -> Vec<&'static str> {
     let likeness = |rule: &RuleId| strsim::jaro_winkler(rule.name, name);
     let mut near: Vec<(f64, &str)> = rule::ALL
@@ -131,11 +131,11 @@ fn near(name: &str) -> Vec<&'static str> {
         .collect()
 }
 
-/// What is less alike (0 to 1) was not meant.
+/// The minimum similarity (0 to 1) of a suggestion.
 const ALIKE: f64 = 0.75;
 const MOST_NEAR: usize = 3;
 
-/// How long the mark of a list's item is: `1. `, `- `. Zero: it is none.
+/// The length of a list marker such as `1. ` or `- `, or 0 if the line has none.
 fn marker(line: &str) -> usize {
     let number = line.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let is_numbered = number.len() < line.len() && number.starts_with(". ");
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_that_is_not_there_names_those_near_it() {
+    fn unknown_rule_suggests_similar_names() {
         let error = page("bond-degradd").unwrap_err().to_string();
         expect_test::expect![[
             r#"there is no rule "bond-degradd"; similar: bond-degraded, bond-aggregators-differ"#

@@ -1,4 +1,5 @@
-//! `quorate guard`: takes the lease, runs a command, waits until the node is back and healthy, and gives the lease back.
+//! `quorate guard`: takes the lease, runs a command, waits until the node is back and healthy, and
+//! ends the lease.
 
 mod interrupted;
 
@@ -22,13 +23,13 @@ use interrupted::GuardProgress;
 const REFUSED: u8 = 67;
 /// The verdict was UNKNOWN.
 const NOT_KNOWN: u8 = 68;
-/// Another one has the lease.
+/// Somebody else holds the lease.
 const HELD: u8 = 69;
 /// The command ran, and the node is not back and healthy.
 const NOT_BACK: u8 = 70;
-/// The node is back and healthy, and the check after it failed.
+/// The node is back and healthy, but `--verify` failed.
 const NOT_VERIFIED: u8 = 71;
-/// What a shell says of a command that cannot be run, or was ended by a signal.
+/// The shell's exit codes for a command that cannot be run or is killed by a signal.
 const CANNOT_RUN: u8 = 126;
 const BY_A_SIGNAL: i32 = 128;
 
@@ -98,18 +99,18 @@ pub(crate) struct Args {
     command: Vec<String>,
 }
 
-/// The end of a guarded command: exit code, sentence and lease.
+/// The result of a guarded command: exit code, sentence and lease.
 #[derive(Debug, Default, Serialize)]
 struct GuardOutcome {
-    /// The exit code of all of it.
+    /// The exit code of `guard` itself.
     code: u8,
-    /// One finished sentence.
+    /// A complete sentence for display.
     sentence: String,
-    /// The number of the lease, if it was given.
+    /// The number of the lease, if it was granted.
     lease: Option<u64>,
-    /// `null`: nobody knows.
+    /// `null` if unknown.
     is_lease_held: Option<bool>,
-    /// What the command exited with, if it ran.
+    /// The command's exit code, if it ran.
     command_code: Option<u8>,
     verify_code: Option<u8>,
     /// The answer to the request that began the maintenance.
@@ -185,7 +186,7 @@ struct Guard<'a> {
 }
 
 impl Guard<'_> {
-    /// The lease, or nothing: then the outcome says why.
+    /// Takes the lease. If the result is `None`, `outcome` has the reason.
     fn begin(&self, outcome: &mut GuardOutcome) -> Result<Option<v1::Lease>, ClientError> {
         let args = self.args;
         let command = args.command.join(" ");
@@ -199,7 +200,7 @@ impl Guard<'_> {
                 .collect(),
             planned_s: args.planned_s,
             r#override: args.overrides.clone().unwrap_or_default(),
-            // On the node itself nobody is left to ask for the end.
+            // On the node itself, the reboot kills `guard` before it can end the lease.
             waits_for_end: !is_here(&self.args.node),
             ..v1::BeginRequest::default()
         })?;
@@ -226,7 +227,7 @@ impl Guard<'_> {
         }
     }
 
-    /// Right before the command is run, once more. What was taken by an override is not judged again.
+    /// Checks again right before the command runs. An overridden verdict is not checked again.
     fn still_may(&self, outcome: &mut GuardOutcome) -> bool {
         if self.args.overrides.is_some() {
             return true;
@@ -278,7 +279,8 @@ impl Guard<'_> {
         }
     }
 
-    /// Until the node is back and healthy: true. Whatever it still lacks is said when it changes.
+    /// Waits until the node is back and healthy, and returns whether it is. Prints the missing
+    /// conditions when they change.
     fn wait(&self, held: &v1::Lease, outcome: &mut GuardOutcome) -> bool {
         let begun = Instant::now();
         let mut said = BTreeSet::new();
@@ -309,7 +311,7 @@ impl Guard<'_> {
         }
     }
 
-    /// Whether the waiting is over, and how.
+    /// Returns whether the node is back, or `None` to keep waiting.
     fn judge(
         &self,
         lease: Option<v1::Lease>,
@@ -357,7 +359,7 @@ impl Guard<'_> {
         }
     }
 
-    /// Whether the operator's own check says yes.
+    /// Runs `--verify`, if given, and returns whether it passed.
     fn verify(&self, outcome: &mut GuardOutcome) -> bool {
         let Some(verify) = &self.args.verify else {
             return true;
@@ -411,7 +413,7 @@ impl Guard<'_> {
     }
 }
 
-/// Whether this is the node itself.
+/// Whether this machine is `node`.
 fn is_here(node: &str) -> bool {
     own_node::name().is_ok_and(|name| name.as_str() == node)
 }

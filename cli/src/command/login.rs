@@ -1,4 +1,4 @@
-//! `quorate login`: the way from the terminal to the page.
+//! `quorate login`: prints a login link for the web page.
 
 use std::process::ExitCode;
 
@@ -33,7 +33,7 @@ pub(crate) struct Args {
 struct LoginLink<'a> {
     url: &'a str,
     valid_s: u32,
-    /// `null`: browsers know the certificate, or there is no TLS.
+    /// `null` if browsers trust the certificate, or if there is no TLS.
     fingerprint: Option<&'a str>,
 }
 

@@ -1,4 +1,4 @@
-//! `quorate maintenance`: the cluster's one lease.
+//! `quorate maintenance`: begins, ends and lists maintenance leases.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -195,7 +195,7 @@ fn begin_code(response: &v1::LeaseResponse) -> u8 {
 
 /// The verdict, then whether the targets are reserved, then the next steps.
 fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<usize>) -> String {
-    // A maintenance outlasts its verdict: nobody has to start within seconds.
+    // A maintenance outlasts its verdict, so omit the verdict's validity.
     let verdict = v1::Verdict {
         valid_ms: 0,
         ..response.verdict.clone().unwrap_or_default()
@@ -211,7 +211,7 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
     text
 }
 
-/// What to do after `begin`, and how the maintenance ends.
+/// The steps to take after `begin`, and how the maintenance ends.
 fn next_steps(lease: &v1::Lease, action: ActionArg, is_safe: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if is_safe {
@@ -286,7 +286,7 @@ fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
     Ok(text)
 }
 
-/// The lease, its state, and what it still lacks.
+/// Formats a lease with its state and its missing conditions.
 fn render(lease: &v1::Lease, width: Option<usize>) -> String {
     let (style, overdue) = match lease.state() {
         v1::LeaseState::Withdrawn => (BAD, ""),
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn the_steps_name_the_action_and_all_its_targets() {
+    fn steps_name_the_action_and_all_targets() {
         expect![[r#"
             Until you finish, all other maintenance gets NO-GO.
             Now do these steps yourself:
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_told_to_reboot_against_the_verdict() {
+    fn overridden_verdict_gives_no_reboot_steps() {
         expect![[r#"
             If you go on, you risk an outage.
             The reservation ends by itself after the reboot, once all is healthy for 30 s.

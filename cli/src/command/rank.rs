@@ -1,4 +1,4 @@
-//! How bad an outcome is, in the colours of what-if and risks.
+//! The colours of ranks in `what-if` and `risks`.
 
 use anstyle::Style;
 use proto::v1::Rank;

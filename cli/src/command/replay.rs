@@ -1,4 +1,4 @@
-//! `quorate replay`: judges a verdict again that was given before, by all that it was judged by then.
+//! `quorate replay`: judges an earlier request again from its saved basis.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::{answer, terminal, verdict_output};
 
-/// This version says something else than was said then.
+/// The exit code if this version's verdict differs from the saved one.
 const OTHERWISE: u8 = 2;
 
 /// Show an earlier verdict, and check it again from the saved data
@@ -178,7 +178,7 @@ fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
     (&verdict["answer"], reasons)
 }
 
-/// Only a new file, that nobody else may read: it holds what the nodes told.
+/// Saves to a new file that only its owner can read, because it contains the nodes' reports.
 fn save(path: &PathBuf, text: &str) -> io::Result<()> {
     let mut options = fs::OpenOptions::new();
     let mut file = options
@@ -213,7 +213,7 @@ fn render(replay: &Replay) -> String {
     text + &verdict_output::render_replayed(&replay.again, width)
 }
 
-/// The sentences of a verdict that may be another version's.
+/// Formats the saved verdict, which can come from another version.
 fn then(given: &Value, width: Option<usize>) -> String {
     let of = |value: &Value, key: &str| value[key].as_str().unwrap_or_default().to_owned();
     let reasons = given["reasons"].as_array().into_iter().flatten();
@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wording_is_no_part_of_the_judgement() {
+    fn judgement_ignores_wording() {
         let reason = json!({"kind": "a", "weight": "note", "subject": {"label": "b", "node": "b"}, "headline": "c"});
         let then = json!({"answer": "GO", "sentence": "d", "reasons": [reason]});
         for (changed, is_same) in [

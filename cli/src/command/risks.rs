@@ -1,4 +1,4 @@
-//! `quorate risks`: every failure, played before it happens, the worst first.
+//! `quorate risks`: simulates every failure and lists the worst first.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -123,7 +123,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
     text + &terminal::wrap(&line, 2, width)
 }
 
-/// Pairs that cost the same are mostly the same pair at other nodes.
+/// The limit of risks per rank. Pairs of the same rank are mostly one pair repeated on other nodes.
 const MOST_OF_A_KIND: usize = 5;
 
 /// Whether quorum holds for all other nodes, even if all that is unknown turns out badly.

@@ -1,4 +1,4 @@
-//! How bad an incident is, in the words and colours of status, incidents and events.
+//! The words, colours and order of severities in `status`, `incidents` and `events`.
 
 use std::cmp::Reverse;
 
@@ -16,7 +16,8 @@ pub(super) fn style(severity: Severity) -> Style {
     }
 }
 
-/// What is over stands last, then what is not found now; the worst first, and of alike ones the first.
+/// The sort key: found incidents first, then unconfirmed, then closed ones. Within each, the worst
+/// first, then by number.
 pub(super) fn order(one: &Incident) -> (bool, bool, Reverse<u8>, u64) {
     let weight = Reverse(weight(one.severity()));
     (
@@ -27,7 +28,7 @@ pub(super) fn order(one: &Incident) -> (bool, bool, Reverse<u8>, u64) {
     )
 }
 
-/// The larger, the worse.
+/// Larger is worse.
 fn weight(severity: Severity) -> u8 {
     match severity {
         Severity::Info => 0,

@@ -1,4 +1,4 @@
-//! `quorate silence`: nobody is told of some incidents until a moment.
+//! `quorate silence`: pauses alerts for selected incidents.
 
 use std::process::ExitCode;
 
@@ -159,7 +159,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn what_is_over_is_listed_as_such_and_what_is_known_too() {
+    fn lists_expired_silences_and_acknowledgements() {
         let silence = |id: u64, is_active| v1::Silence {
             id,
             is_active,
@@ -186,7 +186,7 @@ over: silence 1: rule bond-*: until then, by anna: new\\u{1b}cables
     }
 
     #[test]
-    fn a_pattern_that_is_none_is_wrong_usage() {
+    fn invalid_pattern_is_a_usage_error() {
         for text in ["", " ", "bond-[", "[]"] {
             assert!(pattern(text).is_err(), "{text:?}");
         }

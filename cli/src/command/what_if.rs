@@ -1,4 +1,4 @@
-//! `quorate what-if`: a failure, played before it happens.
+//! `quorate what-if`: simulates a failure.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;

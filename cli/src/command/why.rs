@@ -22,7 +22,7 @@ use crate::client::own_node::{self, OwnNodeError};
 use crate::client::{Client, ClientArgs, ClientError, HistoryUpdate};
 use crate::{answer, terminal};
 
-/// More incidents are counted.
+/// The limit of listed incidents. The rest are only counted.
 const MAX_INCIDENTS: usize = 6;
 
 /// Explain an outage: what failed first, which nodes restarted and why
@@ -96,7 +96,7 @@ struct StoryLine {
 #[derive(Debug, Default, Serialize)]
 struct Story {
     lines: Vec<StoryLine>,
-    /// Without a time.
+    /// Lines that have no time.
     remarks: Vec<String>,
 }
 
@@ -232,7 +232,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
             ),
             None => format!("not resolved yet, see `quorate incidents {}`", one.number),
         };
-        // The first words are what began; later ones can be of its end.
+        // The first line describes the onset. Later ones can describe the recovery.
         let first = one
             .history
             .first()

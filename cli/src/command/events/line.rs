@@ -1,4 +1,4 @@
-//! One event as a line for a person.
+//! Formats one event as a line of text.
 
 use std::fmt::Write as _;
 
@@ -9,14 +9,14 @@ use crate::command::severity;
 use crate::terminal::{self, PLAIN};
 
 const DIM: Style = Style::new().dimmed();
-/// As wide as common names are.
+/// Wide enough for common names.
 const NODE_WIDTH: usize = 8;
 const SOURCE_WIDTH: usize = 9;
-/// What follows in a second line stands below the node.
+/// Aligns continuation lines with the node column.
 const INDENT: usize = 21;
-/// What comes later than this says so.
+/// Events that arrive later than this are marked as late.
 const LATE_MS: i64 = 300_000;
-/// Of a step that is about no single node.
+/// The placeholder for a step that is not about a single node.
 const NO_NODE: &str = "-";
 
 pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
@@ -60,7 +60,7 @@ mod tests {
         }
     }
 
-    /// Without the time, which stands in the zone of whoever runs this.
+    /// Compares the line without its time, which depends on the local time zone.
     #[track_caller]
     fn check(entry: &v1::HistoryEntry, expect: &str) {
         let text = anstream::adapter::strip_str(&plain(entry, None)).to_string();
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_time_node_source_and_sentence() {
+    fn line_has_time_node_source_and_sentence() {
         check(
             &entry(),
             "  pve-03    kernel     bond0: (slave eno1): link status definitely down, disabling slave\n",
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_late_and_a_strangers_words_are_told_as_that() {
+    fn late_event_is_marked_and_escaped() {
         let mut late = entry();
         late.stored_unix_ms = 720_500;
         late.sentence = "x\x1b[2J".to_owned();
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_json_has_null_for_what_is_not_there() {
+    fn json_has_null_for_missing_fields() {
         assert_eq!(
             proto::json::to_line(&entry()),
             "{\"at\":\"1970-01-01T00:00:00.5Z\",\"stored\":\"1970-01-01T00:00:01Z\",\"node\":\"pve-03\",\

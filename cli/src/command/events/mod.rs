@@ -1,4 +1,4 @@
-//! `quorate events`: what happened, oldest first: what agents told, and what became of incidents.
+//! `quorate events`: lists agent events and incident steps, oldest first.
 
 mod line;
 pub(super) mod since;
@@ -14,11 +14,11 @@ use proto::v1;
 use crate::client::{Client, ClientArgs, ClientError, HistoryUpdate, notice};
 use crate::{answer, exit, terminal};
 
-/// So many are shown where nothing else is said.
+/// The number of lines shown by default.
 const DEFAULT_LINES: usize = 50;
-/// Among so many.
+/// The number of entries read for the default lines, before repeats are merged.
 const MOST_READ: u32 = 2_000;
-/// The collector counts back no further.
+/// The collector's limit for the number of newest entries.
 const MOST_LINES: u32 = 10_000;
 
 /// Show what happened, line by line
@@ -89,7 +89,7 @@ fn lines(text: &str) -> Result<LineLimit, String> {
 }
 
 impl Args {
-    /// The newest lines, in which a thousand equal ones push out nothing.
+    /// Whether to show the default view: the newest lines, with repeats merged before counting.
     fn is_latest(&self) -> bool {
         self.lines.is_none() && self.since.is_none() && !self.follow && !self.json
     }
@@ -118,7 +118,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
                 terminal::print_error(&format!("cannot write the output: {error}"));
                 ExitCode::from(exit::UNKNOWN)
             }
-            // A reader that has enough (`| head`) is no failure.
+            // A reader that closes the pipe (`| head`) is not a failure.
             _ => ExitCode::SUCCESS,
         },
         Err(error) => answer::give(Err(error), args.json),
@@ -158,7 +158,7 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     Ok(written.and_then(|()| terminal::print(&distinct.text(most, width))))
 }
 
-/// Lines without those that came again: each stands where it came last, with how often it came.
+/// Merges repeated lines. Each appears at its last position, with a count.
 #[derive(Default)]
 struct DistinctLines {
     lines: BTreeMap<(String, String, String), RepeatedLine>,
@@ -166,7 +166,7 @@ struct DistinctLines {
 }
 
 struct RepeatedLine {
-    /// In the order of what came last.
+    /// The position of the last occurrence.
     place: u64,
     entry: v1::HistoryEntry,
     times: u64,
@@ -175,7 +175,7 @@ struct RepeatedLine {
 impl DistinctLines {
     fn add(&mut self, entry: &v1::HistoryEntry) {
         self.count += 1;
-        // What happens to an incident is always a line.
+        // Incident steps are never merged.
         let words = match entry.incident {
             Some(_) => self.count.to_string(),
             None => without_long_numbers(&entry.sentence),
@@ -190,7 +190,7 @@ impl DistinctLines {
         self.lines.insert(key, repeated);
     }
 
-    /// The newest of them, oldest first.
+    /// Formats the newest `most` lines, oldest first.
     fn text(mut self, most: usize, width: Option<usize>) -> String {
         let mut all: Vec<RepeatedLine> = std::mem::take(&mut self.lines).into_values().collect();
         all.sort_by_key(|one| one.place);
@@ -205,7 +205,8 @@ impl DistinctLines {
     }
 }
 
-/// Times and process ids differ from one complaint to the next; the number of a node says which.
+/// Drops long numbers, such as times and process ids, which differ between repeats. Short ones,
+/// such as node ids, are significant.
 fn without_long_numbers(text: &str) -> String {
     let parts = text.split_inclusive(|letter: char| !letter.is_ascii_digit());
     let is_long = |part: &&str| {
@@ -223,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thousand_equal_lines_are_one_and_push_out_nothing() {
+    fn repeated_lines_are_merged_before_the_limit() {
         let mut distinct = DistinctLines::default();
         let mut say = |sentence: String, incident| {
             distinct.add(&v1::HistoryEntry {

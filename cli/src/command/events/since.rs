@@ -1,4 +1,4 @@
-//! A moment as people say it: how long ago, or a date and time.
+//! Parses a past moment: a duration ago, or a date and time.
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -12,7 +12,7 @@ fn parse_at(text: &str, now: &Zoned) -> Result<Timestamp, String> {
     if let Ok(at) = text.parse::<Timestamp>() {
         return Ok(at);
     }
-    // Before spans: `2026-11-21` is none.
+    // Try dates first, so that `2026-11-21` is not read as a span.
     if let Ok(clock) = text.parse::<DateTime>() {
         let zone: TimeZone = now.time_zone().clone();
         let at = clock.to_zoned(zone).map_err(|error| error.to_string())?;
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn how_long_ago_and_dates_are_understood() {
+    fn parses_durations_and_dates() {
         check("10min", "2026-11-21T13:50:00Z");
         check("2h", "2026-11-21T12:00:00Z");
         check("2h ago", "2026-11-21T12:00:00Z");
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_moment_is_refused_with_examples() {
+    fn invalid_moment_is_refused_with_examples() {
         let error = parse_at("yesterdayish", &Zoned::now()).unwrap_err();
         expect_test::expect!["how long ago (10min, 2h, 3d) or a date and time (2026-11-21, '2026-11-21 14:00', 2026-11-21T14:00:00Z)"].assert_eq(&error);
     }

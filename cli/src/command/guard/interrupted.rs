@@ -1,5 +1,5 @@
-//! `guard` is ended from outside: by Ctrl-C, a terminal that is lost, or whoever stops it. The lease stays, because the node may
-//! be on its way down, and it says so to those who find it in their way.
+//! Handles an interruption of `guard`: Ctrl-C, a lost terminal or SIGTERM. The lease stays, because
+//! the node could be going down. A note on the lease explains this to those it blocks.
 
 use std::future::poll_fn;
 use std::process::exit;
@@ -15,14 +15,14 @@ use super::{Args, GuardOutcome, NOT_BACK, end, is_here};
 use crate::client::Client;
 use crate::terminal;
 
-/// The step that is being done, and the lease it is done with.
+/// The current step and lease.
 #[derive(Debug, Clone, Default)]
 struct GuardStage {
     lease: Option<u64>,
     doing: &'static str,
 }
 
-/// The current stage, shared with whoever handles an interruption.
+/// The current stage, shared with the signal handler.
 #[derive(Debug, Clone, Default)]
 pub(super) struct GuardProgress(Arc<Mutex<GuardStage>>);
 
@@ -31,7 +31,7 @@ impl GuardProgress {
         self.lock().lease = Some(lease.number);
     }
 
-    /// `while …`, as it is said of the lease.
+    /// Sets the step, worded to follow "while" in the lease's note.
     pub(super) fn is(&self, doing: &'static str) {
         self.lock().doing = doing;
     }
@@ -41,7 +41,7 @@ impl GuardProgress {
     }
 }
 
-/// From now on a signal that ends this is told. Nothing else is different where that cannot be arranged.
+/// Starts a thread that reports an interrupting signal. If that fails, `guard` runs without it.
 pub(super) fn watch(args: &Args, client: Client) -> GuardProgress {
     let progress = GuardProgress::default();
     let (told, args) = (progress.clone(), args.clone());
@@ -51,7 +51,7 @@ pub(super) fn watch(args: &Args, client: Client) -> GuardProgress {
             .build();
         let Ok(runtime) = runtime else { return };
         let name = runtime.block_on(first(&args.node));
-        // The call makes a runtime of its own.
+        // `leave` creates its own runtime.
         drop(runtime);
         if let Some(name) = name {
             leave(&args, &client, &told, name);
@@ -61,15 +61,15 @@ pub(super) fn watch(args: &Args, client: Client) -> GuardProgress {
     progress
 }
 
-/// The name of the first signal that comes; `None` if none can be waited for.
+/// Waits for the first signal and returns its name. `None` if no handler can be installed.
 async fn first(node: &str) -> Option<&'static str> {
     let mut signals: Vec<(&'static str, Signal)> = Vec::new();
     let mut wait_for = |name, kind| {
-        // Without a handler it ends this at once, as ever.
+        // If the handler cannot be installed, the signal keeps its default action.
         signals.extend(signal(kind).ok().map(|signal| (name, signal)));
     };
     wait_for("SIGINT", SignalKind::interrupt());
-    // On the node itself these come with its going down, which is what was wanted.
+    // On the node itself, these signals come with the intended shutdown.
     if !is_here(node) {
         wait_for("SIGTERM", SignalKind::terminate());
         if !is_hangup_ignored() {
@@ -88,7 +88,7 @@ async fn first(node: &str) -> Option<&'static str> {
     .await
 }
 
-/// Under nohup(1) a lost terminal is no end.
+/// Whether SIGHUP is ignored, as under nohup(1).
 fn is_hangup_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

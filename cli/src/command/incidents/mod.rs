@@ -1,4 +1,4 @@
-//! `quorate incidents`: what is wrong, one line a cause; with a number, one of them opened up.
+//! `quorate incidents`: lists each cause once, or shows one incident in full.
 
 mod table;
 
@@ -42,7 +42,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// As it is printed, or without the sign.
+/// Parses an incident number, with or without `#`.
 pub(super) fn number(text: &str) -> Result<u64, &'static str> {
     let digits = text.strip_prefix('#').unwrap_or(text);
     digits
@@ -50,7 +50,7 @@ pub(super) fn number(text: &str) -> Result<u64, &'static str> {
         .map_err(|_| "an incident has a number, as in 7")
 }
 
-/// Why there is no answer.
+/// The reason why there is no answer.
 #[derive(Debug, thiserror::Error)]
 enum IncidentsError {
     #[error(transparent)]
@@ -78,7 +78,7 @@ fn ask(args: &Args) -> Result<String, IncidentsError> {
     }
 }
 
-/// In several clusters, each that has one of this number is shown.
+/// Shows the incident with this number in every cluster that has one.
 fn one(
     mut answered: v1::GetStatusResponse,
     number: u64,

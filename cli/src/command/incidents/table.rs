@@ -1,4 +1,4 @@
-//! Incidents for a person: each cause with what it rests on and what to do; what it hides is counted.
+//! Formats incidents as text: each cause with its evidence and remedy, and a count of its effects.
 
 use std::fmt::Write as _;
 
@@ -42,7 +42,7 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
     waiting(status, width, text);
     let is_shown = |one: &&v1::Incident| all || one.cause.is_none();
     let mut shown: Vec<&v1::Incident> = status.incidents.iter().filter(is_shown).collect();
-    // Those that are over come as they ended, the newest first.
+    // Closed incidents keep their order, most recently closed first.
     shown.sort_by_key(|one| match one.closed_unix_ms {
         None => severity::order(one),
         Some(_) => (true, false, std::cmp::Reverse(0), 0),
@@ -79,7 +79,7 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
     }
 }
 
-/// One incident, opened up.
+/// Formats one incident in full.
 pub(super) fn of_one(
     status: &v1::ClusterStatus,
     one: &v1::Incident,
@@ -139,7 +139,7 @@ pub(super) fn of_one(
     text
 }
 
-/// Nothing, if there is no line in it.
+/// Appends a section, unless it has no lines.
 fn section(
     head: &str,
     lines: impl IntoIterator<Item = String>,

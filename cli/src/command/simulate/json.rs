@@ -24,7 +24,8 @@ struct PartitionJson {
     expected: u32,
     quorum: u32,
     quorate: bool,
-    /// False where the order in which the nodes hear each other decides; `quorate` is false then too.
+    /// False if the result depends on the order in which the nodes connect. `quorate` is then false
+    /// too.
     certain: bool,
     reason: String,
 }
@@ -59,7 +60,7 @@ fn step(stage: &SimulationStage) -> SimulationStepJson<'_> {
 }
 
 fn to_line(answer: &impl Serialize) -> String {
-    // Plain numbers, words and lists: there is nothing in it that JSON could not hold.
+    // Numbers, strings and lists always serialize.
     let line = serde_json::to_string(answer);
     line.unwrap_or_else(|error| format!("{{\"error\": \"{error}\"}}")) + "\n"
 }

@@ -1,4 +1,4 @@
-//! `quorate simulate`: what corosync would do, step by step, from a corosync.conf alone.
+//! `quorate simulate`: simulates corosync step by step, from a `corosync.conf` alone.
 
 mod json;
 mod steps;
@@ -52,7 +52,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// Why there is no answer.
+/// The reason why there is no answer.
 #[derive(Debug, thiserror::Error)]
 enum SimulationError {
     #[error("{} cannot be read: {}", path.display(), hint(source))]
@@ -84,7 +84,7 @@ enum SimulationError {
     Usage(#[from] BadStep),
 }
 
-/// A step that cannot be read: wrong usage.
+/// A step that cannot be parsed, which is a usage error.
 #[derive(Debug, thiserror::Error)]
 #[error("--{step}: {source}")]
 struct BadStep {
@@ -118,9 +118,9 @@ struct Simulation {
     stages: Vec<SimulationStage>,
 }
 
-/// The start, or what is after a step.
+/// The state at the start or after a step.
 struct SimulationStage {
-    /// As it was typed: `down 1,2`; `None` is the start.
+    /// The step as typed, such as `down 1,2`. `None` is the start.
     step: Option<String>,
     partitions: Vec<Outlook>,
 }
@@ -137,7 +137,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         Ok(text) => match print(&text) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
-                // Whoever closed the pipe knows; everything else is worth a word.
+                // A closed pipe needs no error message.
                 if error.kind() != ErrorKind::BrokenPipe {
                     print_error(&format!("cannot write the output: {error}"));
                 }

@@ -1,4 +1,4 @@
-//! The steps of a simulation, in the order in which they stand on the command line.
+//! The steps of a simulation, in command-line order.
 
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use facts::name::NodeId;
@@ -13,7 +13,7 @@ use super::{BadStep, SimulationError};
 #[derive(Debug, Clone, Default)]
 pub(super) struct StepArgs(Vec<(&'static str, String)>);
 
-/// The flags, what each takes, and what it says in the help.
+/// Each flag's name, value name and help text.
 const FLAGS: &[(&str, Option<&str>, &str)] = &[
     (
         "down",
@@ -105,7 +105,7 @@ impl FromArgMatches for StepArgs {
 }
 
 impl StepArgs {
-    /// Is each of them a step at all? Names of nodes are looked up later, when the nodes are known.
+    /// Checks the syntax of all steps. Node names are resolved later, once the nodes are known.
     pub(super) fn check(&self) -> Result<(), BadStep> {
         for (name, value) in &self.0 {
             event(name, value, |_| Some("1".to_owned())).map_err(|source| BadStep {
@@ -116,7 +116,7 @@ impl StepArgs {
         Ok(())
     }
 
-    /// The steps as they were typed, and what they are.
+    /// Parses the steps, and returns each as typed and as an event.
     pub(super) fn events(
         &self,
         config: &QuorumConfig,
@@ -157,7 +157,7 @@ fn typed(name: &str, value: &str) -> String {
     }
 }
 
-/// Reads one step; words that are no number and no keyword are names, and are looked up.
+/// Parses one step. Words that are neither numbers nor keywords are resolved as node names.
 fn event(
     name: &str,
     value: &str,

@@ -1,4 +1,4 @@
-//! The answer as a table for a person.
+//! Formats the simulation as a table.
 
 use std::fmt::Write as _;
 
@@ -62,7 +62,7 @@ pub(super) fn of_played(played: &Simulation) -> String {
     text
 }
 
-/// Node ids with runs drawn together: `1-4,6`.
+/// Node ids with runs collapsed: `1-4,6`.
 fn nodes(outlook: &Outlook) -> String {
     let mut runs: Vec<(u32, u32)> = Vec::new();
     for id in outlook.partition.nodes.iter().map(|id| id.get()) {
@@ -90,7 +90,7 @@ fn describe(config: &QuorumConfig) -> String {
     words.join("; ")
 }
 
-/// The names beside the ids, if there are any: the table speaks of ids.
+/// The node names with their ids, if there are any, because the table shows only ids.
 fn names(config: &QuorumConfig) -> String {
     let known = |id: &NodeId| config.names.get(id).map(|name| format!("{id} {name}"));
     let known: Vec<String> = config.votes.keys().filter_map(known).collect();

@@ -1,4 +1,4 @@
-//! A table of coloured cells that knows how wide it is. The text of its last column is broken under itself if it must be.
+//! A table of coloured cells. The last column wraps if the table is too wide.
 
 use std::fmt::Write as _;
 
@@ -24,7 +24,7 @@ impl Cell {
         Self(vec![(text.into(), style)])
     }
 
-    /// Adds to it; what has the same colour stays one piece.
+    /// Appends text, and merges it with the last piece if the colour is the same.
     pub(super) fn push(&mut self, text: &str, style: Style) {
         match self.0.last_mut() {
             Some((last, of)) if *of == style => last.push_str(text),
@@ -55,7 +55,7 @@ impl Cell {
 }
 
 pub(super) struct GridColumn {
-    /// One line or several; the last stands right above the cells.
+    /// The lines of the heading. The last one is directly above the cells.
     pub(super) head: Vec<String>,
     pub(super) cells: Vec<Cell>,
 }
@@ -77,14 +77,14 @@ impl GridColumn {
     }
 }
 
-/// Whether it can be set so that no line is wider.
+/// Whether the table can be laid out within `width`.
 pub(super) fn fits(columns: &[GridColumn], width: usize) -> bool {
     let Some((last, before)) = columns.split_last() else {
         return true;
     };
     let before: usize = before.iter().map(|column| column.width() + BETWEEN).sum();
     let can_break = |cell: &Cell| cell.text().contains(' ');
-    // A matrix has nowhere to be broken.
+    // A cell without spaces, such as a matrix row, cannot wrap.
     let last = if last.cells.iter().any(can_break) {
         last.width().min(LAST_AT_LEAST)
     } else {
@@ -140,7 +140,7 @@ fn beginning(cells: &[Cell], widths: &[usize]) -> String {
     text
 }
 
-/// Nobody sees blanks at the end of a line, but copies them.
+/// Ends a line without trailing spaces, which would end up in copied text.
 fn end(text: &mut String) {
     text.truncate(text.trim_end_matches(' ').len());
     text.push('\n');

@@ -1,4 +1,4 @@
-//! The matrix of corosync's links: a row says whom its node has connected, a letter for each other node.
+//! The matrix of corosync's links. Each row shows one node's connections, one character per peer.
 
 use anstyle::Style;
 use facts::name_list::listed;
@@ -8,7 +8,7 @@ use proto::v1::{LinkMatrix, LinkRows};
 use super::grid::{Cell, GridColumn};
 use crate::terminal::{self, BAD, DOUBTFUL, PLAIN};
 
-/// More broken pairs of nodes on one link are summed up.
+/// With more broken pairs than this on one link, they are summarised.
 const MAX_PAIRS: usize = 3;
 
 fn letter(mark: LinkMark) -> &'static str {
@@ -48,11 +48,11 @@ pub(super) struct MatrixView<'a> {
     labels: Labels,
 }
 
-/// The heads of the columns.
+/// The column headings.
 struct Labels {
     /// The end of each name, or its number.
     ends: Vec<String>,
-    /// The nodes are numbered, and the rows have to say so.
+    /// Whether the columns are numbered, so that the rows must show the numbers too.
     are_numbers: bool,
 }
 
@@ -87,9 +87,9 @@ impl<'a> MatrixView<'a> {
         }
     }
 
-    /// A column for each link, with a blank between the letters or without.
+    /// One column per link. If `is_wide`, spaces separate the characters.
     pub(super) fn columns(&self, is_wide: bool) -> Vec<GridColumn> {
-        // One node has no links.
+        // A single node has no links.
         if self.matrix.nodes.len() < 2 {
             return Vec::new();
         }
@@ -111,7 +111,7 @@ impl<'a> MatrixView<'a> {
             .unwrap_or_default()
     }
 
-    /// What its letters mean, as far as they occur.
+    /// The legend for the characters that occur.
     pub(super) fn legend(&self) -> Vec<&'static str> {
         let count = self.matrix.nodes.len();
         if count < 2 {

@@ -1,5 +1,7 @@
-//! The nodes of a cluster: who is heard, who says what of quorum, bonds, clocks. On a terminal that takes it, in one
-//! table with the links; else the links for themselves, and then only the nodes of which there is something to say.
+//! The nodes of a cluster: reporting state, quorum, bonds and clocks.
+//!
+//! A wide terminal gets one table that includes the links. A narrow one gets the links separately,
+//! followed by only the nodes with problems.
 
 use anstyle::Style;
 use facts::report::Family;
@@ -10,12 +12,12 @@ use super::grid::{self, Cell, GridColumn, INDENT};
 use super::links::MatrixView;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, PLAIN};
 
-/// An older reading of corosync is no news.
+/// The maximum age of a usable corosync reading.
 pub(super) const FRESH_MS: u64 = limit_ms(Family::Corosync);
-/// A clock that is off by less is nobody's trouble.
+/// A smaller clock skew is harmless and not shown.
 const SKEW_SHOWN_MS: u64 = 100;
 
-/// A row: a node that is enrolled, or one of the nodelist that is not.
+/// An enrolled node, or a node of the nodelist that has no agent.
 struct NodeRow<'a> {
     name: String,
     node: Option<&'a v1::NodeStatus>,
@@ -40,7 +42,7 @@ pub(super) fn of_nodes(status: &v1::ClusterStatus, width: usize) -> String {
     apart(&rows, &matrix, width)
 }
 
-/// Columns that stand before the links: node, heard, quorate.
+/// The number of columns before the links: node, reported, quorate.
 const BEFORE_LINKS: usize = 3;
 
 fn rows<'a>(status: &'a v1::ClusterStatus, matrix: &MatrixView<'_>) -> Vec<NodeRow<'a>> {
@@ -83,7 +85,7 @@ fn legend(matrix: &MatrixView<'_>, width: usize) -> String {
         .collect()
 }
 
-/// The links for themselves, and what there is to say of nodes.
+/// The narrow layout: the links separately, then the nodes with problems.
 fn apart(rows: &[NodeRow<'_>], matrix: &MatrixView<'_>, width: usize) -> String {
     let names = || {
         let names = (0..matrix.nodes().len()).map(|row| Cell::plain(matrix.row_name(row)));
@@ -147,7 +149,7 @@ fn remarkable(rows: &[NodeRow<'_>], width: usize) -> String {
     text
 }
 
-/// Nothing has to be said of it.
+/// Whether the node has no problem to show.
 fn is_well(row: &NodeRow<'_>) -> bool {
     row.node.is_some_and(|node| {
         node.agent_state() == v1::AgentState::Connected
@@ -158,7 +160,7 @@ fn is_well(row: &NodeRow<'_>) -> bool {
     })
 }
 
-/// What is not as it should be: `not quorate; bond0 1/2 802.3ad: eno2 down`
+/// The node's problems: `not quorate; bond0 1/2 802.3ad: eno2 down`.
 fn facts(row: &NodeRow<'_>) -> Vec<String> {
     let Some(node) = row.node else {
         return vec![NO_AGENT.to_owned()];
@@ -226,7 +228,7 @@ fn columns(rows: &[NodeRow<'_>]) -> Vec<GridColumn> {
     if versions().any(|version| Some(version) != first) {
         columns.push(column("AGENT", agent));
     }
-    // A silent node alone is no reason for this column: its row says that it is silent.
+    // A silent node alone does not justify this column. Its row already shows that it is silent.
     if any(|node| {
         node.agent_state() != v1::AgentState::Silent && !node.bonds.as_ref().is_some_and(has_none)
     }) {
@@ -257,7 +259,7 @@ fn heard(node: &v1::NodeStatus) -> Said {
         (v1::AgentState::Silent, None) => ("silent".to_owned(), BAD),
         (v1::AgentState::NeverHeard, _) => ("never".to_owned(), DOUBTFUL),
         (v1::AgentState::Revoked, _) => ("revoked".to_owned(), DOUBTFUL),
-        // Also a word of a newer collector.
+        // Also covers an unknown state from a newer collector.
         (v1::AgentState::Unspecified, _) => unknown(),
     }
 }

@@ -1,4 +1,4 @@
-//! The members of a collector on PostgreSQL, and how their store is.
+//! The members of a collector on PostgreSQL, and the state of their store.
 
 use proto::v1;
 

@@ -1,6 +1,7 @@
-//! The answer for a person: per cluster its votes, what is wrong with it and with the fleet, and its nodes.
+//! Formats the status as text: each cluster's votes, incidents, fleet problems and nodes.
 //!
-//! What a node said counts while its stream speaks and the reading is young; else it is unknown, however good it was.
+//! A node's data counts only while its stream is active and the reading is fresh. Otherwise it is
+//! shown as unknown, however good it was.
 
 use std::fmt::Write as _;
 
@@ -15,7 +16,7 @@ use super::receivers;
 use crate::command::severity;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 
-/// What is shown of a cluster's id beside its name.
+/// The number of characters of a cluster's id that are shown next to its name.
 const ID_CHARS: usize = 8;
 /// More unconfirmed warnings than this are only counted.
 const MAX_UNCONFIRMED: usize = 3;
@@ -77,7 +78,7 @@ fn of_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     text.push_str(&of_nodes(status, width));
 }
 
-/// What each partition says; the first stands beside the cluster's name.
+/// The votes of each partition. The first is printed next to the cluster's name.
 fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut String) {
     let count = |word: &v1::PartitionVotes| terminal::foreign(&format!("quorum {}", word.sentence));
     let source = |word: &v1::PartitionVotes| terminal::foreign(&format!("({})", word.reported_by));
@@ -123,7 +124,7 @@ fn votes(status: &v1::ClusterStatus, title: &str, width: usize, text: &mut Strin
     }
 }
 
-/// The causes that are open, the worst first. `quorate incidents` has their effects.
+/// The open causes, worst first. `quorate incidents` shows their effects.
 fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     let open = || {
         status
@@ -149,7 +150,7 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         push(text, line, INDENT * 2, width, DOUBTFUL);
     }
     let are_few = causes.iter().filter(|one| !one.is_found).count() <= MAX_UNCONFIRMED;
-    // What is worst is told also if it cannot be looked at.
+    // List severe causes even if they are unconfirmed.
     let is_told = |one: &&v1::Incident| {
         are_few
             || one.is_found
@@ -174,7 +175,7 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     }
 }
 
-/// How the cluster is built, and not what happens to it.
+/// Whether the incident is a weakness of the setup, as opposed to an event.
 fn is_weak_point(one: &v1::Incident) -> bool {
     rule::named(&one.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
 }
@@ -187,7 +188,7 @@ fn not_found_now(count: usize, width: usize, text: &mut String) {
     push(text, &line, INDENT * 2, width, DOUBTFUL);
 }
 
-/// `#4 critical: pve-08 is not in the membership `, and below it what to do.
+/// `#4 critical: pve-08 is not in the membership`, with the remedy below.
 fn incident(one: &v1::Incident, width: usize, text: &mut String) {
     let (word, style) = (
         severity::word(one.severity()),

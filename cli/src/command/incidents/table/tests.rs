@@ -1,4 +1,4 @@
-//! Incidents, as they stand on a terminal without colours. Times are those of the zone that the tests run in, and left out.
+//! Snapshots of the incident output without colours. Times depend on the local zone and are masked.
 
 use expect_test::{Expect, expect};
 
@@ -70,7 +70,7 @@ fn check(text: &str, expected: Expect) {
 }
 
 #[test]
-fn one_incident_is_opened_up() {
+fn one_incident_is_shown_in_full() {
     let status = cluster();
     check(
         &of_one(&status, &status.incidents[0], Some(60)),
@@ -115,7 +115,7 @@ fn one_incident_is_opened_up() {
 }
 
 #[test]
-fn what_people_said_of_it_stands_with_it() {
+fn acknowledgement_and_silence_are_shown() {
     let mut status = cluster();
     let cause = &mut status.incidents[0];
     cause.acknowledgement = Some(v1::Acknowledgement {
@@ -156,7 +156,7 @@ fn what_people_said_of_it_stands_with_it() {
 }
 
 #[test]
-fn the_list_has_each_cause_once() {
+fn list_has_each_cause_once() {
     let answered = v1::GetStatusResponse {
         address: Some(String::new()),
         clusters: vec![cluster()],

@@ -1,4 +1,4 @@
-//! The table, as it stands on a terminal without colours.
+//! Snapshots of the status table without colours.
 
 use expect_test::{Expect, expect};
 
@@ -25,7 +25,7 @@ fn node(name: &str) -> v1::NodeStatus {
     }
 }
 
-/// As the model says it.
+/// A bond, worded as the model would.
 fn bond(wrong: &[&str]) -> v1::BondStatus {
     let up = 2 - u32::try_from(wrong.len()).unwrap();
     let colon = if wrong.is_empty() { "" } else { ": " };
@@ -46,7 +46,7 @@ fn names(count: usize) -> Vec<String> {
         .collect()
 }
 
-/// All well, with two links.
+/// A healthy cluster with two links.
 fn cluster(names: &[String]) -> v1::ClusterStatus {
     let count = names.len();
     let way = |is_same: bool| match is_same {
@@ -131,7 +131,7 @@ fn plain(clusters: Vec<v1::ClusterStatus>, width: usize) -> String {
 }
 
 #[test]
-fn an_incident_has_its_remedy_until_it_recovers() {
+fn remedy_is_shown_until_recovery() {
     let found = v1::Incident {
         remedy: vec!["Look.".to_owned(), "Repair.".to_owned()],
         ..incident(4, v1::Severity::Critical, None, "switch sw-a is down")
@@ -167,7 +167,7 @@ fn an_incident_has_its_remedy_until_it_recovers() {
 }
 
 #[test]
-fn what_is_known_or_silenced_is_told_and_says_so() {
+fn acknowledged_and_silenced_incidents_are_marked() {
     let known = v1::Incident {
         acknowledgement: Some(v1::Acknowledgement::default()),
         ..incident(4, v1::Severity::Critical, None, "switch sw-a is gone")
@@ -197,7 +197,7 @@ fn what_is_known_or_silenced_is_told_and_says_so() {
 }
 
 #[test]
-fn how_the_cluster_is_built_is_a_list_and_no_incident() {
+fn weak_points_are_listed_apart_from_incidents() {
     let weak_point = v1::Incident {
         rule: "corosync-single-link".to_owned(),
         ..incident(6, v1::Severity::Warning, None, "corosync has one link")
@@ -318,7 +318,7 @@ fn troubled() -> v1::ClusterStatus {
 }
 
 #[test]
-fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
+fn wide_table_shows_all_faults() {
     check(
         vec![troubled()],
         120,
@@ -352,7 +352,7 @@ fn a_one_way_link_an_unknown_row_and_a_lost_node_are_seen_at_once() {
 }
 
 #[test]
-fn on_eighty_columns_the_same_is_set_apart() {
+fn narrow_table_separates_links_from_nodes() {
     check(
         vec![troubled()],
         80,
@@ -391,7 +391,7 @@ fn on_eighty_columns_the_same_is_set_apart() {
 }
 
 #[test]
-fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told() {
+fn thirty_two_nodes_fit_on_eighty_columns() {
     let mut status = cluster(&names(32));
     set(&mut status, 1, 30, 2, v1::LinkState::Disconnected);
     set(&mut status, 0, 0, 31, v1::LinkState::Unspecified);
@@ -450,7 +450,7 @@ fn thirty_two_nodes_fit_on_eighty_columns_and_only_the_remarkable_ones_are_told(
 }
 
 #[test]
-fn no_line_is_wider_than_the_terminal_however_narrow_it_is() {
+fn no_line_is_wider_than_the_terminal() {
     for width in 20..140 {
         plain(vec![troubled()], width);
         plain(vec![cluster(&names(32))], width);
@@ -458,7 +458,7 @@ fn no_line_is_wider_than_the_terminal_however_narrow_it_is() {
 }
 
 #[test]
-fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
+fn very_narrow_terminal_stacks_the_links() {
     let mut status = cluster(&names(3));
     set(&mut status, 1, 0, 1, v1::LinkState::Disconnected);
     set(&mut status, 0, 2, 1, v1::LinkState::Unspecified);
@@ -513,7 +513,7 @@ fn a_terminal_that_is_too_narrow_for_the_matrix_gets_it_in_words() {
 }
 
 #[test]
-fn names_that_do_not_end_alike_are_numbered() {
+fn dissimilar_names_get_numbered_columns() {
     let names = ["alpha", "beta", "gamma"].map(str::to_owned);
     let mut status = cluster(&names);
     set(&mut status, 0, 0, 2, v1::LinkState::NotConfigured);
@@ -538,7 +538,7 @@ fn names_that_do_not_end_alike_are_numbered() {
 }
 
 #[test]
-fn a_node_without_an_agent_has_a_row_all_the_same() {
+fn node_without_an_agent_has_a_row() {
     let mut status = cluster(&names(3));
     status.nodes.remove(1);
     for to in [0, 2] {
@@ -566,7 +566,7 @@ fn a_node_without_an_agent_has_a_row_all_the_same() {
 }
 
 #[test]
-fn a_reading_that_is_too_old_is_unknown() {
+fn stale_reading_is_unknown() {
     let mut status = cluster(&names(2));
     status.votes.clear();
     status.nodes[0].corosync_age_ms = Some(FRESH_MS + 1);
@@ -594,7 +594,7 @@ fn a_reading_that_is_too_old_is_unknown() {
 }
 
 #[test]
-fn a_collector_that_is_not_sure_to_decide_says_so() {
+fn shows_contested_authority_and_unsaved_changes() {
     let mut status = cluster(&names(1));
     status.is_authority = false;
     status.unsaved_incident_updates = 2;
@@ -614,7 +614,7 @@ fn a_collector_that_is_not_sure_to_decide_says_so() {
 }
 
 #[test]
-fn several_clusters_of_one_name_are_told_apart_and_none_is_said() {
+fn handles_duplicate_names_and_no_clusters() {
     let mut digest = cluster(&[]);
     digest.votes.clear();
     digest.id = format!("sha256-{}", "0f".repeat(32));
@@ -650,7 +650,7 @@ fn several_clusters_of_one_name_are_told_apart_and_none_is_said() {
 }
 
 #[test]
-fn the_newest_backup_is_one_line_at_the_end() {
+fn newest_backup_is_the_last_line() {
     let three_days_ago = Timestamp::now().as_second() - 3 * 86_400;
     let answered = v1::GetStatusResponse {
         address: Some(String::new()),
