@@ -1,7 +1,7 @@
-//! How the program is linked.
+//! Linker options for the agent.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Where the program's addresses are in itself, packed: 170 kB less to read and to keep in memory (glibc 2.36).
+    // Packed relative relocations (glibc 2.36): 170 kB less to read and to keep in memory.
     println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
 }

@@ -1,18 +1,18 @@
-//! The three clocks of a node, read together by whoever drives a session.
+//! The three clocks of a node. The code that drives a session reads them together.
 
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use nix::time::{ClockId, clock_gettime};
 
-/// One moment.
+/// The values of all three clocks at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReading {
-    /// For pace and timeouts; counted from wherever.
+    /// Used for pacing and timeouts. The origin is arbitrary.
     pub monotonic: Duration,
-    /// CLOCK_BOOTTIME: for ages.
+    /// `CLOCK_BOOTTIME`, used for ages.
     pub boottime_ms: u64,
-    /// For people, and for the collector to measure the clock by.
+    /// Wall-clock time, for display and for the collector's clock check.
     pub unix_ms: i64,
 }
 
@@ -27,7 +27,7 @@ impl ClockReading {
     }
 }
 
-/// CLOCK_BOOTTIME, in whole milliseconds: it goes on while the node sleeps.
+/// Returns `CLOCK_BOOTTIME` in whole milliseconds. This clock also runs during suspend.
 pub(crate) fn boottime_ms() -> u64 {
     // Every kernel has this clock.
     clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(0, |time| {
@@ -35,9 +35,9 @@ pub(crate) fn boottime_ms() -> u64 {
     })
 }
 
-/// The same of a moment that has passed.
+/// Returns `CLOCK_BOOTTIME` in milliseconds at a past instant.
 pub(crate) fn boottime_ms_at(then: Instant) -> u64 {
     let ago = u64::try_from(then.elapsed().as_millis()).unwrap_or(u64::MAX);
-    // What was cut off both times must not make a reading younger than it is.
+    // Both values were rounded down. Subtract 1 ms so that a reading never looks too recent.
     boottime_ms().saturating_sub(ago.saturating_add(1))
 }

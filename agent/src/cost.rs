@@ -1,12 +1,12 @@
-//! What work has cost, in time of a processor: time that a busy machine lets it wait does not count.
+//! Measures the cost of work in CPU time, which excludes waiting on a busy machine.
 
 use std::time::Duration;
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike as _};
 
-/// What this thread has cost so far, and every command that has ended. Another thread's command may be among them, which
-/// makes work seem dearer than it was and never cheaper.
+/// Returns the CPU time used by this thread and by all finished commands. Other threads' commands
+/// count too, so the cost of work can be overestimated but never underestimated.
 pub(crate) fn spent() -> Duration {
     let of = |who| {
         let usage = getrusage(who).ok()?;

@@ -1,13 +1,13 @@
-//! How the program ends: exit codes, and errors in words.
+//! Exit codes and error output.
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use settings::systemd::{Level, for_journal};
 
-/// The exit code where there is no answer: as monitoring plugins say UNKNOWN.
+/// The exit code when there is no answer. Matches UNKNOWN of monitoring plugins.
 pub(crate) const NO_ANSWER: u8 = 3;
-/// The exit code of wrong flags (sysexits.h: EX_USAGE).
+/// The exit code for invalid arguments (`EX_USAGE` in sysexits.h).
 pub(crate) const USAGE: u8 = 64;
 
 pub(crate) const EXIT_CODES: &str = "Exit codes:
@@ -16,21 +16,21 @@ pub(crate) const EXIT_CODES: &str = "Exit codes:
       could not be written, or join, leave or guard-reboot failed
   64  wrong usage";
 
-/// Says an error on standard error.
+/// Prints an error to standard error.
 pub(crate) fn print_error(why: &str) {
     let line = format!("error: {why}");
-    // Where standard error is closed there is nobody to tell.
+    // If standard error is closed, the error cannot be reported.
     let _ = writeln!(anstream::stderr(), "{}", for_journal(Level::Error, line));
 }
 
-/// Says why the output could not be written; a reader that has gone (`| head -1`) knows.
+/// Reports a failure to write the output, except for a broken pipe (`| head -1`).
 pub(crate) fn complain_of_output(error: &io::Error) {
     if error.kind() != io::ErrorKind::BrokenPipe {
         print_error(&format!("cannot write the output: {error}"));
     }
 }
 
-/// Says what is so now, or why not.
+/// Prints a command's result or error and returns the exit code.
 pub(crate) fn finish(done: anyhow::Result<Vec<String>>) -> ExitCode {
     match done {
         Ok(lines) => {

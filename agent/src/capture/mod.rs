@@ -18,7 +18,7 @@ use crate::source;
 
 use tree::Tree;
 
-/// How much of the end of a log is taken.
+/// Maximum size of the log tail that is captured.
 const MAX_LOG_BYTES: u64 = 1 << 20;
 const LOGS: &str = "var/log/";
 
@@ -64,14 +64,14 @@ fn print_summary(dir: &Path, taken: usize) -> io::Result<()> {
     out.flush()
 }
 
-/// `capture.json`: what a capture holds, and what it does not.
+/// `capture.json`: lists the captured and the skipped files.
 #[derive(Debug, Serialize)]
 struct Contents {
     version: &'static str,
     at: Timestamp,
     hostname: Option<String>,
     kernel: Option<String>,
-    /// Was it root who captured? Others do not see all.
+    /// Whether the capture ran as root. Other users cannot read everything.
     as_root: Option<bool>,
     taken: Vec<CapturedFile>,
     skipped: Vec<SkippedFile>,
@@ -82,10 +82,10 @@ struct Contents {
 struct CapturedFile {
     path: String,
     bytes: usize,
-    /// Lines that held a secret, or of which nobody needs to know.
+    /// Number of lines removed because they were secret or irrelevant.
     #[serde(skip_serializing_if = "is_zero")]
     lines_left_out: usize,
-    /// Only the end of the text was taken.
+    /// Only the end of the file was captured.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     cut: bool,
 }
@@ -104,7 +104,7 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-/// Fills the directory; how many texts were taken?
+/// Fills the directory and returns the number of captured files.
 fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
     let tree = Tree::make(dir)?;
     let host = Host::live(&Timeouts::new(Timeouts::OF_A_REPORT));
@@ -209,7 +209,7 @@ fn file(
 }
 
 impl Contents {
-    /// A text, and whether it was cut.
+    /// Records the result of a read: the text and whether it was truncated.
     fn found(
         &mut self,
         tree: &Tree,
@@ -255,13 +255,13 @@ impl Contents {
     }
 }
 
-/// A text that was cut begins within a line.
+/// Drops the first line, which is incomplete in a truncated text.
 fn behind_first_line(text: &str) -> &str {
     text.split_once('\n')
         .map_or("", |(_, whole_lines)| whole_lines)
 }
 
-/// By the effective user id in `/proc/self/status`: `Uid: real effective saved file-system`.
+/// Checks the effective user id in `/proc/self/status`: `Uid: real effective saved file-system`.
 fn is_root(host: &Host) -> Option<bool> {
     let status = host.read("proc/self/status").ok()??;
     let line = status
@@ -271,7 +271,7 @@ fn is_root(host: &Host) -> Option<bool> {
     Some(line.split_whitespace().nth(1)? == "0")
 }
 
-/// Says on a terminal what is being asked: a tool that hangs is waited for.
+/// Shows the current step on a terminal, because a hanging tool delays the capture.
 struct CaptureProgress {
     shown: bool,
 }
@@ -285,7 +285,7 @@ impl CaptureProgress {
 
     fn step(&mut self, what: &str) {
         if self.shown {
-            // A terminal that has gone needs no progress.
+            // A closed terminal needs no progress output.
             let _ = write!(io::stderr(), "\r\u{1b}[Kreading {what}");
         }
     }

@@ -1,4 +1,5 @@
-//! The directory that a capture is written into: new, or empty and ours. What is put into it is for its owner alone.
+//! The output directory of a capture. It must be new, or empty and owned by the current user. Only
+//! the owner can access its contents.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io::{self, Write as _};
@@ -17,7 +18,7 @@ const OTHERS_WRITE: u32 = 0o022;
 pub(super) enum TreeError {
     #[error("{path} exists and is not an empty directory; choose another one, or remove it first")]
     Taken { path: PathBuf },
-    /// Its owner could read everything in it, and put other things in its place.
+    /// Another user could read or replace the captured files.
     #[error("{path} belongs to another user or is writable by others; choose a new directory")]
     NotOurs { path: PathBuf },
     #[error("cannot create {path}")]
@@ -29,7 +30,8 @@ pub(super) enum TreeError {
 #[derive(Debug)]
 pub(super) struct Tree {
     root: PathBuf,
-    /// Files are made below this directory, whatever takes its place meanwhile: in a home, its owner could put a link there.
+    /// Files are created below this handle, even if the path changes meanwhile. In a home
+    /// directory, the owner could replace the path with a symlink.
     dir: File,
 }
 
@@ -86,13 +88,13 @@ impl Tree {
             })
     }
 
-    /// The directory itself, by whatever name.
+    /// Returns a path to the open directory that survives a rename.
     fn place(&self) -> PathBuf {
         PathBuf::from(format!("/proc/self/fd/{}", self.dir.as_raw_fd()))
     }
 }
 
-/// Nobody else may write there.
+/// Returns whether the current user owns the directory and nobody else can write to it.
 fn is_ours(dir: &Metadata) -> bool {
     dir.uid() == geteuid().as_raw() && dir.mode() & OTHERS_WRITE == 0
 }
@@ -109,9 +111,9 @@ fn make(dir: &Path) -> Result<(), TreeError> {
 mod tests {
     use super::*;
 
-    /// In a home its owner can do that while root captures.
+    /// The owner of a home directory can do this while root runs a capture.
     #[test]
-    fn a_link_that_takes_the_place_of_the_directory_leads_nowhere() {
+    fn symlink_replacing_directory_is_not_followed() {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
         let tree = Tree::make(&path("capture")).unwrap();

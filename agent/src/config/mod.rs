@@ -1,6 +1,8 @@
-//! The agent's configuration, `/etc/quorate/agent.toml`. It works without one; a file that says something unknown or
-//! impossible is an error that names file, line, key and what is allowed, all of them at once. `packaging/agent.toml`
-//! is the documented example, and is held against this table by a test.
+//! The agent's configuration, `/etc/quorate/agent.toml`.
+//!
+//! The file is optional. Unknown keys and invalid values are all reported at once, each with file,
+//! line, key and the allowed values. A test compares the documented example,
+//! `packaging/agent.toml`, with the keys below.
 
 mod value;
 
@@ -27,7 +29,7 @@ settings::keys! {
     "sources.disabled" => sources_disabled: Vec<Family> = Vec::new(), families;
 }
 
-/// A namespace's files lie in directories of their own.
+/// Rejects a journal directory combined with a namespace, which has its own directories.
 fn excluded(config: &Config) -> Vec<KeyConflict> {
     let both = config.journal_directory.is_some() && config.journal_namespace.is_some();
     let contradiction = || {
@@ -49,7 +51,7 @@ impl Config {
         }
     }
 
-    /// Reads the file that `--config` names, which must be there, or else the default one, which need not.
+    /// Reads the file given with `--config`, which must exist, or else the optional default file.
     pub(crate) fn read(named: Option<&Path>) -> Result<Self, SettingsError> {
         settings::read(DEFAULT_FILE, named)
     }

@@ -10,13 +10,13 @@ fn parse(text: &str) -> Result<Config, SettingsError> {
     settings::parse(Path::new("agent.toml"), text)
 }
 
-/// What is said of a text, all of it.
+/// Checks the complete error message for `text`.
 #[track_caller]
 fn check_wrong(text: &str, expect: &Expect) {
     expect.assert_eq(&format!("{}\n", parse(text).unwrap_err()));
 }
 
-/// The line that is named, and with it the key.
+/// Checks the start of the error message, which names the line and the key.
 #[track_caller]
 fn check_names(text: &str, expect: &str) {
     let said = parse(text).unwrap_err().to_string();
@@ -24,7 +24,7 @@ fn check_names(text: &str, expect: &str) {
 }
 
 #[test]
-fn the_example_holds_every_key_with_its_default() {
+fn example_lists_every_key_with_its_default() {
     let mut known = Config::KEYS.to_vec();
     known.sort_unstable();
     assert_eq!(settings::in_text(EXAMPLE), known);
@@ -33,7 +33,7 @@ fn the_example_holds_every_key_with_its_default() {
 }
 
 #[test]
-fn nothing_said_is_the_default_and_what_is_said_is_taken() {
+fn keys_override_defaults() {
     assert_eq!(parse("").unwrap(), Config::default());
     let text = "state_dir = '/srv/q'\nsocket='/run/q.sock'\nspool.max_mib = 0x20\n[journal]\n\
                 namespace = 'lab-1'\n[sources]\n\
@@ -50,7 +50,7 @@ fn nothing_said_is_the_default_and_what_is_said_is_taken() {
 }
 
 #[test]
-fn a_directory_and_a_namespace_of_the_journal_exclude_each_other() {
+fn journal_directory_conflicts_with_namespace() {
     let directory = "journal.directory = '/var/log/journal'\n";
     assert!(parse(directory).is_ok());
     let both = format!("{directory}journal.namespace = 'lab-1'\n");
@@ -58,7 +58,7 @@ fn a_directory_and_a_namespace_of_the_journal_exclude_each_other() {
 }
 
 #[test]
-fn every_wrong_key_and_value_is_named_at_once_with_its_line() {
+fn all_errors_are_reported_with_their_lines() {
     check_wrong(
         "sokcet = '/run/x'\n\
          max_mib = 3\n\
@@ -112,13 +112,13 @@ fn types_and_bounds_are_checked() {
 }
 
 #[test]
-fn a_text_that_is_no_toml_names_its_line() {
+fn syntax_error_names_its_line() {
     check_names("socket = '/a'\nsocket = '/b'\n", "agent.toml:2: ");
     check_names("\n\n[spool\n", "agent.toml:3: ");
 }
 
 #[test]
-fn the_default_file_need_not_be_there_but_a_named_one_must() {
+fn only_the_default_file_is_optional() {
     let dir = tempfile::tempdir().unwrap();
     let named = dir.path().join("agent.toml");
     let error = Config::read(Some(&named)).unwrap_err();

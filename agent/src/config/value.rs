@@ -1,5 +1,7 @@
-//! The values that only the agent's configuration has: each is taken, or refused with what is allowed. "" stands for
-//! nothing where nothing is allowed, so that every key can stand in the example.
+//! Parsers for values specific to the agent's configuration.
+//!
+//! Each error states the allowed values. For optional keys `""` means unset, so that the example
+//! can list every key.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -8,11 +10,11 @@ use facts::report::Family;
 use settings::value::{absolute, refused, text, texts, whole_number};
 use settings::{Taken, Value};
 
-/// `sun_path` of unix(7), without the zero behind it.
+/// Size of `sun_path` in unix(7), without the terminating NUL.
 const MAX_SOCKET_BYTES: usize = 107;
-/// As journald takes it: it becomes part of the names of units and directories.
+/// The limit of journald, which uses the namespace in unit and directory names.
 const MAX_NAMESPACE_BYTES: usize = 128;
-/// The least that holds a few hours of a quiet node, and the most that nobody misses on its disk.
+/// The minimum holds a few hours of a quiet node. The maximum is still negligible on disk.
 const SPOOL_MIB: RangeInclusive<u32> = 1..=1024;
 
 pub(super) fn socket(value: &Value<'_>) -> Taken<PathBuf> {

@@ -1,15 +1,15 @@
-//! How long to wait before corosync is tried again.
+//! Backoff between attempts to connect to corosync.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
-/// At first it is tried this often: whoever stopped it is likely to start it again.
+/// Initial retry interval. It is short because a stopped corosync is usually restarted soon.
 const SOON: Duration = Duration::from_secs(1);
-/// For this many tries: about a minute.
+/// Number of attempts at the initial interval: about a minute.
 const SOON_TRIES: u32 = 60;
 const LONGEST: Duration = Duration::from_secs(30);
 
-/// A pause that grows, and is never quite the same, so that the agents of a cluster do not step together.
+/// Exponential backoff with jitter, so that the agents of a cluster do not retry in step.
 #[derive(Debug, Default)]
 pub(super) struct CorosyncBackoff {
     tries: u32,
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_minute_is_tried_often_and_never_less_than_twice_a_minute_after() {
+    fn retries_quickly_then_at_least_twice_a_minute() {
         let mut pause = CorosyncBackoff::default();
         let first: Duration = (0..SOON_TRIES).map(|_| pause.next()).sum();
         assert!(first <= Duration::from_secs(60) && first >= Duration::from_secs(30));

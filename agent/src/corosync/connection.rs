@@ -1,8 +1,9 @@
-//! One connection to each of corosync's services, and what is read through them.
+//! One connection to each corosync service, and the queries that use them.
 //!
-//! Notifications come through plain functions without a closure, on the thread that dispatches: they leave what they
-//! heard in a variable of that thread. The libraries put a buffer of 1 MiB on the stack for it, which a compiler that
-//! probes the stack makes resident: so it is done on a thread that ends at once, and its stack with it.
+//! Notification callbacks are plain functions that run on the dispatching thread, so they store
+//! their results in a thread-local variable. To dispatch, the libraries put a 1 MiB buffer on the
+//! stack, and stack probes make it resident. Dispatching therefore runs on a short-lived thread,
+//! whose stack is freed afterwards.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,20 +25,21 @@ use super::map;
 use super::votes;
 use crate::host::Host;
 
-/// How long, in looks, the first word on the membership is waited for; it comes with the answer to the request.
+/// Maximum number of polls for the first membership notification, which arrives with the reply to
+/// the tracking request.
 const FIRST_LOOKS: u32 = 100;
 const BETWEEN_FIRST_LOOKS: Duration = Duration::from_millis(10);
-/// Twice the buffer that the libraries put on it.
+/// Twice the size of the buffer that the libraries put on the stack.
 const DISPATCH_STACK_BYTES: usize = 2 << 20;
-/// How many members are asked for their votes; corosync can hold no more (PROCESSOR_COUNT_MAX).
+/// Maximum number of members queried for votes: corosync's `PROCESSOR_COUNT_MAX`.
 const MAX_MEMBERS: usize = 384;
 
-/// The keys that corosync tells when they change; the statistics it does not (CS_ERR_NOT_SUPPORTED). Of `totem.` only
-/// the version: a branch with a secret in it would hand it over.
+/// Key prefixes tracked for changes. Statistics cannot be tracked (`CS_ERR_NOT_SUPPORTED`). Under
+/// `totem.` only the version is tracked, because notifications would expose the secret there.
 const TRACKED_BELOW: &[&str] = &["nodelist.", "runtime.votequorum.", "runtime.members."];
 const TRACKED: &[&str] = &["totem.config_version"];
 
-/// The membership that libquorum told last.
+/// The membership that libquorum last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct RingMembership {
     pub(super) ring_node: u32,
@@ -45,11 +47,11 @@ pub(super) struct RingMembership {
     pub(super) members: Vec<u32>,
 }
 
-/// The notifications since the last time, summed up.
+/// A summary of the notifications since the last dispatch.
 #[derive(Debug, Default)]
 pub(super) struct Notifications {
     membership: Option<RingMembership>,
-    /// Something changed, whatever it is.
+    /// At least one notification of any kind arrived.
     pub(super) anything: bool,
     pub(super) configuration: bool,
 }
@@ -100,7 +102,7 @@ pub(crate) struct CorosyncReadings {
     pub(crate) cmap: Reading<Cmap>,
 }
 
-/// Asks once, under the host's deadline.
+/// Queries corosync once, under the host's deadline.
 pub(crate) fn read_once(host: &Host) -> CorosyncReadings {
     match host.ask_corosync(read_all) {
         Ok(Ok(answer)) => answer,
@@ -122,7 +124,7 @@ impl CorosyncReadings {
     }
 }
 
-/// On the calling thread, which may hang for as long as corosync does.
+/// Queries corosync on the calling thread, which blocks for as long as corosync hangs.
 pub(super) fn read_all() -> Result<CorosyncReadings, CorosyncError> {
     let mut connection = CorosyncConnection::open()?;
     for part in [
@@ -139,7 +141,7 @@ pub(super) fn read_all() -> Result<CorosyncReadings, CorosyncError> {
 pub(super) struct CorosyncConnection {
     maps: Maps,
     quorum: quorum::Handle,
-    /// None where corosync runs without votequorum.
+    /// `None` if corosync runs without votequorum.
     votes: Option<votequorum::Handle>,
     cfg: cfg::Handle,
     tracks: Vec<cmap::TrackHandle>,
@@ -151,7 +153,7 @@ pub(super) struct CorosyncConnection {
 
 impl Drop for CorosyncConnection {
     fn drop(&mut self) {
-        // The library keeps a list of them; a corosync that has gone has forgotten them already.
+        // The library keeps a list of the tracks. If corosync has exited, they are gone already.
         for track in self.tracks.drain(..) {
             let _ = cmap::track_delete(&self.maps.icmap, track);
         }
@@ -165,7 +167,7 @@ impl CorosyncConnection {
             quorum::initialize(&OF_QUORUM, 0).map_err(CorosyncError::closed("quorum"))?;
         let votes = match votequorum::initialize(&OF_VOTES) {
             Ok(votes) => Some(votes),
-            // There is no such socket where another provider, or none, is configured.
+            // The socket does not exist if another quorum provider, or none, is configured.
             Err(_) if !has_votequorum(&maps)? => None,
             Err(error) => return Err(CorosyncError::closed("votequorum")(error)),
         };
@@ -198,7 +200,7 @@ impl CorosyncConnection {
         Err(CorosyncError::NoMembership)
     }
 
-    /// Has corosync tell what of votes and keys changes; who is a member it tells already.
+    /// Subscribes to changes of votes and keys. Membership changes are tracked already.
     pub(super) fn track(&mut self) -> Result<(), CorosyncError> {
         if let Some(votes) = &self.votes {
             retry_while_busy(|| votequorum::trackstart(votes, 0, TrackFlags::Changes))
@@ -217,7 +219,7 @@ impl CorosyncConnection {
         Ok(())
     }
 
-    /// What becomes readable when there is news.
+    /// Returns the descriptors that become readable when a notification arrives.
     pub(super) fn fds(&self) -> Result<Vec<RawFd>, CorosyncError> {
         let mut fds = vec![quorum::fd_get(&self.quorum), cmap::fd_get(&self.maps.icmap)];
         fds.extend(self.votes.as_ref().map(votequorum::fd_get));
@@ -225,7 +227,7 @@ impl CorosyncConnection {
         fds.map_err(CorosyncError::lost("fd_get"))
     }
 
-    /// Takes all news that there are.
+    /// Processes all pending notifications.
     pub(super) fn dispatch(&mut self) -> Result<Notifications, CorosyncError> {
         let this = &*self;
         let mut heard = thread::scope(|scope| {
@@ -261,7 +263,7 @@ impl CorosyncConnection {
         Ok(HEARD.take())
     }
 
-    /// Reads one part of the maps anew, and tells whether it changed.
+    /// Rereads one part of the maps and returns whether it changed.
     pub(super) fn read(&mut self, part: MapPart) -> Result<bool, CorosyncError> {
         let changed = self.keys.read(&self.maps, part, &self.links)?;
         if part == MapPart::Configuration {
@@ -270,24 +272,24 @@ impl CorosyncConnection {
         Ok(changed)
     }
 
-    /// How many links the measures are read of.
+    /// Returns the number of links whose statistics are read.
     pub(super) fn link_count(&self) -> usize {
         self.links.len()
     }
 
-    /// The peers, of which each has a link.
+    /// Returns the peers that have at least one link.
     pub(super) fn peers(&self) -> Vec<u32> {
         let mut peers: Vec<u32> = self.links.iter().map(|(node_id, _)| *node_id).collect();
         peers.dedup();
         peers
     }
 
-    /// How the links to one peer are, in one round trip: to be compared with how they were.
+    /// Fetches the link states of one peer in a single round trip, for change detection.
     pub(super) fn look_at(&self, peer: u32) -> Result<Option<PeerLinks>, CorosyncError> {
         let version = cfg::NodeStatusVersion::V1;
         match retry_while_busy(|| cfg::node_status_get(&self.cfg, NodeId::from(peer), version)) {
             Ok(status) => Ok(Some(PeerLinks::from_status(&status))),
-            // Corosync does not speak with this node (yet), or is too old to say how.
+            // Corosync does not talk to this node (yet), or is too old for this query.
             Err(
                 CsError::CsErrNotExist
                 | CsError::CsErrInvalidParam
@@ -298,7 +300,7 @@ impl CorosyncConnection {
         }
     }
 
-    /// Everything that was read of the maps so far, with what the other libraries say now.
+    /// Combines the keys read so far with the current answers of the other libraries.
     pub(super) fn answer(&self) -> Result<CorosyncReadings, CorosyncError> {
         let quorate = retry_while_busy(|| quorum::getquorate(&self.quorum));
         let quorate = quorate.map_err(CorosyncError::lost("quorum_getquorate"))?;
@@ -356,7 +358,7 @@ impl CorosyncConnection {
     }
 }
 
-/// Nothing to take is no error.
+/// Treats an empty notification queue as success.
 fn ignore_empty(dispatched: rust_corosync::Result<()>) -> rust_corosync::Result<()> {
     match dispatched {
         Err(CsError::CsErrTryAgain) => Ok(()),

@@ -1,4 +1,4 @@
-//! Why corosync does not answer, in words.
+//! Errors from querying corosync.
 
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::text::error_chain;
@@ -6,10 +6,10 @@ use rust_corosync::CsError;
 
 use crate::host::Host;
 
-/// The configuration without which a node has no corosync.
+/// A node without this file does not use corosync.
 const CONF: &str = "etc/corosync/corosync.conf";
 
-/// Corosync did not answer, or does no longer.
+/// The reason why corosync did not answer, or stopped answering.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CorosyncError {
     #[error("corosync is not running: its {service} socket does not answer ({error})")]
@@ -17,7 +17,7 @@ pub(crate) enum CorosyncError {
         service: &'static str,
         error: CsError,
     },
-    /// It is starting, or has no room for one more connection now.
+    /// Corosync is starting, or cannot accept another connection now.
     #[error("corosync accepts no requests now: its {service} service says {error}")]
     NotReady {
         service: &'static str,
@@ -41,7 +41,7 @@ pub(crate) enum CorosyncError {
 }
 
 impl CorosyncError {
-    /// Why a connection could not be opened.
+    /// Maps the error from opening a connection to `service`.
     pub(super) fn closed(service: &'static str) -> impl Fn(CsError) -> Self {
         move |error| match error {
             CsError::CsErrTryAgain
@@ -58,12 +58,12 @@ impl CorosyncError {
         move |error| Self::Lost { what, error }
     }
 
-    /// Is it away because this node has none? Without a configuration corosync cannot be started.
+    /// Returns whether this node does not use corosync: it is not running and has no configuration.
     pub(crate) fn is_absence(&self, host: &Host) -> bool {
         matches!(self, Self::NotRunning { .. }) && matches!(host.read(CONF), Ok(None))
     }
 
-    /// Something of this process, not of corosync, was in the way.
+    /// Wraps an error that occurred in this process, not in corosync.
     pub(super) fn here(error: &dyn std::error::Error) -> Self {
         Self::Here {
             why: error_chain(error),

@@ -1,8 +1,8 @@
-//! The keys of corosync's two maps (man cmap_keys(8)) that are read, and how.
+//! Reads selected keys from corosync's two maps (see cmap_keys(8)).
 //!
-//! They are chosen: each costs a round trip, and the map holds secrets (`totem.key`). Whole branches are read only
-//! where their names cannot be known before; the library's iterator says neither that it broke off nor why, so that
-//! it is used for as little as can be.
+//! Keys are selected because each costs a round trip and the map holds secrets (`totem.key`). Whole
+//! branches are read only if their key names are not known in advance. The library's iterator does
+//! not report errors, so it is used as little as possible.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -15,7 +15,7 @@ use rust_corosync::{CsError, cmap};
 use super::error::CorosyncError;
 use crate::secret;
 
-/// The branches of the configuration, as it is in force.
+/// The branches of the active configuration.
 const CONFIGURED_BELOW: &[&str] = &[
     "nodelist.",
     "quorum.",
@@ -41,14 +41,14 @@ const CONFIGURED: &[&str] = &[
     "totem.consensus",
     "totem.block_unlisted_ips",
 ];
-/// Commands of the operator's stand here, with whatever their arguments hold.
+/// Never stored: these keys hold operator commands, whose arguments may be secret.
 const NEVER_BELOW: &str = "quorum.device.heuristics.exec_";
 
 const MEMBERS_BELOW: &[&str] = &["runtime.members.", "runtime.votequorum."];
 
-/// Below `stats.knet.nodeX.linkY.`: how the link is.
+/// Link state fields below `stats.knet.nodeX.linkY.`.
 const LINK_STATE: &[&str] = &["enabled", "connected", "mtu"];
-/// And what is counted and measured on it.
+/// Link counters and measurements below the same prefix.
 const LINK_MEASURES: &[&str] = &[
     "latency_ave",
     "latency_max",
@@ -79,14 +79,14 @@ const TOTEM_MEASURES: &[&str] = &[
     "stats.srp.rx_msg_dropped",
     "stats.srp.time_since_token_last_received",
 ];
-/// Corosync keeps the last ten times that it was not scheduled (MAX_SCHEDMISS_EVENTS), without gaps.
+/// Corosync keeps its last ten scheduling misses (`MAX_SCHEDMISS_EVENTS`), numbered without gaps.
 const SCHEDMISSES: usize = 10;
 
-/// How many keys are read of one branch.
+/// Maximum number of keys read from one branch.
 const MAX_BRANCH_KEYS: usize = 4096;
-/// How many links of peers are read: corosync can hold no more than eight each of some hundred nodes.
+/// Maximum number of peer links read. Corosync allows eight each for a few hundred nodes.
 const MAX_LINKS: usize = 1024;
-/// How often, and how far apart, a key is asked for while corosync says that it is busy.
+/// Number of attempts, and the pause between them, while corosync is busy.
 const TRIES: u32 = 4;
 const BETWEEN_TRIES: Duration = Duration::from_millis(5);
 
@@ -100,7 +100,7 @@ pub(super) enum MapPart {
 }
 
 impl MapPart {
-    /// Does this key come with this part?
+    /// Returns whether `key` belongs to this part.
     fn holds(self, key: &str) -> bool {
         match self {
             Self::Configuration => {
@@ -134,7 +134,7 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Reads one part anew, and tells whether any of it changed.
+    /// Rereads one part and returns whether it changed.
     pub(super) fn read(
         &mut self,
         maps: &Maps,
@@ -184,7 +184,7 @@ impl Keys {
     }
 }
 
-/// The two maps: the configuration and the state, and the statistics.
+/// The two maps: `icmap` for configuration and state, `stats` for statistics.
 pub(super) struct Maps {
     pub(super) icmap: cmap::Handle,
     pub(super) stats: cmap::Handle,
@@ -226,7 +226,7 @@ impl KeyReader<'_> {
                 self.keep(entry.key_name(), copied(entry.data()));
             }
         }
-        // The iterator ends in the same way at the end of the list and with the end of corosync.
+        // The iterator also ends silently if corosync exits, so check that it still answers.
         self.maps.count("totem.version").map(|_| ())
     }
 
@@ -241,8 +241,8 @@ impl KeyReader<'_> {
 
     fn configured(&mut self, key: &str) -> Result<(), CorosyncError> {
         let value = match retry_while_busy(|| cmap::get(&self.maps.icmap, key)) {
-            // The library asks for 16 bytes; only its iterator asks for as many as there are. It is led to its end,
-            // because corosync keeps one that is not for as long as the connection lasts.
+            // `cmap::get` requests only 16 bytes; only the iterator fetches the full value. Exhaust
+            // it, because corosync keeps an unfinished iterator until the connection closes.
             Err(CsError::CsErrInvalidParam) => iterate(&self.maps.icmap, key)?
                 .filter(|entry| entry.key_name() == key)
                 .last()
@@ -253,7 +253,7 @@ impl KeyReader<'_> {
         Ok(())
     }
 
-    /// Tells whether the key is there.
+    /// Reads one key of the statistics map and returns whether it exists.
     fn stat(&mut self, key: String) -> Result<bool, CorosyncError> {
         let value = retry_while_busy(|| cmap::get(&self.maps.stats, &key));
         let value = self.known_or_missing(&key, value)?;
@@ -311,7 +311,7 @@ fn iterate(map: &cmap::Handle, prefix: &str) -> Result<cmap::CmapIntoIter, Coros
         .into_iter())
 }
 
-/// Asks again a few times while corosync says that it is busy.
+/// Retries `ask` a few times while corosync is busy.
 pub(super) fn retry_while_busy<T>(
     ask: impl Fn() -> rust_corosync::Result<T>,
 ) -> rust_corosync::Result<T> {
@@ -337,7 +337,7 @@ fn of_data(data: cmap::Data) -> Option<CmapValue> {
     copied(&data)
 }
 
-/// `None`: a type that this library does not know yet, whose value it does not hand out.
+/// Converts a value. Returns `None` for a type that the library does not support yet.
 fn copied(data: &cmap::Data) -> Option<CmapValue> {
     use cmap::Data;
     Some(match data {
@@ -351,7 +351,8 @@ fn copied(data: &cmap::Data) -> Option<CmapValue> {
         Data::UInt64(number) => CmapValue::U64(*number),
         Data::Float(number) => float(f64::from(*number), CmapValue::Flt),
         Data::Double(number) => float(*number, CmapValue::Dbl),
-        // As it is read of the tool's lines, of which none is known to end in blanks: `r(0) ip(10.20.0.11) `.
+        // Trim to match the parsed tool output, which has no trailing blanks. The raw value can
+        // have them: `r(0) ip(10.20.0.11) `.
         Data::String(text) => CmapValue::Str(text.trim_end().to_owned().into()),
         Data::Binary(_) => CmapValue::Bin(None),
         Data::Unknown => return None,

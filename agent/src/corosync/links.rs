@@ -1,4 +1,4 @@
-//! The links to the peers: which there are, and whether something about them changed.
+//! Lists the links to the peers and detects changes in their state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use rust_corosync::cfg::NodeStatus;
 use super::keys::PeerLink;
 use super::map;
 
-/// Every link to every peer of the nodelist, in order.
+/// Returns every link to every peer in the nodelist, sorted.
 pub(super) fn to_peers(keys: &BTreeMap<String, CmapValue>, own_id: u32) -> Vec<PeerLink> {
     let nodes = map::nodelist(&Cmap::from_iter(keys.clone()));
     let links: BTreeSet<PeerLink> = nodes
@@ -19,8 +19,8 @@ pub(super) fn to_peers(keys: &BTreeMap<String, CmapValue>, own_id: u32) -> Vec<P
     links.into_iter().collect()
 }
 
-/// The links to one peer at one moment: good for a comparison only. Which entry stands for which link is not
-/// asked; how each link is, is read from the map when one of them changed.
+/// A snapshot of the links to one peer, used only for change detection. Entries are not matched to
+/// link numbers; after a change, the link states are read from the map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PeerLinks {
     reachable: bool,

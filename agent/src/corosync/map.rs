@@ -1,5 +1,5 @@
-//! What corosync's map says of the cluster (man cmap_keys(8)): `totem.*` and `nodelist.*` as configured,
-//! `runtime.*` and `stats.knet.*` as it runs.
+//! Builds the cluster state from corosync's map (see cmap_keys(8)): the configuration from
+//! `totem.*` and `nodelist.*`, the runtime state from `runtime.*` and `stats.knet.*`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,7 +7,7 @@ use facts::cmap::Cmap;
 use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member};
 use facts::name::LinkNumber;
 
-/// How many addresses of one node are kept; corosync has eight links (INTERFACE_MAX).
+/// Maximum number of addresses stored per node. Corosync has eight links (`INTERFACE_MAX`).
 const MAX_RINGS: usize = 16;
 const MEMBERS: &str = "runtime.members.";
 
@@ -25,7 +25,7 @@ impl NodelistEntry {
     }
 }
 
-/// `node_id` is what other tools said of this node's own id; the map's own word comes first.
+/// Builds the fact from the map. `node_id` is the local id from other tools, used as a fallback.
 pub(crate) fn corosync(map: &Cmap, node_id: Option<u32>) -> Corosync {
     let text = |key| map.text(key).map(str::to_owned);
     let nodes = nodelist(map);
@@ -84,7 +84,7 @@ fn ring_number(field: &str) -> Option<LinkNumber> {
     number.parse().ok()
 }
 
-/// Totem's members: those that are there, and those that were once. Their votes are votequorum's, not in the map.
+/// Returns totem's current and former members. Their votes come from votequorum, not the map.
 fn members(
     map: &Cmap,
     nodes: &[NodelistEntry],
@@ -126,7 +126,7 @@ fn members(
     (or_silent(there), or_silent(gone))
 }
 
-/// `r(0) ip(10.20.0.11) r(1) ip(10.21.0.11) `
+/// Parses `r(0) ip(10.20.0.11) r(1) ip(10.21.0.11) `.
 fn ring_addresses(text: &str) -> Option<Vec<String>> {
     let addresses: Vec<String> = text
         .split("ip(")
@@ -159,7 +159,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
         let Some((node_id, link, field)) = knet_key(key) else {
             continue;
         };
-        // Of itself a node has a loopback on link 0, which says nothing of the network.
+        // The local node's entry is a loopback on link 0 and says nothing about the network.
         if own_id == Some(node_id) {
             continue;
         }
@@ -182,7 +182,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
     (!links.is_empty()).then_some(links)
 }
 
-/// `2.link1.connected`
+/// Parses a key such as `2.link1.connected`.
 fn knet_key(key: &str) -> Option<(u32, LinkNumber, &str)> {
     let (node_id, rest) = key.split_once(".link")?;
     let (link, field) = rest.split_once('.')?;

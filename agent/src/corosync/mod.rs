@@ -1,14 +1,16 @@
-//! The running corosync of this node, asked through its own libraries (libquorum, libvotequorum, libcmap, libcfg).
+//! Queries the local corosync through its libraries (libquorum, libvotequorum, libcmap, libcfg).
 //!
-//! [`run`] attends it for as long as the agent runs: membership and votes at once, because corosync tells them; the
-//! state of the links within about a second, because nothing tells them; everything twice a minute. [`read_once`] asks
-//! one time, for a snapshot.
+//! [`run`] watches corosync for as long as the agent runs. Membership and votes are reported at
+//! once, because corosync sends notifications for them. Link states have no notifications and are
+//! polled, so they lag by about a second. Everything is reread twice a minute. [`read_once`]
+//! queries once, for a snapshot.
 //!
-//! Every call into the libraries can block without end: a corosync that is stopped (or is not scheduled, which is the
-//! same) answers nothing and refuses nothing. So none is made but in a thread that may hang, and whoever waits for the
-//! answer has a deadline: [`supervisor::Supervisor`] for the one, the host for the other.
+//! Every library call can block forever: a corosync that is stopped or not scheduled neither
+//! answers nor refuses. All calls therefore run on a thread that is allowed to hang, and the caller
+//! waits with a deadline. [`supervisor::Supervisor`] enforces it for `run`, the host for
+//! `read_once`.
 //!
-//! What the libraries do not tell is not made up: the tools' own words (`date`, the links' `status`) stay unknown.
+//! Fields that only the command-line tools print (`date`, the links' `status`) stay unknown.
 
 mod backoff;
 mod connection;

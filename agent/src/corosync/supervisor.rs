@@ -1,9 +1,9 @@
-//! Watches over the thread that attends corosync, because that thread can hang: while corosync is stopped its
-//! libraries wait for an answer without end, and nothing ends such a wait but corosync.
+//! Supervises the thread that watches corosync. That thread can hang: while corosync is stopped,
+//! its libraries wait forever and cannot be interrupted.
 //!
-//! There is only ever one such thread. It says before each step by when the next sign of life is due; once that has
-//! passed, what it told last is not true any more, and whoever asks [`Supervisor::overdue`] is told so. When corosync goes
-//! on, so does the thread, and tells everything anew.
+//! There is only ever one such thread. Before each step it sets a deadline for its next sign of
+//! life. After the deadline its last facts are stale, and [`Supervisor::overdue`] reports that.
+//! When corosync resumes, the thread continues and resends everything.
 
 use std::io;
 use std::sync::Arc;
@@ -18,14 +18,16 @@ use mio::{Poll, Waker};
 use super::watch::{CorosyncWatch, WAKE};
 use crate::host::Timeouts;
 
-/// So long may one step take.
+/// Maximum duration of one step.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The parser of a map and the libraries need little; what needs more has a thread of its own.
+/// The map parser and the libraries need little stack. Dispatching needs more and has its own
+/// thread.
 const STACK_BYTES: usize = 512 << 10;
 
-/// Attends corosync on a thread of its own. `sink` takes each fact as it was read, and the instant in which it was
-/// noticed that there is something to be read. It may wait: that counts as a silence of whoever it waits for, not of
-/// corosync.
+/// Starts the thread that watches corosync.
+///
+/// `sink` receives each fact and the instant at which the need to read it was noticed. It may
+/// block; that does not count as a corosync timeout.
 pub(crate) fn run(
     timeouts: Timeouts,
     sink: impl FnMut(Fact, Instant) + Send + 'static,
@@ -45,7 +47,7 @@ pub(crate) fn run(
     })
 }
 
-/// Holds the thread that attends corosync; without it the thread ends.
+/// A handle to the thread that watches corosync. Dropping it stops the thread.
 #[derive(Debug)]
 pub(crate) struct Supervisor {
     life: Arc<Life>,
@@ -54,17 +56,17 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    /// Has the thread look at once: somebody else heard that something happened.
+    /// Makes the thread read corosync now, after another source noticed a change.
     pub(crate) fn wake(&self) -> io::Result<()> {
         self.waker.wake()
     }
 
-    /// When the next sign of life is due: before that, [`Self::overdue`] has nothing to say.
+    /// Returns when the next sign of life is due. Until then, [`Self::overdue`] reports no timeout.
     pub(crate) fn deadline(&self) -> Instant {
         self.life.deadline()
     }
 
-    /// What is to be said of corosync if the thread has given no sign of life when it had to; once for each silence.
+    /// Returns failed facts if the thread missed its deadline or ended. Reports each stall once.
     pub(crate) fn overdue(&self, now: Instant) -> Option<[Fact; 2]> {
         let has_ended = self.thread.is_finished();
         if now < self.life.deadline() && !has_ended {
@@ -91,18 +93,18 @@ impl Supervisor {
 impl Drop for Supervisor {
     fn drop(&mut self) {
         self.life.over.store(true, Ordering::Release);
-        // It is not waited for: it may hang.
+        // Do not join the thread: it may hang.
         let _ = self.waker.wake();
     }
 }
 
-/// The signs that the thread and its supervisor give each other.
+/// State shared between the thread and its supervisor.
 #[derive(Debug)]
 pub(super) struct Life {
     began: Instant,
-    /// In milliseconds since then.
+    /// The deadline for the next sign of life, in milliseconds since `began`.
     sign_due_ms: AtomicU64,
-    /// It was said that corosync does not answer, and nothing else since.
+    /// A stall was reported, and no fact has been sent since.
     silent: AtomicBool,
     over: AtomicBool,
 }
@@ -119,7 +121,7 @@ impl Life {
         life
     }
 
-    /// Says that the thread lives, and is going to wait this long on its own account before it goes on.
+    /// Records a sign of life. `wait` is how long the thread intends to sleep before its next step.
     pub(super) fn sign(&self, wait: Duration) {
         let due = self.began.elapsed() + wait + TIMEOUT;
         let due_ms = u64::try_from(due.as_millis()).unwrap_or(u64::MAX);
@@ -130,7 +132,7 @@ impl Life {
         self.began + Duration::from_millis(self.sign_due_ms.load(Ordering::Acquire))
     }
 
-    /// Was the silence told of, so that everything is to be told anew? Once.
+    /// Returns and clears the "stall reported" flag. If it was set, the caller resends everything.
     pub(super) fn was_silent(&self) -> bool {
         self.silent.swap(false, Ordering::AcqRel)
     }

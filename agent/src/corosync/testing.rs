@@ -1,5 +1,5 @@
-//! A rack for tests: real corosyncs, each in a network and a mount namespace of its own, on two switches.
-//! It needs root, `ip`, `unshare` and `corosync`.
+//! A test rack: real corosync processes on two switches, each in its own network and mount
+//! namespace. Needs root, `ip`, `unshare` and `corosync`.
 
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -18,14 +18,14 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct Rack {
     dir: TempDir,
-    /// Begins the names of its namespaces.
+    /// The prefix of the namespace names.
     name: String,
     corosyncs: Vec<Child>,
 }
 
 impl Rack {
-    /// Builds it, starts all corosyncs and waits until they are one quorate cluster. `options` stand in the section
-    /// `quorum`.
+    /// Builds the rack, starts corosync on every node and waits for one quorate cluster. `options`
+    /// goes into the `quorum` section.
     pub(super) fn start(nodes: usize, options: &str) -> Self {
         assert!(
             nix::unistd::geteuid().is_root(),
@@ -116,12 +116,13 @@ impl Rack {
 
     fn spawn(&self, node: usize) -> Child {
         let home = self.home(node).display().to_string();
-        // Its shared memory and its pid file are its own, the names of the namespaces are not; each `exec` keeps the process, so that the child is corosync.
+        // Each corosync has private shared memory and a private pid file, but shares the namespace
+        // names. Each `exec` keeps the pid, so the child is corosync itself.
         let start = format!(
             "mount --make-rprivate / && mount -t tmpfs -o size=256m tmpfs /dev/shm && \
              mount --rbind /run/netns {home}/run/netns && mount --rbind {home}/run /run && exec corosync -f -c {home}/corosync.conf"
         );
-        // Corosync takes the highest priority for its whole process group, which would be the tests'.
+        // Corosync gives its whole process group the highest priority. Keep the tests out of it.
         Command::new("ip")
             .process_group(0)
             .args(["netns", "exec", &self.namespace(node)])
@@ -142,13 +143,13 @@ impl Rack {
         kill(Pid::from_raw(pid), signal).unwrap();
     }
 
-    /// Kills a corosync in a way that it cannot prevent.
+    /// Kills a corosync with SIGKILL.
     pub(super) fn kill(&mut self, node: usize) {
         self.corosyncs[node].kill().unwrap();
         self.corosyncs[node].wait().unwrap();
     }
 
-    /// Starts one that was killed, for whoever is on the node still: in the namespaces that `on` led into.
+    /// Restarts a killed corosync in the caller's namespaces. Call this inside `on`.
     pub(super) fn start_again(&mut self, node: usize) {
         let conf = self.home(node).join("corosync.conf");
         self.corosyncs[node] = Command::new("corosync")
@@ -161,7 +162,7 @@ impl Rack {
             .unwrap();
     }
 
-    /// What a tool says on a node.
+    /// Runs a tool on a node and returns its output.
     pub(super) fn tool(&self, node: usize, words: &[&str]) -> String {
         let said = Command::new("nsenter")
             .args(["-t", &self.pid(node).to_string(), "-m", "-n"])
@@ -183,7 +184,7 @@ impl Rack {
         }
     }
 
-    /// Does the work on a thread that is on this node: so is every thread and process that it starts.
+    /// Runs `work` on a thread in the node's namespaces. Its threads and processes inherit them.
     pub(super) fn on<T: Send>(
         &mut self,
         node: usize,
@@ -194,7 +195,8 @@ impl Rack {
         let (net, mnt) = (namespace("net"), namespace("mnt"));
         thread::scope(|scope| {
             let thread = scope.spawn(move || {
-                // A thread that shares its directory with others cannot change what it is below.
+                // A thread cannot change its mount namespace while it shares file system
+                // attributes.
                 unshare(CloneFlags::CLONE_FS).unwrap();
                 setns(net, CloneFlags::CLONE_NEWNET).unwrap();
                 setns(mnt, CloneFlags::CLONE_NEWNS).unwrap();

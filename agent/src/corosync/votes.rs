@@ -1,7 +1,7 @@
-//! What libquorum and libvotequorum tell, in the shape of the fact that the tools' texts make.
+//! Converts the answers of libquorum and libvotequorum to the same fact that the tool output gives.
 //!
-//! Which words stand for which flag, and how the total is counted, is as in corosync's tools/corosync-quorumtool.c and
-//! exec/votequorum.c.
+//! Flag names and the vote total follow corosync's `tools/corosync-quorumtool.c` and
+//! `exec/votequorum.c`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use rust_corosync::votequorum::{NodeInfo, NodeInfoFlags};
 
 use super::connection::RingMembership;
 
-/// What a tool of corosync calls the flag.
+/// The flags with the names that corosync's tools print.
 const FLAGS: &[(NodeInfoFlags, &str)] = &[
     (NodeInfoFlags::VOTEQUORUM_INFO_TWONODE, "2Node"),
     (NodeInfoFlags::VOTEQUORUM_INFO_QUORATE, "Quorate"),
@@ -33,8 +33,8 @@ const FLAGS: &[(NodeInfoFlags, &str)] = &[
 
 const SOURCE: &str = "libvotequorum";
 
-/// Lays what the two libraries said upon what the map says. `votes` is what votequorum said of each member that it
-/// knows, and of this node.
+/// Merges the answers of both libraries into the fact built from the map. `votes` holds
+/// votequorum's data for this node and for each member it knows.
 pub(super) fn lay(
     corosync: &mut Corosync,
     membership: &RingMembership,
@@ -73,7 +73,8 @@ pub(super) fn lay(
     corosync.members = Some(members);
 }
 
-/// Who is a member is libquorum's word alone; the map says more of each, but is asked a moment later.
+/// Builds the member list. Only libquorum decides membership; the map adds details, but is read a
+/// moment later.
 fn members(
     of_map: Option<Vec<Member>>,
     membership: &RingMembership,
@@ -105,7 +106,7 @@ fn members(
     rows
 }
 
-/// `None` if a member's votes are not known: a sum without them would be too small.
+/// Sums the votes. Returns `None` if a member's votes are unknown, as the sum would be too small.
 fn total(members: &[Member], own: &NodeInfo) -> Option<u32> {
     let of_device = if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE) {
         own.qdevice_votes
@@ -118,7 +119,7 @@ fn total(members: &[Member], own: &NodeInfo) -> Option<u32> {
 }
 
 fn words(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &mut Vec<Problem>) {
-    // For the library a set of flags that holds one it does not know is the empty set.
+    // The library returns the empty set if any flag is unknown to it.
     if own.flags.is_empty() && quorate {
         let why = "the node's flags are unknown: one of them is newer than the library";
         problems.push(Problem::whole(SOURCE, why));
@@ -135,7 +136,7 @@ fn qdevice(own: &NodeInfo) -> Qdevice {
         flags: Some(qdevice_flags(own)),
         ..Qdevice::default()
     };
-    // The device of another node says nothing of votes that are cast for this one.
+    // Another node's device says nothing about the votes cast for this node.
     if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
         let casts = has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE);
         qdevice.votes = Some(if casts { own.qdevice_votes } else { 0 });
@@ -144,7 +145,7 @@ fn qdevice(own: &NodeInfo) -> Qdevice {
     qdevice
 }
 
-/// `A,V,NMW`, or `NR`.
+/// Formats the flags as `A,V,NMW`, or `NR` if no device is registered.
 fn qdevice_flags(vote: &NodeInfo) -> String {
     if !has(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
         return "NR".to_owned();
@@ -221,7 +222,7 @@ mod tests {
     const QUORATE: NodeInfoFlags = NodeInfoFlags::VOTEQUORUM_INFO_QUORATE;
 
     #[test]
-    fn a_device_counts_while_it_casts_its_vote() {
+    fn qdevice_counts_only_while_it_votes() {
         let device = || {
             NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED
                 | NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_ALIVE
@@ -245,14 +246,14 @@ mod tests {
     }
 
     #[test]
-    fn without_the_votes_of_one_member_there_is_no_total() {
+    fn total_needs_the_votes_of_every_member() {
         let (corosync, _) = laid([vote(1, QUORATE)], true);
         assert_eq!(corosync.total_votes, None);
         assert_eq!(corosync.members.unwrap()[1].votes, None);
     }
 
     #[test]
-    fn a_flag_of_a_newer_corosync_is_not_taken_for_none() {
+    fn unrecognised_flag_makes_flags_unknown() {
         let none = NodeInfoFlags::empty;
         let (corosync, problems) = laid([vote(1, none()), vote(2, none())], true);
         assert_eq!(corosync.flags, None);
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_map_that_does_not_know_a_member_is_a_problem() {
+    fn member_missing_from_map_is_a_problem() {
         let membership = RingMembership {
             ring_node: 1,
             ring_sequence: 1,

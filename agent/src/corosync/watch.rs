@@ -1,7 +1,7 @@
-//! The thread that attends corosync.
+//! The thread that watches corosync.
 //!
-//! It sleeps until corosync says something or the next look is due. The looks are paced by what they cost: a round trip
-//! is a switch of context here and one in corosync, which has better things to do.
+//! The thread sleeps until a notification arrives or the next poll is due. Polls are paced by their
+//! cost: each round trip is a context switch here and another in corosync.
 
 use std::collections::HashMap;
 use std::os::fd::RawFd;
@@ -23,22 +23,23 @@ use super::links::PeerLinks;
 use super::supervisor::Life;
 use crate::host::{Host, Timeouts};
 
-/// Nothing tells that a link went down but looking.
+/// Link poll interval. Corosync sends no notification when a link goes down.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// So many peers are looked at each time, one after the other: with more peers than that each has its turn later.
+/// Maximum number of peers checked per poll. Larger clusters are checked round-robin.
 const PEERS_A_LOOK: usize = 8;
-/// The counters and what knet measures; also how often everything is told anew.
+/// Interval for reading counters and knet measurements, and for resending all facts.
 const MEASURE_EVERY: Duration = Duration::from_secs(30);
-/// With more links than this the measures come less often, so that they cost no more.
+/// With more links than this, statistics are read less often to keep the cost constant.
 const LINKS_A_MEASURE: usize = 16;
-/// Whatever is tracked may be missed once.
+/// Interval for rereading the configuration, in case a notification was missed.
 const CONFIGURATION_EVERY: Duration = Duration::from_secs(300);
-/// Changes come in swarms: between two readings at least this much passes.
+/// Minimum time between two readings, because changes come in bursts.
 const BETWEEN_READINGS: Duration = Duration::from_millis(100);
-/// For so long after a change it is read with each look: what belongs to the change may come later than its news.
+/// After a change, every poll rereads the state for this long. Parts of a change can become visible
+/// after its notification.
 const SETTLING: Duration = Duration::from_secs(3);
 
-/// Longer than anybody looks at a page that stands still.
+/// A practically unlimited wait, used while the sink blocks.
 const AT_LEISURE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 pub(super) const WAKE: Token = Token(0);
@@ -50,7 +51,7 @@ pub(super) struct CorosyncWatch<S> {
     life: Arc<Life>,
     timeouts: Timeouts,
     sink: S,
-    /// What was last said of corosync.
+    /// The last reading sent to the sink.
     said: Reading<Corosync>,
 }
 
@@ -66,7 +67,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         }
     }
 
-    /// Until nobody wants to know any more.
+    /// Runs until the supervisor is dropped.
     pub(super) fn run(mut self) {
         let mut pause = CorosyncBackoff::default();
         while !self.life.is_over() {
@@ -104,14 +105,14 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         }
     }
 
-    /// Whoever takes the fact may let this wait, which is no silence of corosync.
+    /// Sends a fact to the sink. Time spent blocked there does not count as a corosync stall.
     fn hand_on(&mut self, fact: Fact, noticed: Instant) {
         self.life.sign(AT_LEISURE);
         (self.sink)(fact, noticed);
         self.life.sign(Duration::ZERO);
     }
 
-    /// Waits before corosync is tried again; whoever wakes the thread knows that it is worth trying.
+    /// Waits before the next connection attempt. A wake-up ends the wait early.
     fn rest(&mut self, pause: Duration) {
         let until = Instant::now() + pause;
         while !self.life.is_over() {
@@ -122,7 +123,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         }
     }
 
-    /// Attends one corosync until it goes away (the error) or nobody wants to know any more.
+    /// Watches one connection until corosync goes away (an error) or the supervisor is dropped.
     fn attend(&mut self, connection: &mut CorosyncConnection) -> Result<(), CorosyncError> {
         connection.track()?;
         let fds = connection.fds()?;
@@ -130,7 +131,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             .register(&fds)
             .and_then(|()| self.attend_registered(connection));
         for fd in fds {
-            // What was not registered need not be taken away.
+            // Fails only for a descriptor that was never registered.
             let _ = self.poll.registry().deregister(&mut SourceFd(&fd));
         }
         attended
@@ -153,7 +154,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         connection.read(MapPart::Configuration)?;
         round.look_at_all(connection)?;
         self.publish(connection, ReadPlan::everything(), round.began)?;
-        // What came while it was opened, before anybody waited for it.
+        // Process the notifications that arrived before the descriptors were registered.
         round.take_news(connection, Instant::now())?;
         while !self.life.is_over() {
             let wait = round.next().saturating_duration_since(Instant::now());
@@ -180,7 +181,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         Ok(())
     }
 
-    /// Sleeps, and says why it does no longer.
+    /// Sleeps for at most `wait` and returns the reason for waking.
     fn wait(&mut self, wait: Duration) -> Result<WakeReason, CorosyncError> {
         self.life.sign(wait);
         let polled = self.poll.poll(&mut self.events, Some(wait));
@@ -202,7 +203,8 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         })
     }
 
-    /// Reads what is wanted, and tells what of it changed, or all of it if everything was wanted.
+    /// Reads the parts in `want` and sends the facts that changed, or both facts if statistics were
+    /// read. Returns whether anything changed.
     fn publish(
         &mut self,
         connection: &mut CorosyncConnection,
@@ -233,7 +235,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
     }
 }
 
-/// Is it the same but for when it was read?
+/// Compares two readings, ignoring their timestamps.
 fn is_same(one: &Reading<Corosync>, other: &Reading<Corosync>) -> bool {
     match (one, other) {
         (
@@ -257,7 +259,7 @@ enum WakeReason {
     BySomebody,
 }
 
-/// The parts that are to be read.
+/// The parts to read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct ReadPlan {
     configuration: bool,
@@ -275,17 +277,16 @@ impl ReadPlan {
     }
 }
 
-/// The times at which something is due, while one corosync is attended.
+/// The polling schedule for one connection to corosync.
 struct Round {
     began: Instant,
     look: Instant,
     measures: Instant,
     configuration: Instant,
     settled: Instant,
-    /// When it was last read.
     last_read: Instant,
     want: ReadPlan,
-    /// When that was noticed which is to be read.
+    /// When the need for the pending read was noticed.
     noticed: Option<Instant>,
     seen: HashMap<u32, Option<PeerLinks>>,
     turn: usize,
@@ -357,7 +358,7 @@ impl Round {
         Ok(())
     }
 
-    /// What is to be read now, if enough time has passed since the last reading.
+    /// Returns the pending read, if enough time has passed since the last one.
     fn take_want(&mut self, now: Instant) -> Option<(ReadPlan, Instant)> {
         if now < self.last_read + BETWEEN_READINGS {
             return None;
@@ -380,7 +381,7 @@ impl Round {
         Ok(())
     }
 
-    /// Did anything change about the links to the peers whose turn it is?
+    /// Polls the next peers in turn and returns whether any of their links changed.
     fn look_at_some(&mut self, connection: &CorosyncConnection) -> Result<bool, CorosyncError> {
         let peers = connection.peers();
         let count = peers.len().min(PEERS_A_LOOK);

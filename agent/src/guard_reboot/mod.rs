@@ -1,4 +1,5 @@
-//! `quorate-agent guard-reboot`: whether the running agent may block a reboot of its own node while that is NO-GO.
+//! `quorate-agent guard-reboot`: controls whether the running agent blocks a reboot of its own node
+//! while the verdict is NO-GO.
 
 mod setting;
 mod ups;
@@ -19,9 +20,10 @@ use crate::source::systemd_version;
 
 pub(crate) use setting::is_enabled;
 
-/// Block inhibitors bind root only since this version of systemd; before, `reboot` goes straight through.
+/// The first systemd version in which block inhibitors apply to root. In older ones, `reboot`
+/// ignores them.
 const FIRST_VERSION: u32 = 257;
-/// What is asked of the running agent on its socket.
+/// The request sent to the running agent's socket.
 pub(crate) const QUESTION: &str = "guard-reboot";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -88,7 +90,7 @@ fn enable(place: &PathArgs, i_know: bool) -> anyhow::Result<Vec<String>> {
     ])
 }
 
-/// Why this systemd is not fit for it. One that does not say its version is not known to be.
+/// Returns the reason if this systemd is too old for the guard, or its version is unknown.
 fn too_old(version: Option<&str>) -> Option<String> {
     let Some(version) = version else {
         return Some(
@@ -135,7 +137,7 @@ fn status(place: &PathArgs) -> anyhow::Result<Vec<String>> {
     ])
 }
 
-/// The running agent's answer about its lock.
+/// The running agent's answer about its inhibitor lock.
 #[derive(Debug, Deserialize)]
 struct GuardAnswer {
     is_held: bool,
@@ -164,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_systemd_that_would_not_bind_root_is_refused_with_the_reason() {
+    fn old_systemd_is_rejected_with_a_reason() {
         assert_eq!(too_old(Some("257.13-1~deb13u1")), None);
         assert_eq!(too_old(Some("260")), None);
         let why = too_old(Some("252.36-1~deb12u1")).unwrap();

@@ -1,4 +1,4 @@
-//! Whether it is enabled: an empty file in the agent's state directory, which the running agent looks for again and again.
+//! The guard's on/off switch: an empty file in the state directory, polled by the running agent.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,7 +14,7 @@ pub(super) enum SettingError {
     Remove { path: PathBuf, source: io::Error },
 }
 
-/// What cannot be looked for is not there: nothing is blocked in doubt.
+/// Returns `false` if the file cannot be checked: when in doubt, nothing is blocked.
 pub(crate) fn is_enabled(state_dir: &Path) -> bool {
     state_dir.join(FILE).exists()
 }
@@ -25,7 +25,7 @@ pub(super) fn enable(state_dir: &Path) -> Result<(), SettingError> {
     written.map_err(|source| SettingError::Write { path, source })
 }
 
-/// Whether there was something to remove.
+/// Removes the file and returns whether it existed.
 pub(super) fn disable(state_dir: &Path) -> Result<bool, SettingError> {
     let path = state_dir.join(FILE);
     match fs::remove_file(&path) {

@@ -1,10 +1,11 @@
-//! Services that shut a node down when the battery of its UPS runs out. A block inhibitor stops that, too.
+//! Finds services that shut a node down when its UPS battery runs low. A block inhibitor would stop
+//! that shutdown too.
 
 use std::collections::BTreeSet;
 
 use crate::host::{Host, HostCommand, HostError};
 
-/// Each that is there is one block of lines; of an alias systemd tells the unit behind it.
+/// Prints one block of lines per unit. For an alias, systemd reports the unit it points to.
 const SHOW: HostCommand = HostCommand {
     path: "/usr/bin/systemctl",
     args: &[
@@ -23,7 +24,7 @@ const SHOW: HostCommand = HostCommand {
     words: &["apcupsd.service"],
 };
 
-/// Those that run, or are started with the node.
+/// Returns the UPS services that are running or enabled.
 pub(super) fn services(host: &Host) -> Result<Vec<String>, HostError> {
     let mut found = BTreeSet::new();
     for answer in host.ask(&SHOW)? {
@@ -59,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_or_starts_with_the_node_is_named_and_what_is_not_installed_is_not() {
+    fn lists_only_active_or_enabled_services() {
         let text = "Id=nut-monitor.service\nActiveState=active\nUnitFileState=enabled\n\n\
                     Id=upsmon.service\nActiveState=inactive\nUnitFileState=\n\n\
                     Id=apcupsd.service\nActiveState=failed\nUnitFileState=enabled\n";

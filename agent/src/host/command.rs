@@ -1,5 +1,5 @@
-//! Commands of the fixed list, run without a shell, with a clean environment and a deadline; and how their captured
-//! outputs are named.
+//! Runs the commands of the fixed list without a shell, with a clean environment and a deadline.
+//! Also defines the file names of their captured output.
 
 use std::ffi::OsStr;
 use std::io;
@@ -19,10 +19,10 @@ use super::HostError;
 use super::file::{MAX_TEXT_BYTES, is_absence};
 use super::timeouts::Timeouts;
 
-/// A tool that has closed its pipes ends at once, or almost.
+/// First poll interval for the exit. A tool exits almost at once after closing its pipes.
 const FIRST_LOOK: Duration = Duration::from_millis(1);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(20);
-/// How often it is looked whether a killed tool has gone.
+/// Maximum number of polls for the exit of a killed tool.
 const LAST_LOOKS: u32 = 10;
 const PIECE_BYTES: usize = 16 << 10;
 
@@ -31,13 +31,14 @@ const PIECE_BYTES: usize = 16 << 10;
 pub(crate) struct HostCommand {
     pub(crate) path: &'static str,
     pub(crate) args: &'static [&'static str],
-    /// In a capture, every file of this program whose name holds one of these words is taken; with no words,
-    /// every file of this program. So `ip_addr` and `ip_-d_-s_addr_show` serve as well as `ip_-j_-d_addr`.
+    /// In a capture, every file of this program whose name contains one of these words matches.
+    /// With no words, all its files match. So `ip_addr` and `ip_-d_-s_addr_show` work as well as
+    /// `ip_-j_-d_addr`.
     pub(crate) words: &'static [&'static str],
 }
 
 impl HostCommand {
-    /// The name of its output in a capture: the program and its arguments with `_` between them.
+    /// Returns the output's file name in a capture: program and arguments, joined with `_`.
     pub(crate) fn capture_name(&self) -> String {
         let mut name = self.program().to_owned();
         for arg in self.args {
@@ -51,7 +52,7 @@ impl HostCommand {
         self.path.rsplit('/').next().unwrap_or(self.path)
     }
 
-    /// Is `name` the output of this command, or of a variant of it?
+    /// Returns whether `name` is the output of this command or of a variant.
     pub(super) fn is_answered_by(&self, name: &str) -> bool {
         let mut words = words_of(name);
         words.next() == Some(self.program())
@@ -59,7 +60,7 @@ impl HostCommand {
     }
 }
 
-/// The program and the arguments in the name of a captured output: `ip`, `-j`, `addr` of `ip_-j_addr.json`.
+/// Splits a captured output's name into its words: `ip_-j_addr.json` gives `ip`, `-j`, `addr`.
 pub(crate) fn words_of(name: &str) -> impl Iterator<Item = &str> {
     name.strip_suffix(".txt")
         .or(name.strip_suffix(".json"))
@@ -71,13 +72,14 @@ pub(crate) fn words_of(name: &str) -> impl Iterator<Item = &str> {
 #[derive(Debug)]
 pub(super) struct ToolOutput {
     pub(super) bytes: Vec<u8>,
-    /// It ended with exit code 0.
+    /// The tool exited with code 0.
     pub(super) is_success: bool,
 }
 
-/// Runs a command. `None` if it is not installed. A tool that says nothing on standard output has its standard error
-/// taken as the answer: which answer is an error ("Cannot initialize QUORUM service") is the parser's to say,
-/// whatever the exit code.
+/// Runs a command. Returns `None` if it is not installed.
+///
+/// If standard output is empty, standard error is returned instead. The parser decides whether the
+/// output is an error ("Cannot initialize QUORUM service"), regardless of the exit code.
 pub(super) fn run<S: AsRef<OsStr>>(
     what: &str,
     args: &[S],
@@ -118,7 +120,7 @@ pub(super) fn run<S: AsRef<OsStr>>(
         }
     };
     if let Some(signal) = status.signal() {
-        // What it had said by then may be half of an answer.
+        // The output so far may be incomplete.
         return Err(failed(io::Error::other(format!(
             "it was killed by signal {signal}"
         ))));
@@ -133,8 +135,8 @@ pub(super) fn run<S: AsRef<OsStr>>(
     }))
 }
 
-/// In a process group of its own, so that what it started can be ended with it; and not in the caller's directory,
-/// which may lie on a file system that hangs.
+/// Starts a command in its own process group, so that its children can be killed with it. It runs
+/// in `/`, because the caller's directory may be on a hanging file system.
 pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S]) -> io::Result<Child> {
     Process::new(path)
         .args(args)
@@ -149,15 +151,16 @@ pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S]) -> io::Result<Child
         .spawn()
 }
 
-/// The bytes that a tool wrote, each up to one byte over the bound; the rest is read and dropped, so that the tool can end.
+/// A tool's two output streams, each cut one byte past the size limit. The rest is read and
+/// discarded, so that the tool can exit.
 #[derive(Debug, Default)]
 struct RawOutput {
     answer: Vec<u8>,
     errors: Vec<u8>,
 }
 
-/// What a tool says until it ends; `None` if it does not end in time. Somebody whom it started and who keeps its
-/// pipes open counts as itself: the answer is not whole before they are closed.
+/// Collects a tool's output until it exits. Returns `None` on timeout. The output is complete only
+/// when the pipes are closed, also by any child that inherited them.
 fn answer(child: &mut Child, until: Instant) -> io::Result<Option<(RawOutput, ExitStatus)>> {
     let (mut out, mut err) = (child.stdout.take(), child.stderr.take());
     let pipes = [out.as_ref().map(AsFd::as_fd), err.as_ref().map(AsFd::as_fd)];
@@ -185,7 +188,7 @@ fn answer(child: &mut Child, until: Instant) -> io::Result<Option<(RawOutput, Ex
     }
 }
 
-/// Waits until one of the pipes has something, or is closed. `false`: not in time.
+/// Waits until a pipe is readable or closed. Returns `false` on timeout.
 fn wait_for(
     out: Option<&ChildStdout>,
     err: Option<&ChildStderr>,
@@ -202,7 +205,7 @@ fn wait_for(
         if left.is_zero() {
             return Ok(false);
         }
-        // Rounded up: zero would be asked again and again during the last millisecond.
+        // Round up: a timeout of zero would spin during the last millisecond.
         let left_ms = u16::try_from(left.as_millis() + 1).unwrap_or(u16::MAX);
         match poll(&mut asked, PollTimeout::from(left_ms)) {
             Ok(0) | Err(Errno::EINTR) => {}
@@ -212,8 +215,8 @@ fn wait_for(
     }
 }
 
-/// Takes one piece of what a pipe has now, and forgets a pipe that was closed. A tool that writes without end must not
-/// keep the other pipe, or the deadline, from being looked at.
+/// Reads one chunk from a pipe, and drops the pipe if it is closed. Reading only one chunk keeps a
+/// tool that writes forever from starving the other pipe or the deadline check.
 fn take(pipe: &mut Option<impl io::Read>, bytes: &mut Vec<u8>) -> io::Result<()> {
     let Some(open) = pipe else { return Ok(()) };
     let mut piece = [0; PIECE_BYTES];
@@ -230,7 +233,7 @@ fn take(pipe: &mut Option<impl io::Read>, bytes: &mut Vec<u8>) -> io::Result<()>
     Ok(())
 }
 
-/// How a tool ended that has closed its pipes; `None` if it does not end.
+/// Waits briefly for a tool that has closed its pipes. Returns `None` if it does not exit.
 pub(super) fn ended(child: &mut Child) -> io::Result<Option<ExitStatus>> {
     for _ in 0..LAST_LOOKS {
         if let Some(status) = child.try_wait()? {
@@ -241,10 +244,10 @@ pub(super) fn ended(child: &mut Child) -> io::Result<Option<ExitStatus>> {
     Ok(None)
 }
 
-/// Kills a tool with all that it started, and looks a few times whether it has gone. `true`: it has not. It hangs in
-/// the kernel, and waiting for it would hang as well.
+/// Kills a tool and its process group, then polls briefly for its exit. Returns `true` if it is
+/// still there: it is stuck in the kernel, and waiting for it would hang too.
 pub(super) fn end(child: &mut Child) -> bool {
-    // They may be gone already; then there is nothing to kill.
+    // The processes may have exited already.
     if let Ok(group) = i32::try_from(child.id()) {
         let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
     }
@@ -269,7 +272,7 @@ mod tests {
     };
 
     #[test]
-    fn a_captured_output_is_recognised_by_program_and_word() {
+    fn captured_output_matches_by_program_and_word() {
         assert_eq!(ADDR.capture_name(), "ip_-j_-d_addr");
         for name in [
             "ip_-j_-d_addr",
@@ -302,20 +305,20 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_is_not_installed_is_no_answer() {
+    fn missing_command_returns_none() {
         let missing = ask("/usr/sbin/no-such-tool", &[], &for_a_minute());
         assert!(missing.unwrap().is_none());
     }
 
     #[test]
-    fn a_tool_that_only_complains_is_taken_at_its_word() {
+    fn stderr_is_used_if_stdout_is_empty() {
         let said = ask("/bin/ls", &["/no/such/place"], &for_a_minute());
         let said = String::from_utf8(said.unwrap().unwrap()).unwrap();
         assert!(said.contains("No such file or directory"), "{said}");
     }
 
     #[test]
-    fn a_long_answer_is_taken_whole_and_one_without_end_is_refused() {
+    fn long_output_is_complete_but_bounded() {
         let long = ask("/usr/bin/seq", &["200000"], &for_a_minute());
         assert!(long.unwrap().unwrap().ends_with(b"\n200000\n"));
         let endless = ask(
@@ -333,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn it_starts_with_a_clean_environment_and_in_no_directory_that_could_hang() {
+    fn runs_with_clean_environment_in_root_directory() {
         let environment = ask("/usr/bin/env", &[], &for_a_minute()).unwrap().unwrap();
         let environment = String::from_utf8(environment).unwrap();
         let mut lines: Vec<&str> = environment.lines().collect();
@@ -348,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_tool_leaves_behind_with_its_pipes_is_ended_with_it() {
+    fn orphan_holding_the_pipes_is_killed() {
         // The shell ends at once; the sleep that it leaves behind holds the pipes.
         const ORPHAN: &[&str] = &["-c", "echo half; sleep 4711 & exit 0"];
         let timeouts = Timeouts::new(Duration::from_millis(500));
@@ -363,7 +366,7 @@ mod tests {
             assert!(began.elapsed() < Duration::from_secs(60));
             thread::sleep(BETWEEN_LOOKS);
         }
-        // It blocks nobody.
+        // The lane is free for the next command.
         assert!(
             ask("/bin/sh", &["-c", "echo whole"], &timeouts)
                 .unwrap()

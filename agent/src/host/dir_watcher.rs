@@ -1,4 +1,4 @@
-//! Directories whose files are written to, as inotify tells.
+//! Watches directories for file changes with inotify.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use inotify::{Inotify, WatchMask};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-/// Room for a handful of events; what they say does not matter, only that there were some.
+/// Room for a few events. Their contents are ignored.
 const BUFFER_BYTES: usize = 4 << 10;
 
-/// Watches directories; which ones may change.
+/// Watches a set of directories that can grow.
 #[derive(Debug)]
 pub(crate) struct DirWatcher {
     inotify: Inotify,
@@ -35,7 +35,7 @@ impl DirWatcher {
         })
     }
 
-    /// Watches these too. A directory that is not there is passed over; one that is watched already stays so.
+    /// Adds watches. Skips directories that are missing or already watched.
     pub(crate) fn watch(&self, dirs: &[PathBuf]) {
         let mask = WatchMask::MODIFY
             | WatchMask::CREATE
@@ -43,12 +43,12 @@ impl DirWatcher {
             | WatchMask::DELETE
             | WatchMask::ONLYDIR;
         for dir in dirs {
-            // Without a watch there is the slow look as a safety net.
+            // If the watch fails, the slow poll still finds changes.
             let _ = self.inotify.watches().add(dir, mask);
         }
     }
 
-    /// Takes all that was told so far. Was there anything?
+    /// Discards all pending events and returns whether there were any.
     pub(crate) fn drain(&mut self) -> bool {
         let mut buffer = [0; BUFFER_BYTES];
         let mut any = false;
@@ -58,13 +58,13 @@ impl DirWatcher {
         any
     }
 
-    /// Waits for a change, for `stop` (a pipe whose other end closes), or for so long.
+    /// Waits for a change, for `stop` (a pipe whose other end closes), or for the timeout.
     pub(crate) fn wait(&self, stop: &impl AsFd, at_most: Duration) -> WaitOutcome {
         wait(Some(&self.inotify), stop, at_most)
     }
 }
 
-/// Waits for `stop`, or for so long.
+/// Waits for `stop` or for the timeout.
 pub(crate) fn pause(stop: &impl AsFd, at_most: Duration) -> WaitOutcome {
     wait(None, stop, at_most)
 }
@@ -95,7 +95,7 @@ fn wait(inotify: Option<&Inotify>, stop: &impl AsFd, at_most: Duration) -> WaitO
     }
 }
 
-/// The files of directories, each by name and inode: what changes when one is made, renamed or removed.
+/// Lists the directories' files by name and inode, to detect creation, renaming and removal.
 pub(crate) fn listing(dirs: &[PathBuf]) -> BTreeSet<(OsString, u64)> {
     let mut listing = BTreeSet::new();
     for entries in dirs.iter().filter_map(|dir| std::fs::read_dir(dir).ok()) {
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_a_stop_and_a_time_out_are_told_apart() {
+    fn distinguishes_change_stop_and_timeout() {
         let dir = tempfile::tempdir().unwrap();
         let dirs = [dir.path().to_owned(), dir.path().join("not-there")];
         let mut changes = DirWatcher::new().unwrap();

@@ -1,4 +1,5 @@
-//! Files and directories: what is read is bounded, is a file, and lies below the root; what is written appears whole.
+//! File and directory access. Reads are bounded and limited to regular files below the root. Writes
+//! are atomic.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -7,16 +8,17 @@ use std::path::{Component, Path, PathBuf};
 
 use super::HostError;
 
-/// The largest text that is taken into memory; a larger one is refused by name.
+/// The largest file that is read into memory. A larger one gives an error that names it.
 pub(super) const MAX_TEXT_BYTES: u64 = 32 << 20;
-/// What systemd's files are linked to when they are masked.
+/// The symlink target of masked systemd files.
 const NOTHING: &str = "/dev/null";
-/// As in the kernel (MAXSYMLINKS).
+/// The kernel's limit (`MAXSYMLINKS`).
 const MAX_LINKS: usize = 40;
 
-/// Where a path below the root lies. In a captured tree a symbolic link is followed as it would be on its own node:
-/// an absolute one begins at the root of the tree, and none leads out of it. One that leads to nothing is an error: what
-/// it stands for was there on the node, and was not captured. `/dev/null` is the same everywhere.
+/// Resolves a path in a captured tree, following symbolic links as the original node would.
+///
+/// An absolute link starts at `root`, and no link leads out of the tree, except to `/dev/null`. A
+/// dangling link is an error: its target existed on the node but was not captured.
 pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
     let failed = |why: String| HostError::Read {
         path: root.join(path),
@@ -54,7 +56,7 @@ pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
                 ahead.extend(parts(&target));
                 last_target = Some(target);
             }
-            // Not a link, or not there: which of the two, whoever opens it will see.
+            // Not a link, or missing. Opening the path will show which.
             Err(_) => depth += 1,
         }
     }
@@ -70,7 +72,7 @@ pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
     }
 }
 
-/// The components of a path, the first one last.
+/// Returns the components of a path in reverse order.
 fn parts(path: &Path) -> Vec<PathBuf> {
     let mut parts: Vec<PathBuf> = path
         .components()
@@ -80,8 +82,8 @@ fn parts(path: &Path) -> Vec<PathBuf> {
     parts
 }
 
-/// Opens a file; `None` if there is none. Whatever else it is (a directory, a pipe that nobody writes to, a device)
-/// is an error: opening it could wait for ever.
+/// Opens a regular file. Returns `None` if it does not exist. Anything else (a directory, a pipe, a
+/// device) is an error, because opening it could block forever.
 pub(super) fn open(path: &Path) -> Result<Option<File>, HostError> {
     let failed = |source| HostError::Read {
         path: path.to_owned(),
@@ -107,7 +109,7 @@ pub(super) fn open(path: &Path) -> Result<Option<File>, HostError> {
     }
 }
 
-/// What becomes of a file.
+/// The change to apply to a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Edit {
     Leave,
@@ -115,8 +117,8 @@ pub(crate) enum Edit {
     Remove,
 }
 
-/// Does to a file what `edit` says of its text. The directory it lies in is made if need be, and no other one: where the
-/// one above is missing, what should be mounted is not.
+/// Passes the file's text to `edit` and applies the result. Creates the parent directory if needed,
+/// but no higher one: if that is missing, a file system is not mounted.
 pub(super) fn edit<T>(
     path: &Path,
     edit: impl FnOnce(Option<&str>) -> (Edit, T),
@@ -138,7 +140,8 @@ pub(super) fn edit<T>(
     Ok(told)
 }
 
-/// As pmxcfs lets it be done: create, write, rename; it knows no links, no O_TMPFILE, and no mode but 0600 here.
+/// Replaces a file by create, write and rename. pmxcfs supports no links, no `O_TMPFILE`, and only
+/// mode 0600 here.
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if let Some(dir) = path.parent()
         && !dir.is_dir()
@@ -154,7 +157,7 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     });
     let moved = written.and_then(|()| fs::rename(&new, path));
     if moved.is_err() {
-        // What is half written is in nobody's way, and is written over the next time.
+        // A leftover partial file is harmless and is overwritten next time.
         let _ = fs::remove_file(&new);
     }
     moved
@@ -182,7 +185,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
     Ok(Some(bytes))
 }
 
-/// The end of a file of any size, and whether something stands before it.
+/// Returns the end of a file of any size, and whether the start was cut off.
 pub(super) fn read_end(path: &Path, max_bytes: u64) -> Result<Option<(Vec<u8>, bool)>, HostError> {
     let Some(mut file) = open(path)? else {
         return Ok(None);
@@ -201,7 +204,7 @@ pub(super) fn read_end(path: &Path, max_bytes: u64) -> Result<Option<(Vec<u8>, b
     Ok(Some((bytes, cut)))
 }
 
-/// The names in a directory in order; `None` if there is no such directory.
+/// Returns the sorted names in a directory, or `None` if it does not exist.
 pub(super) fn list(path: &Path) -> Result<Option<Vec<String>>, HostError> {
     let failed = |source| HostError::Read {
         path: path.to_owned(),
@@ -221,7 +224,7 @@ pub(super) fn list(path: &Path) -> Result<Option<Vec<String>>, HostError> {
     Ok(Some(names))
 }
 
-/// How full a file system is, as `df` counts it, rounded up: of blocks or inodes, whichever run out first.
+/// Returns file system usage as `df` counts it, rounded up: the higher of block and inode usage.
 pub(super) fn used_percent(mount_point: &Path) -> Result<Option<u8>, HostError> {
     let held = nix::sys::statvfs::statvfs(mount_point).map_err(|errno| HostError::Read {
         path: mount_point.to_owned(),
@@ -233,14 +236,14 @@ pub(super) fn used_percent(mount_point: &Path) -> Result<Option<u8>, HostError> 
     Ok(of_blocks.max(percent(used_inodes, held.files_available())))
 }
 
-/// The share of the one in both, rounded up; `None` if both are nothing.
+/// Returns `used` as a percentage of `used + left`, rounded up, or `None` if both are zero.
 fn percent(used: u64, left: u64) -> Option<u8> {
     let all = u128::from(used) + u128::from(left);
     let share = (u128::from(used) * 100).checked_add(all.checked_sub(1)?)?;
     u8::try_from(share / all).ok()
 }
 
-/// Not there, or not even a place where it could be.
+/// Returns whether the error means that the path does not exist.
 pub(super) fn is_absence(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -263,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_of_a_captured_tree_never_leads_out_of_it() {
+    fn symlinks_stay_inside_captured_tree() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path();
         fs::create_dir_all(root.join("etc/pve/nodes/pve1")).unwrap();
@@ -288,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_file_is_no_error_but_one_that_is_no_file_is() {
+    fn missing_file_is_none_and_directory_an_error() {
         let dir = tempfile::tempdir().unwrap();
         assert!(read(&dir.path().join("no/such")).unwrap().is_none());
         let error = read(dir.path()).unwrap_err();
@@ -297,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn room_is_counted_as_df_does() {
+    fn usage_is_counted_like_df() {
         for (used, left, expect) in [
             (0, 100, Some(0)),
             (1, 999, Some(1)),
@@ -318,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_that_nobody_writes_to_is_not_waited_for() {
+    fn reading_a_fifo_does_not_block() {
         let dir = tempfile::tempdir().unwrap();
         let pipe = dir.path().join("pipe");
         let made = std::process::Command::new("mkfifo").arg(&pipe).status();
@@ -327,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_a_file_is_an_error_and_not_an_empty_one() {
+    fn listing_a_file_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("bonding");
         fs::write(&file, "").unwrap();

@@ -1,6 +1,8 @@
-//! One lane: the way to something that can hang, where one goes at a time. Whoever is in it longer than the deadline
-//! blocks it, and all others are turned back at once instead of getting stuck behind; once the stuck one comes back,
-//! or its process has gone, the lane is free again. So one thread or process at most is ever stuck in a lane.
+//! Serialises access to a resource that can hang. Each such resource has one *lane*.
+//!
+//! A caller that stays in the lane past the deadline blocks it, and later callers fail at once
+//! instead of queueing. The lane is free again when the stuck call returns or its process exits. So
+//! at most one thread or process is ever stuck in a lane.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use super::timeouts::CommandSlot;
 
-/// It only opens, reads and lists.
+/// The worker thread only opens, reads and lists files.
 const STACK_BYTES: usize = 128 << 10;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -26,27 +28,27 @@ pub(super) struct HangGuard {
 
 #[derive(Debug, Default)]
 struct GuardedWork {
-    /// When the one who is in it began.
+    /// When the current holder started.
     since: Option<Instant>,
-    /// When somebody last gave up: who queued behind him has waited for the same thing in vain.
+    /// When a caller last gave up. Callers already queued at that time give up too.
     in_vain: Option<Instant>,
-    /// A killed process that has not gone yet: it hangs in the kernel.
+    /// A killed process that has not exited yet because it is stuck in the kernel.
     left_behind: Option<(Child, CommandSlot)>,
-    /// The lane's one thread, begun when it is first needed.
+    /// The lane's worker thread, started on first use.
     thread: Option<Sender<Work>>,
 }
 
-/// The reason why guarded work came to nothing.
+/// The reason why guarded work failed.
 #[derive(Debug)]
 pub(super) enum HangError {
-    /// Somebody else is stuck there.
+    /// Another caller is stuck in the lane.
     Hangs,
-    /// It was begun, and did not end within the deadline.
+    /// The work started but missed the deadline.
     Late,
     Broken(io::Error),
 }
 
-/// The right to be the one in the lane, until it is dropped.
+/// Exclusive use of the lane, until dropped.
 #[derive(Debug)]
 pub(super) struct Permit {
     guard: Arc<HangGuard>,
@@ -61,7 +63,7 @@ impl HangGuard {
         }
     }
 
-    /// Waits for the lane, never longer than the deadline. `None`: it hangs.
+    /// Waits for the lane, at most until the deadline. Returns `None` if the lane is stuck.
     pub(super) fn turn(self: &Arc<Self>) -> Option<Permit> {
         self.turn_asked_for(Instant::now())
     }
@@ -89,8 +91,8 @@ impl HangGuard {
         })
     }
 
-    /// Does the work in the lane's own thread. If it does not come back in time it goes on alone and blocks the lane:
-    /// a read that hangs in the kernel cannot be ended.
+    /// Runs `work` on the lane's worker thread. After a timeout the work continues and blocks the
+    /// lane, because a read that hangs in the kernel cannot be cancelled.
     pub(super) fn within<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce() -> T + Send + 'static,
@@ -100,7 +102,7 @@ impl HangGuard {
         let work = Box::new(move || {
             let result = work();
             drop(turn);
-            // Nobody listens any more once the deadline has passed.
+            // The receiver is gone once the deadline has passed.
             let _ = done.send(result);
         });
         self.hand_over(work).map_err(HangError::Broken)?;
@@ -129,7 +131,7 @@ impl HangGuard {
             .stack_size(STACK_BYTES)
             .spawn(move || {
                 for work in works {
-                    // Who waits for it sees that it broke off.
+                    // After a panic, the caller sees a closed channel.
                     let _ = catch_unwind(AssertUnwindSafe(work));
                 }
             })?;
@@ -155,12 +157,13 @@ impl GuardedWork {
 }
 
 impl Permit {
-    /// What came before, such as waiting for a place among the running commands, is not the lane's fault.
+    /// Restarts the timer, so that earlier waiting (for a command slot) does not count.
     pub(super) fn begins_now(&self) {
         self.guard.state().since = Some(Instant::now());
     }
 
-    /// It ends without an answer. A process that could not be ended blocks the lane until it has gone.
+    /// Releases the permit after a failure. A process that could not be killed blocks the lane
+    /// until it exits.
     pub(super) fn ends_in_vain(self, left_behind: Option<(Child, CommandSlot)>) {
         let mut state = self.guard.state();
         state.in_vain = Some(Instant::now());
@@ -183,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_goes_at_a_time_and_a_panic_does_not_block_the_lane() {
+    fn lane_is_exclusive_and_survives_a_panic() {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60)));
         let broken = guard.within(|| panic!("a panic in the lane"));
         assert!(matches!(broken, Err::<(), _>(HangError::Broken(_))));
@@ -200,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_stuck_turns_the_others_back_until_he_returns() {
+    fn stuck_call_rejects_others_until_it_returns() {
         let guard = Arc::new(HangGuard::new(Duration::from_millis(200)));
         let (let_go, stuck) = mpsc::channel::<()>();
         let late = guard.within(move || stuck.recv());
@@ -209,7 +212,7 @@ mod tests {
         for _ in 0..100 {
             assert!(matches!(guard.within(|| ()), Err(HangError::Hangs)));
         }
-        // A hundred who waited out the deadline would take 20 s.
+        // If each of the 100 calls waited for the deadline, this would take 20 s.
         assert!(began.elapsed() < Duration::from_secs(10));
         drop(let_go);
         while guard.within(|| ()).is_err() {
@@ -219,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn who_queued_behind_one_that_gave_up_does_not_try_the_same() {
+    fn queued_caller_gives_up_with_the_holder() {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60)));
         let first = guard.turn().unwrap();
         let asked = Instant::now();
@@ -229,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_could_not_be_ended_blocks_the_lane_until_it_has_gone() {
+    fn unkillable_process_blocks_lane_until_exit() {
         let timeouts = Timeouts::new(Duration::from_secs(60));
         let guard = timeouts.lane("somewhere");
         let mut cat = Process::new("/bin/cat");

@@ -1,6 +1,8 @@
-//! The only part of the agent that touches the machine: it reads files, lists directories and runs commands, all
-//! below a root, and writes one file for an administrator (the join file). The root is `/` on a live node, or a captured tree whose command outputs lie in `commands/`
-//! (docs/agent.md), so that a support bundle is examined by the same code as the node itself.
+//! The agent's access to the machine: reads files, lists directories and runs commands, all below a
+//! root. It writes one file, the join file, on an administrator's request.
+//!
+//! The root is `/` on a live node, or a captured tree with command outputs in `commands/`
+//! (docs/agent.md). So the same code examines a support bundle and a live node.
 
 mod command;
 pub(crate) mod dir_watcher;
@@ -47,7 +49,7 @@ pub(crate) enum HostError {
     Busy { what: String },
     #[error("{command} cannot be run")]
     Run { command: String, source: io::Error },
-    /// The same command was asked before, with this error.
+    /// The same command already failed with this error.
     #[error(transparent)]
     SameAsBefore(ReadError),
 }
@@ -67,16 +69,16 @@ impl From<&HostError> for ReadError {
     }
 }
 
-/// An answer of ceph.
+/// The output of a `ceph` command.
 #[derive(Debug)]
 pub(crate) struct CephOutput {
     pub(crate) text: String,
-    /// It ended with exit code 0.
+    /// The command exited with code 0.
     pub(crate) is_success: bool,
 }
 
-/// A service that files and tools depend on, and that takes all of them down when it hangs. Whoever waited for it once in vain
-/// does not wait for it again in the same report.
+/// A service that files and tools depend on; they all hang when it does. After one timeout, the
+/// service is skipped for the rest of the report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum HostService {
     /// A FUSE file system: reading below `/etc/pve` can hang for ever.
@@ -118,42 +120,44 @@ pub(crate) struct RawText {
     pub(crate) at: Timestamp,
 }
 
-/// A file that may be too long to be held in memory.
+/// A file that may be too large to hold in memory.
 #[derive(Debug)]
 pub(crate) struct LongFile<R> {
     pub(crate) lines: R,
-    /// When it was captured; on a live node now.
+    /// The time of capture, or the current time on a live node.
     pub(crate) at: Timestamp,
 }
 
-/// The earlier result of a command.
+/// The cached result of a command.
 type Remembered = Result<Option<Arc<RawText>>, ReadError>;
 
-/// A node, live or captured, for the time of one report: a command that was run once is not run again, and what was
-/// waited for in vain is not waited for again. It can be made anew for each source and asked in threads: what hangs is
-/// shared through the [`Timeouts`]. No directory stays open, is watched or is made the current one below `/etc/pve`.
+/// A live or captured node, for the duration of one report.
+///
+/// Each command runs only once, and a service that timed out is not tried again. Each source can
+/// have its own `Host` on its own thread; they share the hang state through [`Timeouts`]. No
+/// directory below `/etc/pve` is kept open, watched or made the working directory.
 #[derive(Debug)]
 pub(crate) struct Host {
     root: PathBuf,
     /// `None` in a captured tree: nothing there can hang.
     timeouts: Option<Timeouts>,
     hanging: RefCell<BTreeSet<HostService>>,
-    /// By the names that they have in a capture.
+    /// Cached command results, keyed by capture name.
     answers: RefCell<BTreeMap<String, Remembered>>,
 }
 
 impl Host {
-    /// This node. All hosts of a process share one timeouts.
+    /// Returns the local node. All hosts of a process share the same `timeouts`.
     pub(crate) fn live(timeouts: &Timeouts) -> Self {
         Self::below(Path::new("/"), Some(timeouts.clone()))
     }
 
-    /// A live node whose files lie below another directory than `/`.
+    /// Returns a live node whose files are below `root` instead of `/`.
     pub(crate) fn live_below(root: &Path, timeouts: &Timeouts) -> Self {
         Self::below(root, Some(timeouts.clone()))
     }
 
-    /// This node, for a test that asks it once.
+    /// Returns the local node, for a test that queries it once.
     #[cfg(test)]
     pub(crate) fn here() -> Self {
         Self::live(&Timeouts::new(Timeouts::OF_A_REPORT))
@@ -188,8 +192,8 @@ impl Host {
         }))
     }
 
-    /// Changes one small file, which appears whole or not at all: `edit` is given its text, and says what becomes of it.
-    /// Only what an administrator has asked for is written this way; no source does.
+    /// Changes a small file atomically. `edit` receives the text and returns the change. Used only
+    /// on an administrator's request; sources never write.
     pub(crate) fn edit<T: Send + 'static>(
         &self,
         path: &str,
@@ -199,7 +203,8 @@ impl Host {
         self.patiently(path, move || file::edit(&full, edit))
     }
 
-    /// The end of a text of any size, and whether something stands before it; it can begin within a line.
+    /// Returns the end of a file of any size, and whether the start was cut off. The text can begin
+    /// in the middle of a line.
     pub(crate) fn read_end(
         &self,
         path: &str,
@@ -209,7 +214,7 @@ impl Host {
         Ok(found.map(|(bytes, cut)| (file::into_text(bytes), cut)))
     }
 
-    /// A reader over a file that may be too long to be held in memory.
+    /// Opens a file that may be too large to hold in memory.
     pub(crate) fn open(
         &self,
         path: &str,
@@ -222,12 +227,12 @@ impl Host {
         }))
     }
 
-    /// The names in a directory in order; `None` if there is no such directory.
+    /// Returns the sorted names in a directory, or `None` if it does not exist.
     pub(crate) fn list(&self, dir: &str) -> Result<Option<Vec<String>>, HostError> {
         self.find(dir, &self.locate(dir)?, file::list)
     }
 
-    /// How full the file system is that is mounted there; `None` in a captured tree, which does not hold it.
+    /// Returns the usage of the file system at `mount_point`, or `None` in a captured tree.
     pub(crate) fn used_percent(&self, mount_point: &str) -> Result<Option<u8>, HostError> {
         if self.is_captured() {
             return Ok(None);
@@ -235,8 +240,9 @@ impl Host {
         file::used_percent(&self.root.join(mount_point))
     }
 
-    /// The files that a pattern of a source's list names, in order: a file, all files of a directory (`dir/`), those with
-    /// one ending (`dir/*.link`), or with `*` for any one directory (`nodes/*/lrm_status`). What is not there is left out.
+    /// Expands a source's file pattern to sorted paths. A pattern is one file, a whole directory
+    /// (`dir/`), an extension (`dir/*.link`), or has `*` for one directory level
+    /// (`nodes/*/lrm_status`). A missing directory gives no paths.
     pub(crate) fn expand(&self, pattern: &str) -> Result<Vec<String>, HostError> {
         if let Some((dir, ending)) = pattern.split_once("/*.") {
             let ending = format!(".{ending}");
@@ -258,7 +264,7 @@ impl Host {
         Ok(paths.collect())
     }
 
-    /// The names of the captured outputs that answer this command; on a live node there are none.
+    /// Returns the paths of this command's captured outputs. Empty on a live node.
     pub(crate) fn captured_answers(&self, command: &HostCommand) -> Result<Vec<String>, HostError> {
         if !self.is_captured() {
             return Ok(Vec::new());
@@ -270,8 +276,9 @@ impl Host {
         Ok(answers.map(|name| format!("commands/{name}")).collect())
     }
 
-    /// What the command answers: on a live node it is run, in a capture all its outputs are read; those that cannot be
-    /// read stand for themselves. Empty: it is not installed here, or was not captured.
+    /// Runs the command on a live node, or reads all its outputs from a capture. Each unreadable
+    /// output has its own error. The result is empty if the command is not installed or was not
+    /// captured.
     pub(crate) fn ask(&self, command: &HostCommand) -> Result<Vec<Answer>, HostError> {
         if let Some(timeouts) = &self.timeouts {
             let answer = self.run(command, timeouts)?;
@@ -287,9 +294,10 @@ impl Host {
         Ok(answers)
     }
 
-    /// What ceph says on a live node to arguments that were checked before; `None` if it is not installed.
+    /// Runs `ceph` on a live node with already validated arguments. Returns `None` if it is not
+    /// installed.
     pub(crate) fn ask_ceph(&self, args: &[String]) -> Result<Option<CephOutput>, HostError> {
-        /// The one program that is asked what was not fixed before.
+        /// The only program whose arguments are not fixed.
         const CEPH: &str = "usr/bin/ceph";
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
@@ -305,7 +313,7 @@ impl Host {
         }))
     }
 
-    /// Asks something of the running corosync through its libraries, which can hang as its tools can.
+    /// Runs a query through corosync's libraries, which can hang just like its tools.
     pub(crate) fn ask_corosync<T: Send + 'static>(
         &self,
         ask: impl FnOnce() -> T + Send + 'static,
@@ -314,8 +322,8 @@ impl Host {
         self.in_lane(service, Path::new(service.name()), move || Ok(ask()))
     }
 
-    /// What a daemon answers to a request in JSON-RPC; `None` if there is no such socket. A captured tree has the answer in its
-    /// place.
+    /// Sends a JSON-RPC request to a daemon. Returns `None` if the socket does not exist. A
+    /// captured tree stores the answer at the socket's path.
     pub(crate) fn call(&self, socket: &str, request: &str) -> Result<Option<RawText>, HostError> {
         let Some(timeouts) = &self.timeouts else {
             return self.read(socket);
@@ -336,7 +344,7 @@ impl Host {
         }))
     }
 
-    /// Is there anything at this place of the live node? It is not opened.
+    /// Returns whether the path exists on the live node, without opening it.
     pub(crate) fn is_there(&self, path: &str) -> bool {
         std::fs::symlink_metadata(self.root.join(path)).is_ok()
     }
@@ -397,14 +405,15 @@ impl Host {
         self.in_lane(service, &named, move || pmxcfs::find(&root, || find(&full)))
     }
 
-    /// What a file stands on. `/etc/ceph/ceph.conf` is a link to one below `/etc/pve` where Proxmox VE has set Ceph up.
+    /// Returns the service that a file depends on. If Proxmox VE set up Ceph, `/etc/ceph/ceph.conf`
+    /// is a link into `/etc/pve`.
     fn service_of(&self, path: &str) -> Option<HostService> {
         let is_link = || fs::symlink_metadata(self.root.join(path)).is_ok_and(|it| it.is_symlink());
         let to_pve = || path.starts_with("etc/ceph/") && is_link();
         HostService::of_path(path).or_else(|| to_pve().then_some(HostService::Pmxcfs))
     }
 
-    /// Does the work under the deadline, if it is on a file system of the live node that can hang.
+    /// Runs `work`, under the deadline if `path` is on a live file system that can hang.
     fn patiently<T: Send + 'static>(
         &self,
         path: &str,
@@ -476,7 +485,7 @@ impl Host {
         written_at(&self.root.join(path))
     }
 
-    /// When a captured text was read: the file's own time. On a live node: now.
+    /// Returns the time of a reading: the file's modification time in a capture, otherwise now.
     fn read_at(&self, full: &Path) -> Timestamp {
         let at = self.is_captured().then(|| written_at(full)).flatten();
         at.unwrap_or_else(Timestamp::now)
@@ -502,13 +511,13 @@ mod tests {
     }
 
     #[test]
-    fn a_host_can_be_asked_in_another_thread() {
+    fn host_is_send() {
         fn is_send<T: Send>(_: &T) {}
         is_send(&live());
     }
 
     #[test]
-    fn only_what_lies_below_a_mount_that_can_hang_stands_on_it() {
+    fn only_paths_below_etc_pve_depend_on_pmxcfs() {
         for path in ["etc/pve", "etc/pve/.members"] {
             assert_eq!(
                 HostService::of_path(path),
@@ -522,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_not_known_to_be_while_pmxcfs_has_not_mounted_its_directory() {
+    fn missing_file_is_unknown_until_pmxcfs_mounts() {
         let root = tempfile::tempdir().unwrap();
         let timeouts = Timeouts::new(Duration::from_secs(60));
         let host = Host::live_below(root.path(), &timeouts);
@@ -569,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hung_once_is_not_waited_for_again() {
+    fn hung_service_is_skipped() {
         let host = live();
         let late = || HostError::Deadline {
             what: "/etc/pve/.members".to_owned(),
@@ -588,7 +597,7 @@ mod tests {
     }
 
     #[test]
-    fn one_answer_that_cannot_be_read_does_not_lose_the_others() {
+    fn unreadable_output_does_not_hide_the_others() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("commands/ip_addr")).unwrap();
         std::fs::write(dir.path().join("commands/ip_link"), "x").unwrap();
@@ -604,7 +613,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_names_a_file_a_directory_or_a_file_in_each_directory() {
+    fn expands_file_directory_and_wildcard_patterns() {
         let dir = tempfile::tempdir().unwrap();
         for path in [
             "nodes/b/lrm_status",

@@ -1,16 +1,17 @@
-//! `/etc/pve` is an empty directory until pmxcfs has mounted it: after each boot, and for a second when pve-cluster restarts. A file
-//! that is missing then is unknown, and not absent.
+//! Detects an unmounted `/etc/pve`. The directory is empty after each boot until pmxcfs mounts it,
+//! and for a second when pve-cluster restarts. A file missing then is unknown, not absent.
 
 use std::fs;
 use std::path::Path;
 
 use super::HostError;
 
-/// Where this is installed, `/etc/pve` is pmxcfs or nothing.
+/// If this program is installed, an empty `/etc/pve` means that pmxcfs is not mounted.
 const SERVER: &str = "usr/bin/pmxcfs";
 const MOUNT_POINT: &str = "etc/pve";
 
-/// What `find` finds on a live node. It must be missing twice: pmxcfs may come between the first time and the look at it.
+/// Runs `find` on a live node. A file counts as missing only after two attempts, because pmxcfs may
+/// mount between the first attempt and the mount check.
 pub(super) fn find<T>(
     root: &Path,
     find: impl Fn() -> Result<Option<T>, HostError>,

@@ -1,5 +1,5 @@
-//! Daemons that are asked over a socket in JSON-RPC 1.0 (Open vSwitch: RFC 7047, lib/jsonrpc.c). An answer is one
-//! object; nothing stands between objects, so the end of one is found by its braces.
+//! A JSON-RPC 1.0 client for daemons on Unix sockets (Open vSwitch: RFC 7047, lib/jsonrpc.c). An
+//! answer is one object. Objects have no separator, so the end is found by matching braces.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsRawFd as _;
@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
 
-/// Some hundred ports take a hundred KiB.
+/// A few hundred ports take about 100 KiB.
 const MAX_ANSWER_BYTES: usize = 4 << 20;
 const PIECE_BYTES: usize = 16 << 10;
 
-/// Asks once. `None`: nobody has made a socket there. One that nobody answers at is an error; `TimedOut` is too late.
+/// Sends one request. Returns `None` if the socket does not exist, an error if nothing listens on
+/// it, and `TimedOut` if the answer is late.
 pub(super) fn ask(path: &Path, request: &str, within: Duration) -> io::Result<Option<Vec<u8>>> {
     let until = Instant::now() + within;
     let mut stream = match connected(path) {
@@ -55,7 +56,8 @@ pub(super) fn ask(path: &Path, request: &str, within: Duration) -> io::Result<Op
     }
 }
 
-/// Connects at once or not at all: where the daemon stands still and its queue is full, connecting would wait for ever.
+/// Connects without blocking. A blocking connect never returns if the daemon is stalled and its
+/// backlog is full.
 fn connected(path: &Path) -> nix::Result<UnixStream> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
     let socket = socket(AddressFamily::Unix, SockType::Stream, flags, None)?;
@@ -65,7 +67,7 @@ fn connected(path: &Path) -> nix::Result<UnixStream> {
     Ok(stream)
 }
 
-/// A socket whose time is up says that it would block.
+/// Maps `WouldBlock`, which is how a socket reports a timeout, to `TimedOut`.
 fn too_late(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
@@ -73,7 +75,7 @@ fn too_late(error: io::Error) -> io::Error {
     }
 }
 
-/// Finds the end of the JSON objects in what comes piece by piece.
+/// Finds the ends of JSON objects in a stream of chunks.
 #[derive(Debug, Default)]
 pub(crate) struct ObjectEnd {
     depth: usize,
@@ -82,7 +84,7 @@ pub(crate) struct ObjectEnd {
 }
 
 impl ObjectEnd {
-    /// How many bytes of this piece belong to the object that ends first in it; `None` if none ends.
+    /// Returns the offset just past the first object that ends in `piece`, if any.
     pub(crate) fn within(&mut self, piece: &[u8]) -> Option<usize> {
         for (at, byte) in piece.iter().enumerate() {
             match byte {
@@ -113,7 +115,7 @@ mod tests {
     const MINUTE: Duration = Duration::from_secs(60);
 
     #[test]
-    fn the_end_of_an_answer_is_found_whatever_stands_in_its_texts() {
+    fn object_end_ignores_braces_in_strings() {
         let answer = br#"{"result":"a } \" ] {","error":null}"#;
         for cut in 0..answer.len() {
             let mut end = ObjectEnd::default();
@@ -125,19 +127,19 @@ mod tests {
     }
 
     #[test]
-    fn no_socket_is_nobody_and_a_dead_or_silent_one_is_an_error() {
+    fn missing_socket_is_none_and_unresponsive_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("db.sock");
         assert!(ask(&path, "{}", MINUTE).unwrap().is_none());
 
         let listener = UnixListener::bind(&path).unwrap();
-        // Nobody accepts: the queue fills up, and then nobody waits any more.
+        // Nothing accepts the connection, so it stays in the backlog and the request times out.
         let late = ask(&path, "{}", Duration::from_millis(50)).unwrap_err();
         assert_eq!(late.kind(), io::ErrorKind::TimedOut);
 
         thread::scope(|scope| {
             scope.spawn(|| {
-                // The first one in the queue has gone already.
+                // The first client in the backlog has already disconnected.
                 drop(listener.accept());
                 let (mut peer, _) = listener.accept().unwrap();
                 let mut request = [0; 2];
@@ -149,7 +151,8 @@ mod tests {
 
         drop(listener);
         let dead = ask(&path, "{}", MINUTE).unwrap_err().kind();
-        // Until it runs its program, a process that another test has just forked has the listener, too: then it is reset.
+        // A process just forked by another test holds the listener until it calls exec. In that
+        // case the connection is reset.
         let kinds = [
             io::ErrorKind::ConnectionRefused,
             io::ErrorKind::ConnectionReset,

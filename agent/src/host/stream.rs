@@ -1,4 +1,4 @@
-//! A command whose answer is read line by line while it runs, for answers that may be long.
+//! Streams a running command's output line by line, for output that may be long.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::os::fd::AsFd;
@@ -11,11 +11,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use super::command::{end, spawn};
 use super::file::is_absence;
 
-/// How much of what a command complains of is kept.
+/// Maximum amount of standard error that is kept.
 const MAX_COMPLAINT_BYTES: u64 = 4 << 10;
 const BUFFER_BYTES: usize = 16 << 10;
 
-/// The command that could not be ended, because it waits for a disk: while it is there, no other is started beside it.
+/// A killed command that is still stuck on disk I/O. No new one starts until it exits.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StuckCommand(Arc<Mutex<Option<Child>>>);
 
@@ -24,7 +24,7 @@ impl StuckCommand {
         *self.place() = Some(child);
     }
 
-    /// Is it still there? If not, it is reaped.
+    /// Returns whether the process still exists, and reaps it if it has exited.
     fn is_there(&self) -> bool {
         let mut place = self.place();
         let is_there = |child: &mut Child| matches!(child.try_wait(), Ok(None));
@@ -39,29 +39,30 @@ impl StuckCommand {
     }
 }
 
-/// A running command. Dropping it ends it.
+/// A running command. Dropping it kills the process.
 #[derive(Debug)]
 pub(crate) struct CommandStream {
-    /// Until it is dropped.
+    /// Always `Some` until drop.
     child: Option<Child>,
     left_behind: StuckCommand,
     pub(crate) lines: BufReader<TimedPipe<ChildStdout>>,
     complaints: Option<TimedPipe<ChildStderr>>,
 }
 
-/// The end of a command, good or bad.
+/// The result of a finished command.
 #[derive(Debug)]
 pub(crate) struct CommandEnd {
     pub(crate) well: bool,
-    /// What it said on standard error.
+    /// The command's standard error.
     pub(crate) complaint: String,
     /// The exit code or the signal, in words.
     pub(crate) how: String,
 }
 
 impl CommandStream {
-    /// Starts a command with a clean environment and without a shell. `None` if it is not installed. It fails when it
-    /// says nothing for `silence`, and does not start while the one before cannot be ended.
+    /// Starts a command with a clean environment and without a shell. Returns `None` if it is not
+    /// installed, and an error while the previous run is stuck. Reads fail after `silence` without
+    /// output.
     pub(crate) fn start(
         path: &'static str,
         args: &[String],
@@ -93,7 +94,7 @@ impl CommandStream {
         }))
     }
 
-    /// How it ended, once all its lines are read.
+    /// Returns the command's result. Call this after reading all lines.
     pub(crate) fn ended(mut self) -> io::Result<CommandEnd> {
         let mut complaint = Vec::new();
         if let Some(pipe) = self.complaints.take() {
@@ -124,7 +125,7 @@ impl Drop for CommandStream {
     }
 }
 
-/// A pipe that is not waited for without end.
+/// A pipe with a read timeout.
 #[derive(Debug)]
 pub(crate) struct TimedPipe<P> {
     pipe: P,
@@ -142,8 +143,8 @@ impl<P: Read + AsFd> Read for TimedPipe<P> {
     }
 }
 
-/// Reads the next line without its end; of one beyond the limit nothing is kept. Did the text end with it, and was it within
-/// the limit?
+/// Reads the next line without its newline. A line longer than `max_bytes` is discarded. Returns
+/// whether the input ended, and whether the line was within the limit.
 pub(crate) fn take_line(
     lines: &mut impl BufRead,
     line: &mut Vec<u8>,
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_falls_silent_is_not_waited_for() {
+    fn silent_command_times_out() {
         let begun = Instant::now();
         let mut stream = start("/bin/sleep", &["600"], Duration::from_millis(50)).unwrap();
         let error = stream.lines.read_line(&mut String::new()).unwrap_err();
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn how_a_command_ended_and_what_it_complained_of_is_told() {
+    fn reports_exit_status_and_stderr() {
         let long = Duration::from_secs(60);
         assert!(start("/usr/bin/no-such-tool", &[], long).is_none());
         let mut stream = start("/bin/ls", &["/no/such/place"], long).unwrap();
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_a_command_that_cannot_be_ended_no_other_is_started() {
+    fn stuck_command_prevents_a_new_run() {
         let long = Duration::from_secs(60);
         let left_behind = StuckCommand::default();
         let start = || CommandStream::start("/bin/true", &[], long, &left_behind);

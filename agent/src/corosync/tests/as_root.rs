@@ -1,4 +1,4 @@
-//! Against real corosyncs.
+//! Tests against real corosync processes.
 
 use std::fs;
 use std::path::Path;
@@ -18,12 +18,12 @@ use crate::corosync::testing::{Rack, ip};
 use crate::host::{Host, Timeouts};
 use crate::source::corosync::{cmap, collect};
 
-/// So long may a machine that is busy with other tests take.
+/// Generous, because the machine may be busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// One rack at a time: they count what this process has open.
+/// Allows one rack at a time, because a test counts the mappings of this process.
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// What the tools say on a node, as it would be captured.
+/// Captures the output of the corosync tools on a node.
 fn captured(rack: &Rack, node: usize) -> tempfile::TempDir {
     let tree = tempfile::tempdir().unwrap();
     fs::create_dir(tree.path().join("commands")).unwrap();
@@ -70,7 +70,7 @@ fn of_libraries(rack: &mut Rack, node: usize) -> (Corosync, Cmap) {
 
 #[track_caller]
 fn check_same(rack: &mut Rack, node: usize) {
-    // The tools ask one after the other: what changes in between is asked again.
+    // The tools run one after the other, so retry if the state changed in between.
     let began = Instant::now();
     let (said, read) = loop {
         let said = of_tools(captured(rack, node).path()).0;
@@ -84,12 +84,12 @@ fn check_same(rack: &mut Rack, node: usize) {
 }
 
 #[test]
-fn the_libraries_say_what_the_tools_say() {
+fn libraries_agree_with_tools() {
     let _alone = ALONE.lock();
     let mut rack = Rack::start(3, "");
     check_same(&mut rack, 0);
 
-    // Every key that is read is there with the same type; the values of the others change under our eyes.
+    // The tools report every key with the same type. Values match too, except changing statistics.
     let (_, said) = of_tools(captured(&rack, 0).path());
     let (_, read) = of_libraries(&mut rack, 0);
     for (key, value) in read.entries() {
@@ -139,7 +139,7 @@ fn the_libraries_say_what_the_tools_say() {
     check_same(&mut rack, 0);
 }
 
-/// What a watch told.
+/// The facts that a watch has reported.
 struct Told {
     supervisor: Supervisor,
     facts: Receiver<(Fact, Instant)>,
@@ -160,7 +160,7 @@ impl Told {
         }
     }
 
-    /// As the hub does: takes facts, and looks whether they are overdue.
+    /// Receives facts and checks for a stall, as the hub does, until `is_so` holds.
     #[track_caller]
     fn wait_until(&mut self, is_so: impl Fn(&Reading<Corosync>) -> bool) -> Duration {
         let began = Instant::now();
@@ -191,15 +191,15 @@ fn failed_with(reading: &Reading<Corosync>, words: &str) -> bool {
     matches!(reading, Reading::Failed(error) if error.detail.contains(words) && !error.detail.contains("quorate-agent"))
 }
 
-/// How many mappings of corosync's shared memory this process has: they come and go with the connections. Other tests of
-/// this process have none.
+/// Counts this process's mappings of corosync's shared memory, which come and go with the
+/// connections. No other test in this process has any.
 fn shared_memory_mappings() -> usize {
     let maps = fs::read_to_string("/proc/self/maps").unwrap();
     maps.lines().filter(|line| line.contains("/qb-")).count()
 }
 
 #[test]
-fn the_watch_tells_of_every_change_and_of_a_corosync_that_hangs_or_goes() {
+fn watch_reports_changes_hangs_and_exits() {
     let _alone = ALONE.lock();
     let mut rack = Rack::start(3, "");
     rack.on(0, |rack| {
