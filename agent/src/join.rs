@@ -1,5 +1,5 @@
-//! `quorate-agent join`: makes this node known to a collector; and on a timer, as `join --found`, by the invitation that
-//! another node of the cluster has left in `/etc/pve`.
+//! `quorate-agent join`: enrols this node with a collector. A timer runs `join --found`, which uses
+//! the invitation that another node of the cluster left in `/etc/pve`.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read};
@@ -23,9 +23,9 @@ use crate::identity::membership::{ClusterMembership, NodeClaim};
 use crate::identity::node_paths::{NodePaths, PathArgs};
 use crate::runtime::runtime;
 
-/// Where a collector listens for nodes that have no certificate yet.
+/// The collector's port for nodes that have no certificate yet.
 const ENROLMENT_PORT: u16 = 7461;
-/// A token is much shorter.
+/// Read limit for a token. Real tokens are much shorter.
 const MAX_TOKEN_BYTES: u64 = 4_096;
 
 /// Enrols this node with a collector
@@ -88,7 +88,7 @@ fn joined(args: &Args) -> anyhow::Result<Vec<String>> {
     }
 }
 
-/// The token, from wherever it is to be had.
+/// Reads the token from the argument, standard input or a file.
 fn token(args: &Args) -> anyhow::Result<Option<String>> {
     let said = match (&args.token, &args.token_file) {
         (Some(token), _) if token != "-" => return Ok(Some(token.clone())),
@@ -117,7 +117,7 @@ fn join_by_file(args: &Args) -> anyhow::Result<Vec<String>> {
     by_invitation(&place.host(), &place.state_dir, node, false, say)
 }
 
-/// By a token that somebody has typed.
+/// Joins with a token given by the user.
 fn invited(args: &Args, address: &str, token: &str) -> anyhow::Result<Vec<String>> {
     let invitation = Invitation {
         token: token.parse::<JoinToken>()?,
@@ -232,7 +232,7 @@ async fn by_standing(
         };
         match join(host, state_dir, member, &invitation, true, now).await {
             Ok(joined) => return Ok(joined),
-            // Only who was not reached can be reached elsewhere.
+            // Try the next address only if this one was unreachable.
             Err(error @ (ExchangeError::NoAnswer { .. } | ExchangeError::Late { .. })) => {
                 failed = error.into();
             }
@@ -242,7 +242,7 @@ async fn by_standing(
     Err(failed)
 }
 
-/// Starts the agent, so that it tells that collector from now on; what is to be said of it.
+/// Restarts the agent so that it reports to the new collector. Returns the lines to print.
 fn started(place: &NodePaths, enrolled: &NodeEnrolment, member: &ClusterMembership) -> Vec<String> {
     let NodeEnrolment {
         node, cluster_name, ..
@@ -282,7 +282,7 @@ pub(crate) fn first_address(enrolled: &NodeEnrolment) -> &str {
     enrolled.addresses.first().map_or("", String::as_str)
 }
 
-/// As the clock on the wall has it.
+/// Formats a time in the local time zone.
 pub(crate) fn day(when: Timestamp) -> String {
     let when = when.to_zoned(TimeZone::system());
     when.strftime("%Y-%m-%d %H:%M").to_string()

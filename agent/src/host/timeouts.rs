@@ -1,5 +1,6 @@
-//! How long the agent waits for what can hang, for the whole process: a lane for each thing that can hang, and a
-//! bounded number of commands at once. Every [`super::Host`] of a process shares one, however short it lives.
+//! Process-wide limits on operations that can hang: a deadline, one lane per resource, and a
+//! maximum number of concurrent commands. Every [`super::Host`] of a process shares them, however
+//! short-lived it is.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -7,25 +8,25 @@ use std::time::{Duration, Instant};
 
 use super::hang_guard::HangGuard;
 
-/// Commands that run at the same time, killed ones that hang in the kernel included.
+/// Maximum number of concurrent commands, including killed ones stuck in the kernel.
 const MAX_COMMANDS: usize = 4;
 
-/// Shared by its clones.
+/// The deadline, the lanes and the command slots. Clones share them.
 #[derive(Debug, Clone)]
 pub(crate) struct Timeouts {
     deadline: Duration,
-    /// By what hangs: a service, or a program that stands on none. All of them are known when the program is written.
+    /// Keyed by service, or by program if it depends on no service. The set of keys is fixed.
     lanes: Arc<Mutex<BTreeMap<&'static str, Arc<HangGuard>>>>,
     places: Arc<CommandSlots>,
 }
 
 impl Timeouts {
-    /// A person waits for one report, and wants it whole.
+    /// The deadline for a single report. A person is waiting and wants it complete.
     pub(crate) const OF_A_REPORT: Duration = Duration::from_secs(20);
-    /// Everything is asked again soon.
+    /// The deadline in the running agent. It is short because every source is read again soon.
     pub(crate) const OF_THE_RUNNING_AGENT: Duration = Duration::from_secs(5);
 
-    /// `deadline`: how long one read or one command may take.
+    /// `deadline` is the time limit for one read or one command.
     pub(crate) fn new(deadline: Duration) -> Self {
         Self {
             deadline,
@@ -47,7 +48,7 @@ impl Timeouts {
         Arc::clone(guard.or_insert_with(|| Arc::new(HangGuard::new(self.deadline))))
     }
 
-    /// A place among the running commands; `None` if none was free within the deadline.
+    /// Acquires a command slot. Returns `None` if none becomes free within the deadline.
     pub(super) fn place(&self) -> Option<CommandSlot> {
         let until = Instant::now() + self.deadline;
         let taken = &self.places.taken;
@@ -71,7 +72,7 @@ struct CommandSlots {
     freed: Condvar,
 }
 
-/// A place among the running commands, until it is dropped.
+/// Permission to run one command, released on drop.
 #[derive(Debug)]
 pub(super) struct CommandSlot(Arc<CommandSlots>);
 
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_more_commands_than_agreed_run_at_once() {
+    fn concurrent_commands_are_limited() {
         let timeouts = Timeouts::new(Duration::from_millis(50));
         let places: Vec<_> = (0..MAX_COMMANDS).map(|_| timeouts.place()).collect();
         assert!(places.iter().all(Option::is_some));

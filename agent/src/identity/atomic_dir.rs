@@ -1,22 +1,24 @@
-//! A directory that changes as a whole: `NAME` is a symbolic link to `.NAME.NUMBER`, which holds all files of one state.
+//! A directory that is replaced atomically: `NAME` is a symbolic link to `.NAME.NUMBER`, which
+//! holds all files of one state.
 //!
-//! A new state is a new directory, complete and on the disk before the link is moved to it by a rename. So a key is
-//! never found beside the certificate of another, whenever the machine is switched off. What a crash leaves behind is
-//! linked from nowhere, and goes with the next change.
+//! A new state is written to a new directory and synced before a rename moves the link to it. So
+//! even after a power cut, a key is never paired with the wrong certificate. Directories left by a
+//! crash are not linked, and the next change removes them.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
-/// What lies here is for root alone.
+/// Only root may access these directories.
 const DIR_MODE: u32 = 0o700;
 const LOCK: &str = ".lock";
 const NEW_LINK: &str = ".link";
-/// How many numbers are tried: of all directories but one, what is left behind is removed before.
+/// Maximum number of directory names tried. Leftovers are removed first, so normally only one is in
+/// use.
 const MAX_NUMBERS: u32 = 1000;
 
-/// The reason why a state could not be kept.
+/// An error from storing a state.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreError {
     #[error("cannot write {path}")]
@@ -27,21 +29,22 @@ pub(crate) enum StoreError {
     Look { path: PathBuf, source: io::Error },
 }
 
-/// A file of a state. It can be a key, and is not to be printed.
+/// One file of a state. It may be a key, so it must not be printed.
 pub(super) struct Content {
     pub(super) name: &'static str,
     pub(super) mode: u32,
     pub(super) bytes: Vec<u8>,
 }
 
-/// The directory above, locked against every other process that would change it.
+/// The parent directory, locked against changes by other processes.
 #[derive(Debug)]
 pub(super) struct LockedDir<'a> {
     dir: &'a Path,
     _lock: File,
 }
 
-/// Where the state of now lies; `None` if there is none. A directory that a person has put there is one, too.
+/// Returns the directory of the current state, if any. A plain directory created by hand also
+/// counts.
 pub(super) fn current(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreError> {
     let path = dir.join(name);
     match fs::canonicalize(&path) {
@@ -52,7 +55,7 @@ pub(super) fn current(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreEr
 }
 
 impl<'a> LockedDir<'a> {
-    /// Makes the directory if need be, and waits for whoever is changing it: that is done within moments.
+    /// Creates the directory if needed and waits for its lock, which is only held briefly.
     pub(super) fn open(dir: &'a Path) -> Result<Self, StoreError> {
         let failed = |path: &Path| {
             let path = path.to_owned();
@@ -69,7 +72,7 @@ impl<'a> LockedDir<'a> {
         Ok(Self { dir, _lock: lock })
     }
 
-    /// Makes these files the state of `name`. When it returns, they are on the disk.
+    /// Makes `files` the state of `name`. They are on disk when this returns.
     pub(super) fn store(&self, name: &str, files: &[Content]) -> Result<(), StoreError> {
         self.sweep()?;
         let fresh = self.fresh(name)?;
@@ -81,7 +84,7 @@ impl<'a> LockedDir<'a> {
         self.sweep()
     }
 
-    /// Removes the state of `name`; false if there was none.
+    /// Removes the state of `name`. Returns `false` if there was none.
     pub(super) fn forget(&self, name: &str) -> Result<bool, StoreError> {
         let link = self.dir.join(name);
         let failed = |source| StoreError::Remove {
@@ -100,7 +103,7 @@ impl<'a> LockedDir<'a> {
         Ok(true)
     }
 
-    /// An empty directory for the next state.
+    /// Creates an empty directory for the next state.
     fn fresh(&self, name: &str) -> Result<PathBuf, StoreError> {
         let mut path = self.dir.to_owned();
         for number in 1..=MAX_NUMBERS {
@@ -127,7 +130,7 @@ impl<'a> LockedDir<'a> {
         sync(self.dir)
     }
 
-    /// Removes the states that no link leads to.
+    /// Removes the states that no link points to.
     fn sweep(&self) -> Result<(), StoreError> {
         for entry in entries(self.dir)? {
             let Some((name, number)) = entry
@@ -161,7 +164,7 @@ fn entries(dir: &Path) -> Result<Vec<String>, StoreError> {
     let mut names = Vec::new();
     for entry in entries {
         let name = entry.map_err(failed)?.file_name();
-        // What is not UTF-8 was not made here.
+        // Skip names that are not UTF-8: this module did not create them.
         names.extend(name.into_string());
     }
     Ok(names)
@@ -181,7 +184,7 @@ fn write(path: &Path, file: &Content) -> Result<(), StoreError> {
         })
 }
 
-/// A new name in a directory is on the disk when the directory is.
+/// Syncs a directory, which makes its new entries durable.
 fn sync(dir: &Path) -> Result<(), StoreError> {
     File::open(dir)
         .and_then(|dir| dir.sync_all())
@@ -221,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_replaces_the_one_before_and_nothing_is_left_of_that() {
+    fn new_state_replaces_the_old_one() {
         let dir = tempfile::tempdir().unwrap();
         let dir = &dir.path().join("enrolment");
         assert_eq!(current(dir, NAME).unwrap(), None);
@@ -236,15 +239,15 @@ mod tests {
     }
 
     #[test]
-    fn whatever_a_crash_leaves_the_state_is_whole_and_the_next_one_takes_it_away() {
+    fn crash_leftovers_are_ignored_and_removed() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
-        // Before the first state was complete.
+        // A crash before the first state was complete.
         fs::create_dir(dir.join(".a.1")).unwrap();
         fs::write(dir.join(".a.1/key"), "half").unwrap();
         assert_eq!(current(dir, NAME).unwrap(), None);
         store(dir, "one");
-        // While the second one was written, and before its link took the place of the other.
+        // A crash after writing part of the second state, before the link was renamed.
         fs::create_dir(dir.join(".a.9")).unwrap();
         fs::write(dir.join(".a.9/key"), "two").unwrap();
         symlink(".a.9", dir.join(NEW_LINK)).unwrap();

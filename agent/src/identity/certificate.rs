@@ -1,4 +1,4 @@
-//! What a certificate says of itself: how long it lives, whom it names, and what tells one authority from another.
+//! Reads the validity and names of a certificate, and the identity of a CA.
 
 use jiff::Timestamp;
 use proto::token::fingerprint;
@@ -8,16 +8,16 @@ use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 #[error("it is not a certificate")]
 pub(crate) struct NoCertificate;
 
-/// The certificate of a node, as far as its node looks at it.
+/// The fields of a node's certificate that the node uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LeafCertificate {
     pub(super) not_before: Timestamp,
     pub(super) not_after: Timestamp,
-    /// Whom it names: `quorate://CLUSTER/node/NAME`.
+    /// The subject's URIs: `quorate://CLUSTER/node/NAME`.
     pub(super) uris: Vec<String>,
-    /// A number that differs from certificate to certificate, so that nodes of one age do not act at one moment.
+    /// Jitter that differs per certificate, so that nodes enrolled together do not act together.
     pub(super) spread: u8,
-    /// The name of the CA that signed it, DER: a collector gives each of its CAs another one.
+    /// The name of the signing CA, in DER. Each CA of a collector has a different name.
     pub(super) issuer: Vec<u8>,
 }
 
@@ -47,13 +47,13 @@ impl LeafCertificate {
     }
 }
 
-/// The name of a CA, DER.
+/// Returns the subject name of a CA, in DER.
 pub(super) fn subject(der: &[u8]) -> Result<Vec<u8>, NoCertificate> {
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| NoCertificate)?;
     Ok(certificate.subject().as_raw().to_vec())
 }
 
-/// The parts of a CA that tell it from another one.
+/// The fields that identify a CA.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CaIdentity {
     /// The unit (OU) of its subject.

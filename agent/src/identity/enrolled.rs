@@ -1,13 +1,13 @@
-//! This node's enrolment with its collector, in `enrolment/current` below the agent's state directory:
+//! This node's enrolment with its collector, in `enrolment/current` below the state directory:
 //!
 //! ```text
-//! key.pem           the key of the node's certificate, 0600; made here, and sent to nobody
-//! chain.pem         the certificate, and those between it and the CA
-//! trust.pem         the CAs that the collector's certificate may come from
-//! collector.json    where the collector is, and as whom it knows this node
+//! key.pem           the key of the node's certificate, 0600; generated here, never sent
+//! chain.pem         the certificate, and any intermediate certificates
+//! trust.pem         the CAs trusted to sign the collector's certificate
+//! collector.json    the collector's addresses and this node's identity
 //! ```
 //!
-//! All four change together or not at all (`atomic_dir.rs`).
+//! All four files are replaced atomically (`atomic_dir.rs`).
 
 mod addresses;
 mod trust;
@@ -39,14 +39,15 @@ const CHAIN: &str = "chain.pem";
 const TRUST: &str = "trust.pem";
 const ABOUT: &str = "collector.json";
 const MAX_FILE_BYTES: u64 = 1 << 20;
-/// A state can be replaced while it is read; then the next one is.
+/// Maximum number of read attempts. A read is retried if the state was replaced meanwhile.
 const READS: u32 = 8;
-/// A certificate is renewed after this part of its life.
+/// A certificate is renewed after this fraction of its lifetime.
 const RENEWED_AFTER: (i64, i64) = (2, 3);
-/// And up to this part of its life later: nodes that joined together do not renew together.
+/// Renewal is delayed by up to the lifetime divided by this, so that nodes that joined together do
+/// not renew together.
 const RENEWED_WITHIN: i64 = 20;
 
-/// The reason why an enrolment on the disk cannot be used.
+/// An error from reading or changing the stored enrolment.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EnrolledError {
     #[error("{path} cannot be read")]
@@ -100,15 +101,15 @@ impl From<Authority> for v1::Authority {
     }
 }
 
-/// The enrolment of this node. The values are those of the moment it was read; what changes is read or handed out anew.
+/// A snapshot of this node's enrolment. Changes return a new snapshot or need a reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NodeEnrolment {
-    /// Where its Fleet listener is: HOST:PORT, to be tried in this order. At least one.
+    /// The HOST:PORT addresses of the Fleet listener, in the order to try. Never empty.
     pub(crate) addresses: Vec<String>,
     pub(crate) cluster: ClusterId,
     pub(crate) cluster_name: String,
     pub(crate) node: NodeName,
-    /// Sent in Hello, so that a collector learns of its restored twin.
+    /// Sent in `Hello`, so that a collector learns that a restored copy of it exists.
     pub(crate) authority: Authority,
     pub(crate) dir: PathBuf,
     leaf: LeafCertificate,
@@ -125,10 +126,10 @@ pub(super) struct EnrolmentJson {
     pub(super) authority: Authority,
 }
 
-/// The files of one enrolment. It holds the key, and is not to be printed.
+/// The files of one enrolment. They include the key, so they must not be printed.
 pub(super) struct EnrolmentFiles {
     pub(super) key_pem: String,
-    /// The node's own first.
+    /// The node's own certificate comes first.
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) trust: Vec<CertificateDer<'static>>,
     pub(super) about: EnrolmentJson,
@@ -140,10 +141,10 @@ impl NodeEnrolment {
         Self::read(&state_dir.join(ENROLMENT))
     }
 
-    /// Whether a stream that was opened with `before` is to make way for a new one.
+    /// Returns whether a stream opened with `before` must be replaced by a new one.
     pub(crate) fn needs_new_stream(&self, before: &Self) -> bool {
         let before = Self {
-            // A stream that is open was verified; the next one is by the CAs of then.
+            // An open stream is already verified. New CAs only matter for the next one.
             trust: self.trust.clone(),
             addresses: self.addresses.clone(),
             ..before.clone()
@@ -151,7 +152,7 @@ impl NodeEnrolment {
         *self != before
     }
 
-    /// `None`: this node is not enrolled.
+    /// Returns `None` if this node is not enrolled.
     fn read(parent: &Path) -> Result<Option<Self>, EnrolledError> {
         let Some(kept) = EnrolmentFiles::read(parent)? else {
             return Ok(None);
@@ -187,18 +188,18 @@ impl NodeEnrolment {
         Self::read(&dir)?.ok_or_else(|| gone(&kept.about.authority))
     }
 
-    /// Removes the enrolment, even a damaged one; false if there was none.
+    /// Removes the enrolment, even a damaged one. Returns `false` if there was none.
     pub(crate) fn remove(state_dir: &Path) -> Result<bool, EnrolledError> {
         Ok(LockedDir::open(&state_dir.join(ENROLMENT))?.forget(CURRENT)?)
     }
 
-    /// How this node speaks to the collector: read anew at each call, so that whoever connects has the newest.
+    /// Returns the TLS client configuration. Rereads the files, so it is always current.
     pub(crate) fn tls(&self) -> Result<Arc<ClientConfig>, EnrolledError> {
         let kept = self.load_files()?;
         Ok(Arc::new(kept.tls()?))
     }
 
-    /// The same for one connection, with what the collector shows on it.
+    /// Like `tls`, for one connection. Also records the certificates that the collector presents.
     pub(crate) fn tls_seeing(
         &self,
     ) -> Result<(Arc<ClientConfig>, PeerCertificates), EnrolledError> {
@@ -207,18 +208,17 @@ impl NodeEnrolment {
         Ok((Arc::new(config), shown))
     }
 
-    /// The end of its certificate.
+    /// Returns when the certificate expires.
     pub(crate) fn not_after(&self) -> Timestamp {
         self.leaf.not_after
     }
 
-    /// Whether it is of this cluster, and has not ended.
+    /// Returns whether the enrolment is for `cluster` and has not expired.
     pub(crate) fn is_good_in(&self, cluster: &ClusterId, now: Timestamp) -> bool {
         self.cluster == *cluster && now < self.not_after()
     }
 
-    /// The moment from which on the certificate is to be renewed: after two thirds of its life and a little, which
-    /// differs from certificate to certificate.
+    /// Returns when renewal is due: after two thirds of the lifetime, plus per-certificate jitter.
     pub(crate) fn renewed_from(&self) -> Timestamp {
         let LeafCertificate {
             not_before,
@@ -237,18 +237,20 @@ impl NodeEnrolment {
         self.renewed_from() <= now
     }
 
-    /// A number that differs from certificate to certificate.
+    /// Returns a jitter value that differs per certificate.
     pub(crate) fn spread(&self) -> u8 {
         self.leaf.spread
     }
 
-    /// Whether this is the collector whose CA has this fingerprint.
+    /// Returns whether the CA with this fingerprint is trusted.
     pub(crate) fn trusts(&self, ca: Fingerprint) -> bool {
         self.trust.contains(&ca)
     }
 
-    /// Keeps a new key with its certificate, which replace the ones before in one step; hands out what is kept then. If other CAs were told
-    /// and confirmed while the answer was on its way, they stay: the answer may be from before that.
+    /// Atomically stores a new key and certificate, and returns the updated enrolment.
+    ///
+    /// If the trusted CAs changed while the renewal was in flight, `trust` is ignored, because it
+    /// may be older than that change.
     pub(super) fn store_renewed(
         &self,
         key_pem: String,
@@ -286,7 +288,7 @@ impl NodeEnrolment {
         Self::read(self.parent())?.ok_or_else(|| gone(&self.authority))
     }
 
-    /// Fails if the node has left this collector since, or has joined another one.
+    /// Loads the files. Fails if the node has since left this collector or joined another one.
     pub(super) fn load_files(&self) -> Result<EnrolmentFiles, EnrolledError> {
         let kept = EnrolmentFiles::read(self.parent())?;
         kept.filter(|kept| kept.about.authority.collector == self.authority.collector)
@@ -303,7 +305,7 @@ impl EnrolmentFiles {
         LeafCertificate::read(self.chain.first().ok_or(NoCertificate)?)
     }
 
-    /// Fails if the key is not that of the certificate, or there is nothing to trust.
+    /// Fails if the key does not match the certificate, or there is no trusted CA.
     pub(super) fn tls(&self) -> Result<ClientConfig, TlsError> {
         tls::client(self.chain.clone(), self.key()?, &self.trust)
     }
@@ -337,7 +339,7 @@ impl EnrolmentFiles {
             if !matches!(read, Err(EnrolledError::Read { .. })) || reads == READS {
                 return read.map(Some);
             }
-            // What was replaced in the meantime is read where it is now.
+            // Retry only if the state was replaced during the read.
             if atomic_dir::current(parent, CURRENT)?.is_some_and(|now| now == state) {
                 return read.map(Some);
             }
@@ -360,7 +362,7 @@ impl EnrolmentFiles {
     }
 }
 
-/// As they come over the wire.
+/// Converts DER certificates as they arrive on the wire.
 pub(super) fn certificates(der: &[Vec<u8>]) -> Vec<CertificateDer<'static>> {
     der.iter().cloned().map(CertificateDer::from).collect()
 }

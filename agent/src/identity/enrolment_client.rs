@@ -1,5 +1,5 @@
-//! One talk with a collector: a certificate for a token, a new certificate for the one of now, a token for the cluster.
-//! What it answers is looked at before anything of it is kept: a collector is a stranger, too.
+//! Single requests to a collector: enrol with a token, renew the certificate, or get a token for
+//! the cluster. Answers are untrusted input and are validated before anything is stored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,12 +26,12 @@ use super::membership::ClusterMembership;
 use super::request::CertificateRequest;
 use crate::host::HostError;
 
-/// From the question to the answer; the connection has a deadline of its own.
+/// The time limit from request to response. Connecting has its own deadline.
 const DEADLINE: Duration = Duration::from_secs(20);
-/// More addresses than that no collector has.
+/// Maximum number of collector addresses accepted.
 const MAX_ADDRESSES: usize = 16;
 
-/// The reason why a talk with a collector led to nothing.
+/// An error from a request to a collector.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ExchangeError {
     #[error(transparent)]
@@ -82,7 +82,7 @@ pub(crate) enum ExchangeError {
     Enrolled(#[from] EnrolledError),
 }
 
-/// A mistake in a collector's answer.
+/// A defect in a collector's answer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BadAnswer {
     #[error("{0} is missing")]
@@ -125,7 +125,7 @@ pub(crate) struct Invitation {
     pub(crate) token: JoinToken,
 }
 
-/// This program, as it presents itself.
+/// Describes this program to the collector.
 pub(crate) fn software() -> Software {
     Software {
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -133,7 +133,7 @@ pub(crate) fn software() -> Software {
     }
 }
 
-/// What shows the collector which machine asks.
+/// Proofs of which machine is enrolling.
 #[derive(Debug)]
 pub(super) struct MachineProofs {
     pub(super) machine: Option<v1::MachineProof>,
@@ -184,7 +184,8 @@ pub(super) async fn enrol(
     Ok(kept)
 }
 
-/// Asks for a certificate of a new key, over a connection with the one of now; hands out what is to be kept.
+/// Requests a certificate for a new key, authenticated by the current certificate. Returns the
+/// files to store.
 pub(super) async fn renew(
     channel: Channel,
     enrolled: &NodeEnrolment,
@@ -245,7 +246,7 @@ pub(super) async fn cluster_token(
     })
 }
 
-/// Connects as the enrolled node: the first address that answers.
+/// Connects as the enrolled node to the first address that answers.
 pub(super) async fn connect_enrolled(
     enrolled: &NodeEnrolment,
     now: Timestamp,
@@ -316,7 +317,7 @@ fn of_credentials(
     })
 }
 
-/// It must be for this node, for this key, and for now.
+/// Checks that the certificate names this node, matches the key and is valid now.
 fn check(kept: &EnrolmentFiles, now: Timestamp) -> Result<(), BadAnswer> {
     let leaf = kept.leaf()?;
     let wanted = Identity::node(kept.about.cluster.clone(), kept.about.node.clone());
@@ -365,7 +366,7 @@ fn refused(status: Status) -> ExchangeError {
     }
 }
 
-/// Why a stranger's connection did not come about, told by the innermost cause.
+/// Classifies the failure of an unauthenticated connection by its root cause.
 fn in_vain(address: &str, error: DialError, now: Timestamp) -> ExchangeError {
     if is_clock(&error) {
         return clock(address, now);
@@ -398,7 +399,7 @@ fn clock(address: &str, now: Timestamp) -> ExchangeError {
     }
 }
 
-/// What is wrong with the other end's certificate.
+/// Returns the error in the peer's certificate, if that was the cause.
 fn tls_cause(error: &DialError) -> Option<&CertificateError> {
     match tls_error(error)? {
         rustls::Error::InvalidCertificate(why) => Some(why),
@@ -406,7 +407,7 @@ fn tls_cause(error: &DialError) -> Option<&CertificateError> {
     }
 }
 
-/// `HOST`, `HOST:PORT` or an IPv6 address, as the address to dial.
+/// Turns `HOST`, `HOST:PORT` or an IPv6 address into an address with a port.
 pub(crate) fn with_port(text: &str, port: u16) -> Result<String, ExchangeError> {
     let bad = || ExchangeError::Address {
         address: text.to_owned(),

@@ -10,15 +10,15 @@ use super::membership::ClusterMembership;
 use super::{machine, request};
 use crate::host::Host;
 
-/// The enrolment after joining: new, or there before.
+/// The enrolment after joining, either new or existing.
 #[derive(Debug)]
 pub(crate) enum JoinOutcome {
     Now(NodeEnrolment),
-    /// Nothing was asked for, because this node has a living certificate of that collector.
+    /// No request was sent, because the node has a valid certificate from that collector.
     Already(NodeEnrolment),
 }
 
-/// Enrols this node. Nothing is kept before all of the answer is known to be good.
+/// Enrols this node. The answer is stored only after all of it is validated.
 pub(crate) async fn join(
     host: &Host,
     state_dir: &Path,
@@ -56,7 +56,7 @@ pub(crate) async fn join(
     let announced = announced.map(|_| machine::announce(host, &member.node, &request.der));
     let answer = enrol(invitation, member, request, proofs, collector, now).await;
     if let Some(Ok(())) = announced {
-        // One that stays is of no use to anybody, and is written over the next time.
+        // A leftover announcement is harmless and is overwritten next time.
         let _ = machine::withdraw(host, &member.node);
     }
     let kept = match (answer, announced) {

@@ -1,10 +1,14 @@
-//! `/etc/pve/priv/quorate/join.json`: the invitation that one node leaves for all others of its cluster, which Proxmox VE
-//! itself carries to them.
+//! `/etc/pve/priv/quorate/join.json`: the invitation that one node writes for the rest of its
+//! cluster. Proxmox VE replicates the file.
 //!
-//! Its token is good only for names in the cluster's corosync.conf, for each once. While the cluster is quorate, an agent asks for a
-//! new token when half of the old one's life is over, when corosync.conf lists other nodes than it was made for, so that a node that is
-//! added next year enrols, too, or when the collector was restored and may not know it. What somebody removed
-//! (`quorate-agent leave --cluster`) is not made again.
+//! The token is valid only for the names in the cluster's corosync.conf, once each. While the
+//! cluster is quorate, an agent requests a new token when:
+//!
+//! - half of the old token's lifetime has passed,
+//! - the node list in corosync.conf has changed, so that nodes added later can enrol too, or
+//! - the collector was restored and may not know the token.
+//!
+//! A removed file (`quorate-agent leave --cluster`) is not recreated.
 
 use facts::corosync::Corosync;
 use facts::identity::ClusterId;
@@ -37,14 +41,14 @@ pub(crate) enum JoinFileError {
     Thread(#[from] JoinError),
 }
 
-/// The file.
+/// The contents of the join file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinFile {
     pub(crate) cluster: ClusterId,
     pub(crate) invitation: StandingInvitation,
 }
 
-/// A standing invitation of the collector. The fingerprint of its CA is in the token.
+/// A long-lived invitation from the collector. The token includes the fingerprint of its CA.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StandingInvitation {
     /// The collector's id.
@@ -52,11 +56,11 @@ pub(crate) struct StandingInvitation {
     /// HOST:PORT of its Enrolment listener, to be tried in this order.
     pub(crate) enrolment_addresses: Vec<String>,
     token: String,
-    /// Whom the token is good for.
+    /// The nodes that the token is valid for.
     nodelist: Vec<NodeName>,
     made_unix_s: i64,
     not_after_unix_s: i64,
-    /// The epoch of the collector that made the token: a restored one has a higher one.
+    /// The epoch of the collector that created the token. A restore increases it.
     epoch: u64,
 }
 
@@ -72,7 +76,7 @@ impl StandingInvitation {
         self.token.parse()
     }
 
-    /// Whether this node may join by it. A node that was added later is not in the list yet.
+    /// Returns whether `node` can join with this invitation. A newly added node is not listed yet.
     pub(crate) fn invites(&self, node: &NodeName) -> bool {
         self.nodelist.contains(node)
     }
@@ -81,7 +85,7 @@ impl StandingInvitation {
         self.not_after_unix_s <= now.as_second()
     }
 
-    /// Is half of its life over, is it for others than these, or of another CA or epoch than those of now?
+    /// Returns whether half of the lifetime has passed, or the node list, CA or epoch has changed.
     fn wants_renewal(
         &self,
         enrolled: &NodeEnrolment,
@@ -100,7 +104,7 @@ impl StandingInvitation {
 }
 
 impl JoinFile {
-    /// `None`: there is none.
+    /// Returns `None` if there is no join file.
     pub(crate) fn read(host: &Host) -> Result<Option<Self>, JoinFileError> {
         let text = host.read(PATH).map_err(JoinFileError::Read)?;
         let parsed = text.map(|text| serde_json::from_str(&text.text));
@@ -108,24 +112,24 @@ impl JoinFile {
     }
 
     fn to_edit(&self) -> Edit {
-        // A struct of texts and numbers can always be written; if not, what is there stays.
+        // Serialising strings and numbers cannot fail. If it does, leave the file unchanged.
         serde_json::to_vec_pretty(self).map_or(Edit::Leave, Edit::Write)
     }
 }
 
-/// The state of the join file after a look at it.
+/// The result of checking the join file for renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RenewalOutcome {
     /// The cluster is not known to be quorate.
     NotQuorate,
-    /// There is no invitation of this collector, and none is wanted.
+    /// There is no invitation from this collector, so there is nothing to renew.
     NoInvitation,
-    /// It is good for a while.
+    /// The invitation does not need renewal yet.
     NotYet,
     Until(Timestamp),
 }
 
-/// Asks the collector for an invitation, and lays it where all nodes of the cluster find it; hands out when it ends.
+/// Requests an invitation for `nodelist` from the collector.
 pub(crate) async fn ask(
     enrolled: &NodeEnrolment,
     nodelist: &[NodeName],
@@ -136,7 +140,7 @@ pub(crate) async fn ask(
     Ok(standing(enrolled, token, nodelist, now))
 }
 
-/// Writes the join file; returns when the invitation ends.
+/// Writes the join file and returns when the invitation expires.
 pub(crate) fn put(
     host: &Host,
     cluster: &ClusterId,
@@ -151,7 +155,7 @@ pub(crate) fn put(
     put.map_err(JoinFileError::Write)
 }
 
-/// Removes the join file; false if there was none.
+/// Removes the join file. Returns `false` if there was none.
 pub(crate) fn remove(host: &Host) -> Result<bool, JoinFileError> {
     let removed = host.edit(PATH, |text| match text {
         Some(_) => (Edit::Remove, true),
@@ -160,9 +164,10 @@ pub(crate) fn remove(host: &Host) -> Result<bool, JoinFileError> {
     removed.map_err(JoinFileError::Write)
 }
 
-/// Renews the invitation of this collector if it is time. To be called now and then by the running
-/// agent; it asks nobody and reads only the file where there is nothing to do. `ca` signed what the collector showed on
-/// this channel, if that is known.
+/// Renews this collector's invitation if it is due.
+///
+/// The running agent calls this periodically. If nothing is due, it only reads the file. `ca` is
+/// the CA of the certificate that the collector presented on `channel`, if known.
 pub(crate) async fn renew_join_file(
     host: Host,
     channel: Channel,
@@ -191,7 +196,7 @@ pub(crate) async fn renew_join_file(
     tokio::task::spawn_blocking(move || swap(&host, new)).await?
 }
 
-/// Puts the new invitation in the place of the old one, if that is still there.
+/// Replaces the old invitation, unless it was removed meanwhile.
 fn swap(host: &Host, new: StandingInvitation) -> Result<RenewalOutcome, JoinFileError> {
     let until = Timestamp::from_second(new.not_after_unix_s).unwrap_or(Timestamp::MAX);
     let done = host.edit(PATH, move |text| {
@@ -227,8 +232,9 @@ fn standing(
     }
 }
 
-/// One node is enough to see to the file, and each leaves it to those with lower ids for a while: the number of them that are
-/// together. `None`: quorum or members are not known.
+/// Returns the number of members with a lower node id, or `None` unless the cluster is known to be
+/// quorate with this node in it. One node is enough to renew the file, so each node gives those
+/// with lower ids a head start.
 pub(crate) fn nodes_before(corosync: &Corosync) -> Option<u32> {
     let own = corosync
         .node_id

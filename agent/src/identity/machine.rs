@@ -1,5 +1,7 @@
-//! What shows a collector that this node is the machine of its name: a signature by the key that Proxmox VE gave it, and a file
-//! below `/etc/pve`, where only a node of the living, quorate cluster can write. The other nodes read that file there.
+//! Proves to a collector that this node is the machine it claims to be.
+//!
+//! There are two proofs: a signature by the node's Proxmox VE key, and a file below `/etc/pve`,
+//! which only a node of the running, quorate cluster can write. The other nodes read that file.
 
 use facts::name::NodeName;
 use proto::machine::{announced, signed_text};
@@ -19,7 +21,7 @@ const SCHEMES: [SignatureScheme; 2] = [
     SignatureScheme::ECDSA_NISTP256_SHA256,
 ];
 
-/// Signs the request; `None` where Proxmox VE has no key for this node, or none that can be read.
+/// Signs the request. Returns `None` if the node has no readable Proxmox VE key.
 pub(super) fn prove(
     host: &Host,
     member: &ClusterMembership,
@@ -37,7 +39,7 @@ pub(super) fn prove(
     })
 }
 
-/// Signs it with the key that this node has, or had, for the same collector.
+/// Signs the request with the key of the node's current or expired enrolment with this collector.
 pub(super) fn prove_former(
     known: &NodeEnrolment,
     member: &ClusterMembership,
@@ -68,7 +70,7 @@ fn read<T: PemObject>(host: &Host, path: &str) -> Option<T> {
     T::from_pem_slice(text.text.as_bytes()).ok()
 }
 
-/// Lays the request where the other nodes see it, until it is answered.
+/// Announces the request to the other nodes, until it is answered.
 pub(super) fn announce(host: &Host, node: &NodeName, request: &[u8]) -> Result<(), HostError> {
     let text = announced(request).into_bytes();
     host.edit(&path(node), move |_| (Edit::Write(text), ()))
@@ -78,7 +80,7 @@ pub(super) fn withdraw(host: &Host, node: &NodeName) -> Result<(), HostError> {
     host.edit(&path(node), |_| (Edit::Remove, ()))
 }
 
-/// The request that a node of this cluster has announced.
+/// Returns the request that `node` has announced, if any.
 pub(crate) fn announced_by(host: &Host, node: &NodeName) -> Result<Option<String>, HostError> {
     let text = host.read(&path(node))?;
     Ok(text.map(|text| text.text.trim().to_owned()))
@@ -103,9 +105,9 @@ mod tests {
 
     const SELF_SIGNED: &str = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pve-01 -keyout pve-ssl.key -out pve-ssl.pem";
 
-    /// As Proxmox VE makes them: RSA, and as root's openssl writes it.
+    /// Uses an RSA key written by openssl, as Proxmox VE creates it.
     #[test]
-    fn a_node_signs_with_the_key_of_proxmox() {
+    fn node_signs_with_its_proxmox_key() {
         let root = tempfile::tempdir().unwrap();
         node(root.path(), "pve-01\n");
         let dir = root.path().join("etc/pve/nodes/pve-01");

@@ -1,10 +1,10 @@
-//! Who this node is, and the collector that it belongs to: its name and its cluster's, its enrolment,
-//! how it gets a certificate, renews it, and gives it up.
+//! This node's identity: its name, its cluster and its enrolment with a collector. Covers getting,
+//! renewing and removing the certificate.
 //!
-//! The key of a certificate is made here and never leaves the node. What a collector answers is looked at before
-//! anything is kept of it; what is kept changes as a whole or not at all ([`atomic_dir`]).
+//! The certificate's key is generated here and never leaves the node. A collector's answers are
+//! validated before they are stored, and storing is atomic ([`atomic_dir`]).
 //!
-//! Not here: the stream to the collector.
+//! The stream to the collector is in `uplink`.
 
 mod atomic_dir;
 mod certificate;

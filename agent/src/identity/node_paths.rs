@@ -1,4 +1,4 @@
-//! Where the commands of identity work: on this node, with its configuration.
+//! The paths that the identity commands work on, taken from this node's configuration.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -22,7 +22,7 @@ pub(crate) struct PathArgs {
     root: Option<PathBuf>,
 }
 
-/// A node that somebody may change.
+/// The paths of a node that the caller is allowed to change.
 #[derive(Debug)]
 pub(crate) struct NodePaths {
     root: PathBuf,
@@ -31,7 +31,8 @@ pub(crate) struct NodePaths {
 }
 
 impl PathArgs {
-    /// Refuses whoever is not root: what is kept is root's alone.
+    /// Resolves the paths. Requires root unless `--root` is given, because only root can access the
+    /// stored files.
     pub(crate) fn open(&self, command: &str) -> anyhow::Result<NodePaths> {
         let root = self.root.as_deref().unwrap_or(Path::new("/"));
         ensure!(
@@ -60,7 +61,8 @@ impl NodePaths {
         Host::live_below(&self.root, &Timeouts::new(Timeouts::OF_A_REPORT))
     }
 
-    /// Whether systemd has taken it on; it does not where the package's unit is not installed.
+    /// Asks systemd to restart the agent and returns whether it accepted. It does not if the
+    /// package's unit is not installed.
     pub(crate) fn restart_agent(&self) -> bool {
         let is_here = self.root == Path::new("/") && Path::new("/run/systemd/system").exists();
         let restart = || {

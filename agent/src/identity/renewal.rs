@@ -1,6 +1,6 @@
-//! When a certificate is renewed, and how: with a new key, over the stream's own connection, and without a restart.
+//! Certificate renewal: with a new key, over the stream's connection, and without a restart.
 //!
-//! The certificate of before is good until the first stream with the new one.
+//! The old certificate stays valid until the first stream that uses the new one.
 
 use std::time::Duration;
 
@@ -12,15 +12,16 @@ use super::enrolled::{EnrolmentJson, NodeEnrolment};
 use super::enrolment_client::{self, ExchangeError};
 
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
-/// A certificate has days left when it is first renewed: an hour more does not matter, and is no burden.
+/// A certificate has days left at the first attempt, so hourly retries are enough.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
-/// After the collector has said that another CA signs.
+/// Minimum delay of a renewal after the collector announces a new signing CA.
 const SOONEST: Duration = Duration::from_secs(1);
 const ASKED_WITHIN: Duration = Duration::from_secs(30);
-/// Up to this part of a pause is added, by certificate: nodes that failed together do not come back together.
+/// Up to the pause divided by this is added as per-certificate jitter, so that nodes that failed
+/// together do not retry together.
 const SPREAD: u32 = 4;
 
-/// Gets a certificate for a new key, and keeps both; hands out the enrolment as it is then.
+/// Gets a certificate for a new key, stores both and returns the updated enrolment.
 pub(crate) async fn renew(
     channel: Channel,
     enrolled: &NodeEnrolment,
@@ -41,14 +42,14 @@ pub(crate) async fn renew(
     Ok(stored.map_err(|_| ExchangeError::BrokeOff)??)
 }
 
-/// When to try, of one enrolment.
+/// The renewal schedule of one enrolment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Renewal {
-    /// In a row.
+    /// Number of consecutive failures.
     failures: u32,
-    /// After a failure: not before then.
+    /// The earliest time to retry after a failure.
     again: Option<Timestamp>,
-    /// The collector signs with another CA now: from then on, whatever is left of the certificate's life.
+    /// Set when the collector has a new signing CA: renew at this time, whatever lifetime is left.
     asked: Option<Timestamp>,
 }
 
@@ -58,8 +59,9 @@ impl Renewal {
         (is_asked || enrolled.needs_renewal(now)) && self.again.is_none_or(|again| again <= now)
     }
 
-    /// The collector signs with another CA than the one of this certificate. Hands out how long to wait: not all nodes
-    /// come at once, and one that is asked without end does not renew without a pause.
+    /// Schedules an early renewal because the collector has a new signing CA, and returns the
+    /// delay. The delay spreads the nodes out, and keeps repeated requests from causing a renewal
+    /// loop.
     pub(crate) fn ask(&mut self, enrolled: &NodeEnrolment, now: Timestamp) -> Duration {
         let pause = SOONEST + ASKED_WITHIN / u32::from(u8::MAX) * u32::from(enrolled.spread());
         let at = now.saturating_add(SignedDuration::try_from(pause).unwrap_or_default());
@@ -79,7 +81,8 @@ impl Renewal {
     }
 }
 
-/// How long to wait after so many failures before: 1 min, 2, 4 and so on up to an hour, and up to a quarter more.
+/// Returns the backoff after `failures` earlier failures: 1 min, doubling up to an hour, plus up to
+/// a quarter as jitter.
 fn pause(failures: u32, spread: u8) -> Duration {
     let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures));
     let pause = doubled.min(LONGEST_PAUSE);

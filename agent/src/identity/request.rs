@@ -1,7 +1,8 @@
-//! A key, and the request for a certificate of it.
+//! A key and its certificate request.
 //!
-//! The key of a node that joins lies on the disk before it asks, and is the same for the same token until it has an
-//! answer: one that was lost on its way can be asked for again, and costs no second use of the token.
+//! A joining node stores its key before it sends the request, and reuses the key for the same token
+//! until it gets an answer. So a lost answer can be requested again without a second use of the
+//! token.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -14,10 +15,10 @@ use rcgen::{CertificateParams, KeyPair};
 
 use super::atomic_dir::{LockedDir, StoreError};
 
-/// Together with a part of the digest of the token's secret.
+/// File name prefix of a pending key. Part of the digest of the token's secret follows.
 const PENDING: &str = ".request-";
 
-/// A key, which is only ever written to this node's disk and not to be printed, and the request for its certificate.
+/// A key and its certificate request. The key is only written to this node's disk, never printed.
 pub(super) struct CertificateRequest {
     pub(super) key_pem: String,
     /// PKCS#10, DER.
@@ -29,7 +30,8 @@ impl CertificateRequest {
         Self::new(&KeyPair::generate()?)
     }
 
-    /// Names do not count in it: the collector takes them from the token, or the certificate of now.
+    /// The request has no names: the collector takes them from the token or the current
+    /// certificate.
     fn new(key: &KeyPair) -> Result<Self, rcgen::Error> {
         let request = CertificateParams::default().serialize_request(key)?;
         Ok(Self {
@@ -39,14 +41,15 @@ impl CertificateRequest {
     }
 }
 
-/// The key that was kept for this token, or a new one, which is kept. `dir` is that of all enrolments.
+/// Returns the key stored for this token, or creates and stores one. `dir` is the enrolment
+/// directory.
 pub(super) fn pending_key(
     dir: &Path,
     token: &JoinToken,
 ) -> Result<Result<CertificateRequest, rcgen::Error>, StoreError> {
     let _locked = LockedDir::open(dir)?;
     let path = dir.join(name(token));
-    // What is cut short or missing is made anew.
+    // A missing or truncated key is regenerated.
     let kept = fs::read_to_string(&path).ok();
     if let Some(key) = kept.and_then(|text| KeyPair::from_pem(&text).ok()) {
         return Ok(CertificateRequest::new(&key));
@@ -67,7 +70,7 @@ pub(super) fn pending_key(
     Ok(Ok(request))
 }
 
-/// Forgets the keys that are waiting for an answer.
+/// Removes all pending keys.
 pub(super) fn answered(dir: &Path) -> Result<(), StoreError> {
     let _locked = LockedDir::open(dir)?;
     let removed = || -> io::Result<()> {

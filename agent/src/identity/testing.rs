@@ -1,4 +1,5 @@
-//! A collector for tests: a CA, an Enrolment listener and a Fleet listener, with answers that a test can spoil.
+//! A fake collector for tests: a CA, an Enrolment listener and a Fleet listener. Tests can corrupt
+//! its answers.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -37,9 +38,9 @@ pub(crate) const COLLECTOR: &str = "3f0e7a64-52a4-4c5c-8b8e-0d5a6a4b1c11";
 pub(crate) const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
-/// How it answers.
+/// Controls the fake collector's answers.
 pub(crate) struct Answers {
-    /// Instead of any answer to `Enrol`.
+    /// If set, `Enrol` fails with this status.
     pub(crate) refusal: Option<Status>,
     pub(crate) spoil: fn(&mut v1::EnrolResponse),
     pub(crate) certificate_life: (SignedDuration, SignedDuration),
@@ -47,7 +48,7 @@ pub(crate) struct Answers {
     pub(crate) collector: String,
 }
 
-/// What it was asked.
+/// The requests that the fake collector received.
 #[derive(Debug, Default)]
 pub(crate) struct Asked {
     pub(crate) enrol: Vec<v1::EnrolRequest>,
@@ -55,13 +56,13 @@ pub(crate) struct Asked {
     pub(crate) renewed: usize,
 }
 
-/// A stream that an agent opened: what it says, and the way to answer.
+/// A stream opened by an agent: its messages, and the sender for replies.
 pub(crate) type Opened = (
     Streaming<v1::AgentMessage>,
     mpsc::Sender<Result<v1::CollectorMessage, Status>>,
 );
 
-/// What both listeners share.
+/// State shared by both listeners.
 #[derive(Clone)]
 struct Shared {
     opened: mpsc::Sender<Opened>,
@@ -72,7 +73,7 @@ struct Shared {
     fleet: SocketAddr,
 }
 
-/// It runs as long as the runtime of the test.
+/// A collector that runs as long as the test's runtime.
 pub(crate) struct FakeCollector {
     shared: Shared,
     streams: mpsc::Receiver<Opened>,
@@ -83,7 +84,7 @@ impl FakeCollector {
         Self::start_until(4096).await
     }
 
-    /// The listeners' own certificate ends with the beginning of this year.
+    /// Starts a collector whose server certificate expires at the start of `year`.
     pub(crate) async fn start_until(year: i32) -> Self {
         let ca = Arc::new(authority());
         let enrolment = listener().await;
@@ -114,7 +115,7 @@ impl FakeCollector {
         Self { shared, streams }
     }
 
-    /// The next stream that an agent opens.
+    /// Waits for the next stream that an agent opens.
     pub(crate) async fn stream(&mut self) -> Opened {
         self.streams.recv().await.unwrap()
     }
@@ -123,7 +124,7 @@ impl FakeCollector {
         JoinToken::mint(fingerprint(&self.shared.ca.0)).unwrap()
     }
 
-    /// On a thread of its own, for what makes a runtime itself.
+    /// Starts a collector on its own thread, for code that creates its own runtime.
     pub(crate) fn in_thread() -> Self {
         let (started, collector) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
@@ -249,7 +250,7 @@ impl Fleet for Shared {
     ) -> Result<Response<Self::StreamStream>, Status> {
         let (answer, answers) = mpsc::channel(8);
         let opened = (request.into_inner(), answer);
-        // A test that does not look at streams has none.
+        // Fails once the queue is full, as in tests that do not accept streams.
         if self.opened.try_send(opened).is_err() {
             return Err(Status::unavailable("nobody takes streams here"));
         }
@@ -284,7 +285,7 @@ impl Fleet for Shared {
     }
 }
 
-/// Files below a root, as a node of Proxmox VE has them.
+/// Creates the files of a Proxmox VE node below `root`.
 pub(crate) fn node(root: &Path, name: &str) {
     node_of(CLUSTER, root, name);
 }

@@ -22,7 +22,7 @@ struct Leave {
     args: leave::Args,
 }
 
-/// Nodes of one cluster: `etc/pve` is the same on all.
+/// Nodes of one cluster that share `etc/pve`.
 struct Cluster {
     dir: tempfile::TempDir,
 }
@@ -81,7 +81,7 @@ fn said_of(done: anyhow::Result<Vec<String>>) -> Result<String, String> {
 }
 
 #[test]
-fn one_node_joins_by_hand_and_the_others_by_what_it_left_for_them() {
+fn other_nodes_join_with_the_join_file() {
     let cluster = Cluster::new(&["pve-01", "pve-02", "pve-03"]);
     let collector = FakeCollector::in_thread();
     assert_eq!(cluster.found("pve-02").unwrap(), "");
@@ -108,7 +108,7 @@ fn one_node_joins_by_hand_and_the_others_by_what_it_left_for_them() {
         names.collect::<Vec<_>>()
     };
     assert_eq!(collector.asked(names), ["pve-01", "pve-02", "pve-03"]);
-    // To say it again does no harm.
+    // Repeating the command is harmless.
     let said = cluster.join("pve-01", &by_hand).unwrap();
     expect![[r#"
         pve-01 of lab is already enrolled with that collector, at ADDRESS, until DATE TIME; --replace gets a new certificate.
@@ -133,7 +133,7 @@ fn the_token_can_come_from_a_file() {
 }
 
 #[test]
-fn leaving_is_said_and_an_invitation_that_stands_takes_the_node_back() {
+fn node_rejoins_after_leave_while_invited() {
     let cluster = Cluster::new(&["pve-01"]);
     let collector = FakeCollector::in_thread();
     let token = collector.token().to_text();
@@ -156,7 +156,7 @@ fn leaving_is_said_and_an_invitation_that_stands_takes_the_node_back() {
 }
 
 #[test]
-fn an_invitation_that_is_no_good_is_an_error_and_enrols_nobody() {
+fn unusable_invitation_enrols_nobody() {
     let cluster = Cluster::new(&["pve-01", "pve-02", "web"]);
     let collector = FakeCollector::in_thread();
     collector.answers(|answers| answers.token_life = SignedDuration::from_hours(-1));
@@ -197,7 +197,7 @@ fn an_invitation_of_another_cluster_is_refused() {
 }
 
 #[test]
-fn without_proxmox_the_other_nodes_are_told_the_clusters_id() {
+fn join_without_proxmox_prints_the_cluster_id() {
     let dir = tempfile::tempdir().unwrap();
     let conf = include_str!("../../../facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf");
     let path = dir.path().join("etc/corosync/corosync.conf");

@@ -1,12 +1,12 @@
-//! The journal's own name for an entry, which is its place too: `s=…;i=…;b=…;m=…;t=…;x=…` (systemd:
-//! sd_journal_get_cursor). `s` and `i` name the journal and the number in it; `b` and `m` boot and monotonic
-//! microseconds; `t` the wall clock; `x` a hash of the content.
+//! A journal cursor, which identifies an entry and its position: `s=…;i=…;b=…;m=…;t=…;x=…` (see
+//! `sd_journal_get_cursor`). `s` is the journal and `i` the sequence number in it, `b` the boot,
+//! `m` monotonic microseconds, `t` the wall clock and `x` a hash of the content.
 
 use jiff::Timestamp;
 
 use crate::spool::MAX_CURSOR_BYTES;
 
-/// The place of one entry.
+/// The position of one entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cursor {
     text: String,
@@ -19,7 +19,8 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// `None` if it is not whole, or longer than any that journald makes.
+    /// Parses a cursor. Returns `None` if it is incomplete or longer than any that journald
+    /// creates.
     pub(crate) fn read(text: &str) -> Option<Self> {
         let part = |key: &str| {
             let mut parts = text.split(';');
@@ -47,7 +48,8 @@ impl Cursor {
         Timestamp::from_microsecond(i64::try_from(self.wall_us).ok()?).ok()
     }
 
-    /// Is it the same entry? It has another number once journald has moved it from `/run` to `/var`.
+    /// Returns whether both cursors name the same entry. Its sequence number changes when journald
+    /// moves it from `/run` to `/var`.
     pub(crate) fn names_the_same(&self, other: &Self) -> bool {
         if self.journal == other.journal {
             return self.number == other.number;
@@ -58,7 +60,7 @@ impl Cursor {
             && self.hash == other.hash
     }
 
-    /// Does the entry stand behind the other one?
+    /// Returns whether this entry comes after `other`.
     pub(crate) fn is_behind(&self, other: &Self) -> bool {
         if self.journal == other.journal {
             self.number > other.number
@@ -69,7 +71,7 @@ impl Cursor {
         }
     }
 
-    /// Is it of the boot with this id, written with dashes or without?
+    /// Returns whether the entry is from the boot `id`, written with or without dashes.
     pub(crate) fn is_of_boot(&self, id: &str) -> bool {
         let plain = |id: &str| id.bytes().filter(|byte| *byte != b'-').collect::<Vec<u8>>();
         plain(&self.boot) == plain(id)
@@ -97,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_the_same_after_the_journal_moved_to_disk() {
+    fn entry_matches_after_flush_to_disk() {
         let in_memory = cursor("aa", 10, 500);
         let on_disk = cursor("bb", 3, 500);
         assert!(in_memory.names_the_same(&on_disk));
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_cursor_is_none() {
+    fn incomplete_cursor_is_rejected() {
         for text in ["", "s=1;i=2", "s=1;i=zz;b=1;m=1;t=1;x=1"] {
             assert_eq!(Cursor::read(text), None);
         }

@@ -1,4 +1,4 @@
-//! What of the journal is kept in memory and shown in a report.
+//! The journal state that is kept in memory and shown in a report.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -8,11 +8,12 @@ use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 use jiff::Timestamp;
 
-/// How many events are kept in memory; all of them are in the spool.
+/// Maximum number of events in memory. The spool has all of them.
 pub(super) const MAX_SHOWN: usize = 500;
-/// How many remarks are kept; of more, the newest are.
+/// Maximum number of problems kept. The oldest are dropped.
 const MAX_PROBLEMS: usize = 20;
-/// A look that has not come on for so long hangs: journalctl is given up sooner than that, so it is the disk.
+/// A read without progress for this long hangs. journalctl times out sooner, so the cause is the
+/// disk.
 const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const SOURCE: &str = "journal";
 
@@ -27,12 +28,12 @@ enum JournalStatus {
 #[derive(Debug)]
 pub(super) struct JournalMemory {
     state: JournalStatus,
-    /// When the look that goes on came on last.
+    /// When the current read last made progress.
     came_on: Option<Instant>,
-    /// When it began, and when the last one that came to its end did.
+    /// The start of the current read, and (`looked`) of the last completed one.
     began: Option<Instant>,
     looked: Option<Instant>,
-    /// Its counts and times; the events are beside it, where the oldest is cheap to drop.
+    /// Counts and times only. The events are in `events`, where dropping the oldest is cheap.
     journal: Journal,
     events: VecDeque<JournalEvent>,
     problems: VecDeque<Problem>,
@@ -62,7 +63,7 @@ impl JournalMemory {
         }
     }
 
-    /// An entry of a program that the model knows was read.
+    /// Records an entry from a program that the model knows.
     pub(super) fn entry(&mut self, time: Option<Timestamp>, event: Option<JournalEvent>) {
         self.journal.count(time, event.is_some());
         if let Some(event) = event {
@@ -83,7 +84,7 @@ impl JournalMemory {
         self.journal.lines_too_long += too_long;
     }
 
-    /// Something to be said beside the events. Said twice in a row, it is kept once.
+    /// Records a problem to show with the events. Consecutive duplicates are stored once.
     pub(super) fn remark(&mut self, why: String) {
         if self.problems.back().is_some_and(|last| last.why == why) {
             return;
@@ -94,14 +95,14 @@ impl JournalMemory {
         self.problems.push_back(Problem::whole(SOURCE, why));
     }
 
-    /// A look begins, or has come a step further.
+    /// Records that a read has started or made progress.
     pub(super) fn comes_on(&mut self) {
         let now = Instant::now();
         self.came_on = Some(now);
         self.began.get_or_insert(now);
     }
 
-    /// The look is over.
+    /// Records that the read has ended.
     pub(super) fn rests(&mut self) {
         self.came_on = None;
         self.began = None;
@@ -124,12 +125,12 @@ impl JournalMemory {
         self.state = JournalStatus::Failed(ReadError::other(why));
     }
 
-    /// What journalctl complained of although it answered: a journal file that it cannot read.
+    /// Records a warning from a journalctl run that succeeded, such as an unreadable journal file.
     pub(super) fn complaint(&mut self, complaint: String) {
         self.complaint = Some(complaint).filter(|complaint| !complaint.is_empty());
     }
 
-    /// What is read is not kept on disk, or is again.
+    /// Records why events cannot be stored on disk. `None` clears the problem.
     pub(super) fn not_stored(&mut self, why: Option<String>) {
         self.not_stored = why;
     }
@@ -168,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_look_that_hangs_is_failed_until_it_comes_on() {
+    fn stalled_read_is_reported_as_failed() {
         for was_known in [false, true] {
             let mut shown = JournalMemory::new();
             if was_known {

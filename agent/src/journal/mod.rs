@@ -1,17 +1,19 @@
-//! The journal, followed: nothing lost and nothing doubled over restarts and kills of the agent.
+//! Follows the journal without losing or duplicating entries, even if the agent is restarted or
+//! killed.
 //!
-//! `journalctl -o json` is run when the journal's files change, from the place of the last record in the spool. It is
-//! not linked in: whoever maps a journal file dies of SIGBUS when the file is cut short or its disk fails, and the
-//! agent must not die then. It does not run for ever: that would cost several MiB for nothing.
+//! When the journal files change, `journalctl -o json` runs from the cursor of the last record in
+//! the spool. The journal library is not linked, because a process that maps a journal file dies of
+//! SIGBUS if the file is truncated or its disk fails. journalctl is not kept running, because that
+//! would cost several MiB.
 //!
-//! Two races of readers of a journal that is being written are closed here, because each loses lines:
-//! - journalctl looks for each program's next entry in turn. Between two such looks an entry of the first program and
-//!   one of the second can be written, and only the later is found. An entry that was written after journalctl was
-//!   started is therefore left for the next time.
-//! - While journald puts a full file aside, journalctl can list the directory and miss it. So the files are listed
-//!   before it starts and when its first line comes; if they differ, it is asked again.
+//! Reading a journal during writes has two races that lose lines. Both are handled here:
+//! - journalctl searches for each program's next entry in turn. If two programs write between two
+//!   searches, only the later entry is found. Entries written after journalctl started are
+//!   therefore left for the next run.
+//! - journalctl can miss a file that journald is rotating. So the files are listed before it starts
+//!   and again at its first line. If the lists differ, it runs again.
 //!
-//! Not here: what an entry means (the model), and what is sent to whom (the spool's readers).
+//! The model interprets the entries, and the spool's readers decide what is sent where.
 
 mod cursor;
 mod memory;
@@ -36,21 +38,23 @@ use memory::{JournalMemory, MAX_SHOWN};
 use reader::JournalReader;
 pub(crate) use settings::JournalSettings;
 
-/// The journal is looked at after this time even if nothing told that it changed.
+/// The journal is read at least this often, even without a change notification.
 const SAFETY: Duration = Duration::from_secs(60);
 const STACK_BYTES: usize = 512 << 10;
 
-/// The spool, which others write to and read as well. Writing waits for the disk: lock it in a blocking thread only.
+/// The spool, shared with other readers and writers. Writes wait for the disk, so lock it only on a
+/// blocking thread.
 pub(crate) type SharedSpool = Arc<Mutex<Spool>>;
 
-/// The place where following begins, and whether what comes is kept.
+/// The starting position, and whether events are stored.
 #[derive(Debug, Clone)]
 pub(crate) enum Start {
-    /// Behind the last record in the spool; with an empty one, this boot's newest entries. All is kept in it.
+    /// After the last record in the spool, or at this boot's newest entries if it is empty. All
+    /// events are stored in the spool.
     Spool(SharedSpool),
-    /// This boot's newest entries, kept nowhere but in memory.
+    /// At this boot's newest entries. Events stay in memory only.
     Boot,
-    /// Only what is written from now on, kept nowhere but in memory.
+    /// At the current end of the journal. Events stay in memory only.
     Now,
 }
 
@@ -59,26 +63,26 @@ pub(crate) enum Start {
 pub(crate) struct View(Arc<Mutex<JournalMemory>>);
 
 impl View {
-    /// The newest [`MAX_SHOWN`] events, and how well the journal can be read.
+    /// Returns the newest [`MAX_SHOWN`] events and any problems with reading the journal.
     pub(crate) fn reading(&self) -> Reading<Journal> {
         locked(&self.0).reading(Instant::now())
     }
 }
 
 impl View {
-    /// When the last look that came to its end began.
+    /// Returns when the last completed read started.
     pub(crate) fn looked(&self) -> Option<Instant> {
         locked(&self.0).looked()
     }
 }
 
-/// Following ends when this is dropped.
+/// Stops the follower when dropped.
 #[derive(Debug)]
 pub(crate) struct Stopper {
     _pipe: PipeWriter,
 }
 
-/// Follows one journal, in a thread of its own: it waits for the disk and for journalctl.
+/// Follows one journal on its own thread, because it waits for the disk and for journalctl.
 #[derive(Debug)]
 pub(crate) struct Follower {
     looker: JournalReader,
@@ -105,8 +109,8 @@ impl Follower {
         Ok((follower, View(shown), Stopper { _pipe: pipe }))
     }
 
-    /// Follows in a thread. `on_event` is told each new event once, with the moment at which it was noticed that the
-    /// journal had changed; it is called in that thread, which waits for it: the journal keeps what comes meanwhile.
+    /// Starts the thread. `on_event` receives each new event once, with the instant at which the
+    /// change was noticed. It runs on that thread and may block: new entries wait in the journal.
     pub(crate) fn spawn(
         mut self,
         mut on_event: impl FnMut(&JournalEvent, Instant) + Send + 'static,
@@ -132,7 +136,7 @@ impl Follower {
         loop {
             locked(&shown).comes_on();
             self.changes.watch(&self.looker.dirs());
-            // What is written from here on is seen now or wakes us again.
+            // Anything written from here on is either read now or causes another wake-up.
             self.changes.drain();
             let (began, before) = (Instant::now(), cost::spent());
             let (spacing, again) = match self.looker.read_new(noticed, on_event) {
@@ -165,10 +169,10 @@ impl Follower {
     }
 }
 
-/// What the spool holds of the journal's newest part: after a restart the report is not empty.
+/// Returns the newest journal events in the spool, so that the report is not empty after a restart.
 fn newest_events(spool: &mut Spool) -> Vec<JournalEvent> {
     let from = spool.next_number().saturating_sub(MAX_SHOWN as u64);
-    // What cannot be read of it now is not lost: it is in the spool.
+    // A read error loses nothing: the events stay in the spool.
     let items = spool.read_from(from, MAX_SHOWN).unwrap_or_default();
     let records = items.into_iter().filter_map(|item| match item {
         crate::spool::SpoolItem::Record(record) if record.kind == RecordKind::Journal => {
@@ -184,7 +188,7 @@ fn newest_events(spool: &mut Spool) -> Vec<JournalEvent> {
     records.filter_map(event).collect()
 }
 
-/// A thread that panicked while it held the lock left nothing half done that matters.
+/// Locks a mutex, ignoring poisoning: a panic leaves no inconsistency that matters.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,25 +1,26 @@
-//! How often the journal may be looked at: the first line after a quiet time at once, then so seldom that a chatty
-//! machine costs no more than a small share of one core.
+//! Limits how often the journal is read. The first line after a quiet period is read at once. After
+//! that, reads are spaced so that a chatty machine costs only a small share of one core.
 
 use std::time::Duration;
 
-/// One look may cost one part in so many.
+/// Reads may use `1 / SHARE` of one core.
 const SHARE: u32 = 500;
 const SHORTEST: Duration = Duration::from_secs(1);
 const LONGEST: Duration = Duration::from_secs(10);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(60);
 
-/// What may be spent beyond that share after a quiet time: when much happens, it is seen within a second.
+/// Extra CPU time allowed after a quiet period, so that a burst is seen within a second.
 const ALLOWANCE: Duration = Duration::from_millis(100);
 
-/// The cost of the looks beyond their share.
+/// Tracks the CPU time that reads used beyond their share.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     debt: Duration,
 }
 
 impl Pace {
-    /// How long not to look after a look that took so long and began so long after the one before.
+    /// Returns the pause after a read that cost `took` and started `since_last` after the previous
+    /// one.
     pub(super) fn spacing(&mut self, took: Duration, since_last: Duration) -> Duration {
         self.debt = self.debt.saturating_sub(since_last / SHARE) + took;
         let over = self.debt.saturating_sub(ALLOWANCE);
@@ -27,7 +28,7 @@ impl Pace {
     }
 }
 
-/// How long to wait after so many failures in a row.
+/// Returns the pause after `failures` consecutive failures.
 pub(super) fn backoff(failures: u32) -> Duration {
     let doubled = 1_u32
         .checked_shl(failures.saturating_sub(1))
@@ -40,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_seen_within_a_second_and_in_the_long_run_looks_keep_to_their_share() {
+    fn bursts_are_fast_and_average_cost_is_bounded() {
         let mut pace = Pace::default();
         let (took, mut spent, mut passed) =
             (Duration::from_millis(5), Duration::ZERO, Duration::ZERO);
@@ -58,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_is_tried_ever_more_seldom() {
+    fn backoff_doubles_up_to_a_minute() {
         let pauses: Vec<u64> = (1..9).map(|count| backoff(count).as_secs()).collect();
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
         assert_eq!(backoff(u32::MAX), LONGEST_BACKOFF);

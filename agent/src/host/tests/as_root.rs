@@ -1,5 +1,8 @@
-//! A file system that really hangs: a FUSE mount whose server never answers, as pmxcfs when corosync stands still.
-//! Needs root and `/dev/fuse`. The mount is private to the test's thread and to those that it starts, and goes with them.
+//! Tests with a file system that really hangs: a FUSE mount whose server never answers, like pmxcfs
+//! when corosync stalls.
+//!
+//! Needs root and `/dev/fuse`. The mount is private to the test's thread and its children, and
+//! disappears with them.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd as _;
@@ -14,10 +17,10 @@ use nix::sched::{CloneFlags, unshare};
 use super::{Host, HostError, HostService, Timeouts};
 
 const DEADLINE: Duration = Duration::from_millis(500);
-/// For what must be at once, on a machine that is busy.
+/// The limit for calls that must return at once, allowing for a busy machine.
 const AT_ONCE: Duration = Duration::from_secs(10);
 
-/// Hands out the server's side of the mount. As long as that is held and not read from, whoever touches the mount waits.
+/// Mounts FUSE and returns the server's end. Every access blocks while that is open and not read.
 fn mount_silent(on: &Path) -> File {
     unshare(CloneFlags::CLONE_NEWNS).expect("this test needs root");
     let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
@@ -31,7 +34,7 @@ fn mount_silent(on: &Path) -> File {
     server
 }
 
-/// Runs the test in a thread of its own, because that one gets mounts of its own.
+/// Runs the test on its own thread, which can then enter a private mount namespace.
 fn in_private(test: impl FnOnce(&Path) + Send) {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir_all(dir.path().join("etc/pve")).unwrap();
@@ -41,13 +44,13 @@ fn in_private(test: impl FnOnce(&Path) + Send) {
 }
 
 #[test]
-fn a_mount_that_hangs_costs_one_thread_and_nobody_waits_twice() {
+fn hanging_mount_blocks_only_one_thread() {
     in_private(|root| {
         let server = mount_silent(&root.join("etc/pve"));
         let timeouts = Timeouts::new(DEADLINE);
         let host = || Host::below(root, Some(timeouts.clone()));
 
-        // Eight sources ask at the same time; each asks several files, as each does.
+        // Eight sources read at the same time, several files each, as real sources do.
         let began = Instant::now();
         let start = Barrier::new(8);
         thread::scope(|scope| {
@@ -67,7 +70,7 @@ fn a_mount_that_hangs_costs_one_thread_and_nobody_waits_twice() {
         assert!(began.elapsed() < AT_ONCE, "{:?}", began.elapsed());
         assert_eq!(stuck(), 1, "one read is stuck, and no other");
 
-        // A hundred later ones are turned back at once.
+        // A hundred later calls fail at once.
         let began = Instant::now();
         for _ in 0..100 {
             let said = host().list("etc/pve/nodes").unwrap_err();
@@ -76,7 +79,7 @@ fn a_mount_that_hangs_costs_one_thread_and_nobody_waits_twice() {
         assert!(began.elapsed() < AT_ONCE, "{:?}", began.elapsed());
         assert_eq!(stuck(), 1);
 
-        // The server is gone and so is the mount: the stuck one returns, and asking works again.
+        // Once the server and the mount are gone, the stuck read returns and reads work again.
         drop(server);
         umount2(&root.join("etc/pve"), MntFlags::MNT_DETACH).unwrap();
         fs::write(root.join("etc/pve/.members"), "{}").unwrap();
@@ -99,7 +102,7 @@ fn is_hanging(error: &HostError) -> bool {
     }
 }
 
-/// The threads of this process that wait in the kernel for an answer of a FUSE server.
+/// Counts the threads of this process that wait in the kernel for a FUSE server.
 fn stuck() -> usize {
     let threads = fs::read_dir("/proc/self/task").unwrap();
     let waits = |path: &Path| {

@@ -1,4 +1,4 @@
-//! The addresses that a collector names when it welcomes this node.
+//! Stores the addresses that a collector sends in its `Welcome`.
 
 use super::{EnrolledError, NodeEnrolment};
 
@@ -6,7 +6,8 @@ const MAX_ADDRESSES: usize = 32;
 const MAX_ADDRESS_BYTES: usize = 300;
 
 impl NodeEnrolment {
-    /// Keeps them, and says whether they are new. The one that `works` stays, whatever the collector believes.
+    /// Stores the addresses and returns whether they changed. `works`, the address in use, is kept
+    /// even if the collector does not list it.
     pub(crate) fn store_addresses(
         &self,
         mut told: Vec<String>,

@@ -1,4 +1,4 @@
-//! The CAs that the collector's certificate may come from: which they are, and which a collector may put in their place.
+//! The CAs trusted to sign the collector's certificate, and the checks on replacing them.
 
 use proto::tls::PeerCertificates;
 use proto::token::{Fingerprint, fingerprint};
@@ -7,17 +7,17 @@ use rustls::pki_types::CertificateDer;
 use super::super::certificate::subject;
 use super::{EnrolledError, NodeEnrolment, TRUST, certificates, damaged};
 
-/// A collector has two while one takes the place of the other.
+/// Maximum number of trusted CAs. A collector has two during a rotation.
 pub(in crate::identity) const MAX_CAS: usize = 8;
 
 impl NodeEnrolment {
-    /// The fingerprints of the CAs that the collector's certificate may come from, as they go over the wire.
+    /// Returns the fingerprints of the trusted CAs in wire format.
     pub(crate) fn trust(&self) -> Vec<Vec<u8>> {
         self.trust.iter().map(|ca| ca.to_vec()).collect()
     }
 
-    /// Whether the certificate is of another CA than this one of those that are trusted. Of one that is not among them
-    /// nothing is known.
+    /// Returns whether the node's certificate was issued by a CA other than the one with the
+    /// fingerprint `signs`. Returns `false` if that CA is not trusted, since its name is unknown.
     pub(crate) fn is_of_another_ca(&self, signs: &[u8]) -> Result<bool, EnrolledError> {
         let kept = self.load_files()?;
         let ca = kept.trust.iter().find(|ca| fingerprint(ca) == *signs);
@@ -26,7 +26,7 @@ impl NodeEnrolment {
         Ok(subject.is_some_and(|subject| subject != self.leaf.issuer))
     }
 
-    /// The CA that signed what the collector showed on a connection.
+    /// Returns the CA that signed the certificate that the collector presented.
     pub(crate) fn ca_of(
         &self,
         shown: &PeerCertificates,
@@ -34,8 +34,8 @@ impl NodeEnrolment {
         Ok(shown.ca(&self.load_files()?.trust))
     }
 
-    /// Keeps the CAs that the collector told of (`NewTrust`); they replace the ones before. What could not be used, or
-    /// would not have let this very connection come about, is refused, and the ones before stay.
+    /// Replaces the trusted CAs with those from a `NewTrust` message. Keeps the old ones and fails
+    /// if the new ones are unusable or would not verify the current connection.
     pub(crate) fn store_trust(
         &self,
         trust: &[Vec<u8>],
@@ -50,7 +50,8 @@ impl NodeEnrolment {
     }
 }
 
-/// Whether these CAs can be trusted from now on: a collector that could not be reached by them any more is not meant.
+/// Checks a new set of CAs. It must verify the collector's current certificate, or the node would
+/// lock itself out.
 pub(in crate::identity) fn check_trust(
     trust: &[CertificateDer<'static>],
     shown: &PeerCertificates,

@@ -6,7 +6,7 @@ fn check(text: &str, expect: Option<&str>) {
 }
 
 #[test]
-fn an_address_gets_the_port_that_it_lacks() {
+fn missing_port_gets_the_default() {
     check("collector.example", Some("collector.example:7461"));
     check("10.0.0.9:7000", Some("10.0.0.9:7000"));
     check("fd00::9", Some("[fd00::9]:7461"));

@@ -77,7 +77,7 @@ impl Stage {
         }
     }
 
-    /// It is refused with these words, and nothing is kept.
+    /// Checks that joining fails with this message and stores nothing.
     async fn check_refused(&self, expect: &Expect) {
         let why = self.join(&self.invitation(), false).await.unwrap_err();
         expect.assert_eq(&masked(&why));
@@ -95,7 +95,7 @@ fn invitation_of(collector: &FakeCollector) -> Invitation {
 }
 
 #[tokio::test]
-async fn a_node_joins_and_its_key_is_for_root_alone_and_never_sent() {
+async fn join_keeps_the_key_private() {
     let stage = Stage::set().await;
     let enrolled = stage.enrolled().await;
     assert_eq!(enrolled.authority.collector, COLLECTOR);
@@ -120,14 +120,14 @@ async fn a_node_joins_and_its_key_is_for_root_alone_and_never_sent() {
         assert_eq!(request.node, "pve-01");
         assert_eq!(request.nodelist.len(), 8);
         let sent = &request.certificate_request;
-        // The scalar of the key stands in its middle; none of it is in the request.
+        // The private scalar is in the middle of the key. The request must not contain it.
         let secret = &key.contents()[36..68];
         assert!(!sent.windows(secret.len()).any(|part| part == secret));
     });
 }
 
 #[tokio::test]
-async fn whoever_is_enrolled_is_not_enrolled_again_unless_told_to() {
+async fn enrolled_node_rejoins_only_with_replace() {
     let stage = Stage::set().await;
     let first = stage.enrolled().await;
     let again = stage.join(&stage.invitation(), false).await.unwrap();
@@ -183,7 +183,7 @@ async fn highest_epoch_is_kept_until_the_node_joins_again() {
 }
 
 #[tokio::test]
-async fn a_collector_that_the_token_is_not_for_gets_nothing() {
+async fn token_is_not_sent_to_the_wrong_collector() {
     let stage = Stage::set().await;
     let other = FakeCollector::start().await;
     let invitation = Invitation {
@@ -197,7 +197,7 @@ async fn a_collector_that_the_token_is_not_for_gets_nothing() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_said_with_what_to_do() {
+async fn refusal_includes_the_collectors_message() {
     let stage = Stage::set().await;
     let refuse = |status: Status| stage.collector.answers(|all| all.refusal = Some(status));
     refuse(Status::unauthenticated(
@@ -221,7 +221,7 @@ async fn a_refusal_is_said_with_what_to_do() {
 }
 
 #[tokio::test]
-async fn an_answer_that_was_lost_is_asked_for_again_with_the_same_key() {
+async fn retry_with_same_token_reuses_the_key() {
     let stage = Stage::set().await;
     let lost = Status::unavailable("the connection broke");
     stage.collector.answers(|all| all.refusal = Some(lost));
@@ -247,7 +247,7 @@ async fn an_answer_that_was_lost_is_asked_for_again_with_the_same_key() {
 }
 
 #[tokio::test]
-async fn where_nobody_answers_it_is_said_when_a_collector_listens() {
+async fn unreachable_collector_error_has_hints() {
     let stage = Stage::set().await;
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap().to_string();
@@ -261,7 +261,7 @@ async fn where_nobody_answers_it_is_said_when_a_collector_listens() {
 }
 
 #[tokio::test]
-async fn an_answer_that_makes_no_sense_is_not_kept() {
+async fn invalid_answer_is_not_stored() {
     let stage = Stage::set().await;
     let day = SignedDuration::from_hours(24);
     let spoil = |spoil| stage.collector.answers(|answers| answers.spoil = spoil);
@@ -310,7 +310,7 @@ async fn an_answer_that_makes_no_sense_is_not_kept() {
 }
 
 #[tokio::test]
-async fn an_enrolment_that_has_ended_is_made_anew() {
+async fn expired_enrolment_is_replaced() {
     let stage = Stage::set().await;
     stage.enrolled().await;
     let later = Timestamp::now() + SignedDuration::from_hours(24 * 40);
@@ -328,7 +328,7 @@ async fn an_enrolment_that_has_ended_is_made_anew() {
 }
 
 #[tokio::test]
-async fn a_clock_that_is_wrong_is_named() {
+async fn expired_collector_certificate_points_to_clocks() {
     let stage = Stage::set().await;
     let late = FakeCollector::start_until(2001).await;
     let invitation = Invitation {

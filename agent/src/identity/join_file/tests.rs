@@ -54,7 +54,7 @@ fn corosync(quorate: Option<bool>, own: u32, members: &[u32]) -> Corosync {
 }
 
 #[tokio::test]
-async fn an_invitation_is_written_read_renewed_and_removed() {
+async fn invitation_is_written_renewed_and_removed() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     let collector = FakeCollector::start().await;
@@ -114,7 +114,7 @@ async fn an_invitation_is_written_read_renewed_and_removed() {
         RenewalOutcome::NotYet
     );
 
-    // Nobody could join with a token that names another CA than the collector shows.
+    // A token for a CA other than the collector's current one is useless, so it is renewed.
     assert_eq!(
         signed_by(None, &nodes, &lowest, half).await,
         RenewalOutcome::NotYet
@@ -130,7 +130,7 @@ async fn an_invitation_is_written_read_renewed_and_removed() {
 }
 
 #[test]
-fn where_etc_pve_is_not_mounted_nothing_is_written_in_its_place() {
+fn nothing_is_written_to_unmounted_etc_pve() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir_all(root.path().join("etc/pve")).unwrap();
     let host = host(root.path());

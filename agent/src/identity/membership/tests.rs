@@ -28,7 +28,7 @@ fn try_read(root: &Path, said: &NodeClaim) -> Result<ClusterMembership, Membersh
     ClusterMembership::read(&host, &state_dir, said)
 }
 
-/// A CA as Proxmox VE makes it, with this unit in its subject.
+/// Creates a CA like Proxmox VE's, with `unit` in its subject.
 fn ca(unit: Option<&str>) -> (String, Vec<u8>) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::default();
@@ -42,7 +42,7 @@ fn ca(unit: Option<&str>) -> (String, Vec<u8>) {
 }
 
 #[test]
-fn a_cluster_of_proxmox_is_known_by_the_unit_of_its_ca_in_small_letters() {
+fn cluster_id_is_the_lowercased_ca_unit() {
     let (ca, _) = ca(Some(UUID));
     let dir = tree(&[
         ("etc/pve/pve-root-ca.pem", &ca),
@@ -58,7 +58,7 @@ fn a_cluster_of_proxmox_is_known_by_the_unit_of_its_ca_in_small_letters() {
 }
 
 #[test]
-fn where_the_unit_is_no_uuid_the_digest_of_the_public_key_stands_for_it() {
+fn cluster_id_falls_back_to_key_digest() {
     for unit in [None, Some("Lab")] {
         let (ca, public) = ca(unit);
         let dir = tree(&[
@@ -73,7 +73,7 @@ fn where_the_unit_is_no_uuid_the_digest_of_the_public_key_stands_for_it() {
 }
 
 #[test]
-fn without_proxmox_an_id_is_minted_once_and_handed_to_the_other_nodes() {
+fn id_is_generated_once_without_proxmox() {
     let dir = tree(&[("proc/sys/kernel/hostname", "one.example.org\n")]);
     let first = read(dir.path(), &NodeClaim::default()).unwrap();
     assert_eq!(first, read(dir.path(), &NodeClaim::default()).unwrap());
@@ -95,7 +95,7 @@ fn without_proxmox_an_id_is_minted_once_and_handed_to_the_other_nodes() {
 }
 
 #[test]
-fn where_etc_pve_is_not_mounted_no_second_identity_is_made() {
+fn unmounted_etc_pve_generates_no_id() {
     let dir = tree(&[
         ("usr/bin/pvecm", ""),
         ("proc/sys/kernel/hostname", "pve-01\n"),
@@ -107,7 +107,7 @@ fn where_etc_pve_is_not_mounted_no_second_identity_is_made() {
 }
 
 #[test]
-fn a_ca_that_cannot_be_read_is_no_reason_to_mint_an_id() {
+fn invalid_ca_generates_no_id() {
     let dir = tree(&[
         ("etc/pve/pve-root-ca.pem", "-----BEGIN"),
         ("proc/sys/kernel/hostname", "pve-01\n"),
@@ -117,7 +117,7 @@ fn a_ca_that_cannot_be_read_is_no_reason_to_mint_an_id() {
 }
 
 #[test]
-fn a_name_that_the_cluster_does_not_know_is_not_guessed() {
+fn unlisted_node_name_is_rejected() {
     let dir = tree(&[
         ("etc/corosync/corosync.conf", TWO_NODES),
         ("proc/sys/kernel/hostname", "web.example.org\n"),
@@ -136,7 +136,7 @@ fn a_name_that_the_cluster_does_not_know_is_not_guessed() {
 }
 
 #[test]
-fn a_list_that_may_lack_a_node_is_none() {
+fn incomplete_nodelist_is_rejected() {
     let cut = TWO_NODES.trim_end_matches("}\n").trim_end_matches("  }\n");
     for (conf, expect) in [
         (
@@ -160,7 +160,7 @@ fn a_list_that_may_lack_a_node_is_none() {
 }
 
 #[test]
-fn a_minted_id_is_random_and_one() {
+fn generated_ids_are_distinct_version_4_uuids() {
     let ids: std::collections::BTreeSet<_> = (0..100).map(|_| mint().unwrap()).collect();
     assert_eq!(ids.len(), 100);
     for id in ids {

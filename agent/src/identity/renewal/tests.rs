@@ -40,7 +40,7 @@ async fn enrolled(root: &Path, collector: &FakeCollector) -> NodeEnrolment {
     }
 }
 
-/// As the node of this enrolment, with what the collector shows on the connection.
+/// Connects as the enrolled node, and also returns the collector's certificates.
 async fn connected(enrolled: &NodeEnrolment) -> (Channel, PeerCertificates) {
     let (tls, shown) = enrolled.tls_seeing().unwrap();
     let channel = dial(&enrolled.addresses[0], tls).await.unwrap();
@@ -48,7 +48,7 @@ async fn connected(enrolled: &NodeEnrolment) -> (Channel, PeerCertificates) {
 }
 
 #[tokio::test]
-async fn a_certificate_is_renewed_with_a_new_key_and_the_old_one_goes() {
+async fn renewal_replaces_key_and_certificate() {
     let root = tempfile::tempdir().unwrap();
     let collector = FakeCollector::start().await;
     let old = enrolled(root.path(), &collector).await;
@@ -61,7 +61,7 @@ async fn a_certificate_is_renewed_with_a_new_key_and_the_old_one_goes() {
     assert!(old.not_after() < new.not_after());
     assert_ne!(old_key, key(&new));
     new.tls().unwrap();
-    // The connection of before goes on, and a new one uses the new certificate.
+    // The old connection keeps working, and a new one uses the new certificate.
     assert!(renew(channel, &old, &shown, now).await.is_ok());
     let (channel, shown) = connected(&new).await;
     assert!(renew(channel, &new, &shown, now).await.is_ok());
@@ -71,7 +71,7 @@ async fn a_certificate_is_renewed_with_a_new_key_and_the_old_one_goes() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_not_for_this_key_changes_nothing() {
+async fn certificate_not_yet_valid_is_not_stored() {
     let root = tempfile::tempdir().unwrap();
     let collector = FakeCollector::start().await;
     let old = enrolled(root.path(), &collector).await;
@@ -84,11 +84,11 @@ async fn an_answer_that_is_not_for_this_key_changes_nothing() {
 }
 
 #[tokio::test]
-async fn it_is_time_after_two_thirds_and_failures_make_it_later() {
+async fn renewal_is_due_after_two_thirds_with_backoff() {
     let root = tempfile::tempdir().unwrap();
     let collector = FakeCollector::start().await;
     let enrolled = enrolled(root.path(), &collector).await;
-    // From a day ago for 30 days, and up to 1.5 days later by its spread.
+    // Valid from a day ago for 30 days. Jitter delays the renewal by up to 1.5 days.
     let begun = enrolled.not_after() - DAY * 30;
     let mut renewal = Renewal::default();
     assert!(!renewal.is_due(&enrolled, begun + DAY * 20 - SignedDuration::from_secs(1)));
@@ -104,9 +104,9 @@ async fn it_is_time_after_two_thirds_and_failures_make_it_later() {
     assert!(renewal.is_due(&enrolled, now));
 }
 
-/// Whatever is left of its life; and not all nodes at once.
+/// The remaining lifetime does not matter, and jitter spreads the nodes out.
 #[tokio::test]
-async fn it_is_time_soon_once_another_ca_signs() {
+async fn new_signing_ca_triggers_early_renewal() {
     let root = tempfile::tempdir().unwrap();
     let collector = FakeCollector::start().await;
     let enrolled = enrolled(root.path(), &collector).await;
@@ -121,7 +121,7 @@ async fn it_is_time_soon_once_another_ca_signs() {
     let pause = SignedDuration::try_from(pause).unwrap();
     assert!(!renewal.is_due(&enrolled, now + pause - SignedDuration::from_millis(1)));
     assert!(renewal.is_due(&enrolled, now + pause));
-    // Said again, it is not put off.
+    // A repeated request does not postpone the renewal.
     renewal.ask(&enrolled, now + pause);
     assert!(renewal.is_due(&enrolled, now + pause));
     renewal.succeeded();
@@ -129,7 +129,7 @@ async fn it_is_time_soon_once_another_ca_signs() {
 }
 
 #[test]
-fn pauses_grow_to_an_hour_and_a_quarter_and_not_beyond() {
+fn backoff_is_capped_at_75_minutes() {
     assert_eq!(pause(0, 0), FIRST_PAUSE);
     assert_eq!(pause(3, 0), FIRST_PAUSE * 8);
     assert_eq!(pause(u32::MAX, 0), LONGEST_PAUSE);
@@ -137,7 +137,7 @@ fn pauses_grow_to_an_hour_and_a_quarter_and_not_beyond() {
 }
 
 #[tokio::test]
-async fn trust_is_replaced_only_by_what_can_be_trusted() {
+async fn only_valid_cas_replace_the_trusted_ones() {
     let root = tempfile::tempdir().unwrap();
     let collector = FakeCollector::start().await;
     let enrolled = enrolled(root.path(), &collector).await;
@@ -167,7 +167,7 @@ async fn trust_is_replaced_only_by_what_can_be_trusted() {
         &vec![collector.ca(); MAX_CAS + 1],
         &expect!["the collector sent 9 CAs, and the limit is 8; keeping the old CAs"],
     );
-    // Nothing was shown, so that nothing is known of who says it.
+    // Without a peer certificate, the sender cannot be verified.
     let nothing = enrolled.store_trust(&[collector.ca()], &PeerCertificates::default());
     assert!(matches!(nothing, Err(EnrolledError::OtherTrust)));
 
