@@ -1,12 +1,12 @@
-//! Any JSON as lines for a person: what fits on a line stands on one, the rest is indented below its name. What is `null` or
-//! empty is left out.
+//! Formats any JSON for people. A value that fits on one line stays on one; a longer one is
+//! indented below its name. Null and empty values are omitted.
 
 use facts::text::is_unprintable;
 use serde_json::Value;
 
 const WIDTH: usize = 110;
 
-/// A line or several, each with its end.
+/// Formats `value` as one or more lines, each ending in a newline.
 pub(crate) fn json_text(name: &str, value: &Value) -> String {
     let mut text = String::new();
     write(&mut text, 0, name, value);
@@ -17,7 +17,7 @@ fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
     let Some(line) = in_line(value) else {
         return;
     };
-    // A name can be a key that came from elsewhere, too.
+    // The name may be an untrusted key, so sanitise it too.
     let (indent, name) = ("  ".repeat(depth), printable(name));
     if indent.len() + name.len() + line.len() < WIDTH {
         text.push_str(&format!("{indent}{name}: {line}\n"));
@@ -40,7 +40,8 @@ fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
     }
 }
 
-/// Behind a dash. What is too long for a line has its first field there, which is mostly its name.
+/// Writes a list item after a dash. An object too long for one line puts its first field there,
+/// which is usually its name.
 fn write_item(text: &mut String, depth: usize, item: &Value) {
     let Some(line) = in_line(item) else {
         return;
@@ -59,7 +60,7 @@ fn write_item(text: &mut String, depth: usize, item: &Value) {
     }
 }
 
-/// `None`: there is nothing to say.
+/// Formats a value on one line. Returns `None` if it is null or empty.
 fn in_line(value: &Value) -> Option<String> {
     let (words, between): (Vec<String>, _) = match value {
         Value::Null => return None,
@@ -78,7 +79,7 @@ fn in_line(value: &Value) -> Option<String> {
     Some(words.join(between)).filter(|words| !words.is_empty())
 }
 
-/// What tools and switches said of themselves may hold anything, also what makes a terminal do things.
+/// Replaces unprintable characters. Text from tools and switches can contain terminal escapes.
 pub(crate) fn printable(text: &str) -> String {
     let seen = |sign: char| if is_unprintable(sign) { '?' } else { sign };
     text.chars().map(seen).collect()
@@ -91,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_fits_stands_on_a_line_and_the_rest_below_its_name() {
+    fn long_values_are_indented_below_their_name() {
         let port = |name: &str, partner: &str| json!({"name": name, "up": true, "speed": null, "partner": partner});
         let long = "x".repeat(WIDTH);
         let bond = json!({
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_make_a_terminal_do_things_is_not_printed() {
+    fn control_characters_are_replaced() {
         assert_eq!(
             json_text("chassis", &json!("sw\u{1b}[2J-a")),
             "chassis: sw?[2J-a\n"

@@ -1,5 +1,5 @@
-//! What the node's families say now, for all streams together: the newest reading of each, and nothing older. However
-//! long a collector takes nothing, this does not grow.
+//! The newest reading of each family, shared by all streams. Older readings are dropped, so this
+//! does not grow while a collector is stalled.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,7 @@ use facts::report::Family;
 use proto::fact::ReadFact;
 use tokio::sync::watch;
 
-/// Shared by its clones.
+/// A handle to the newest readings. Clones share them.
 #[derive(Debug, Clone)]
 pub(crate) struct LatestFacts {
     posted: Arc<Mutex<FactTable>>,
@@ -18,7 +18,7 @@ pub(crate) struct LatestFacts {
 #[derive(Debug, Default)]
 struct FactTable {
     count: u64,
-    /// Each with the count at which it was posted.
+    /// Each reading with the value of `count` when it was posted.
     facts: BTreeMap<Family, (u64, Arc<ReadFact>)>,
     dropped_announcements: u64,
 }
@@ -33,7 +33,7 @@ impl Default for LatestFacts {
 }
 
 impl LatestFacts {
-    /// A family was read, changed or not. This is where readings leave the node.
+    /// Publishes a reading, changed or not. This is where readings leave the node.
     pub(crate) fn post(&self, mut read: ReadFact) {
         read.fact = Arc::new(Arc::unwrap_or_clone(read.fact).to_send());
         if *read.fact == read.fact.family().never_heard() {
@@ -49,7 +49,7 @@ impl LatestFacts {
         self.count.send_replace(count);
     }
 
-    /// So many announcements were lost since the process started.
+    /// Sets the number of announcements lost since the process started.
     pub(crate) fn announcements_dropped(&self, count: u64) {
         self.posted().dropped_announcements = count;
     }
@@ -58,7 +58,7 @@ impl LatestFacts {
         self.posted().dropped_announcements
     }
 
-    /// What was posted after this count, and the count now.
+    /// Returns the readings posted after `count`, and the current count.
     pub(crate) fn since(&self, count: u64) -> (Vec<Arc<ReadFact>>, u64) {
         let posted = self.posted();
         let newer = posted.facts.values().filter(|(at, _)| *at > count);
@@ -74,14 +74,15 @@ impl LatestFacts {
         posted.facts.get(&family).map(|(_, fact)| Arc::clone(fact))
     }
 
-    /// Waits until a family that is read here at all was read from this moment on.
+    /// Waits until the family has a reading from `boottime_ms` or later. Returns at once if it has
+    /// no reading at all.
     pub(crate) async fn has_since(&self, family: Family, boottime_ms: u64) {
         let mut posts = self.listen();
         let is_old = |read: Arc<ReadFact>| read.read_at_boottime_ms < boottime_ms;
         while self.newest(family).is_some_and(is_old) && posts.changed().await.is_ok() {}
     }
 
-    /// Tells whenever something was posted.
+    /// Returns a receiver that is notified of every post.
     pub(crate) fn listen(&self) -> watch::Receiver<u64> {
         self.count.subscribe()
     }
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_the_journal_only_what_rules_look_for_leaves_the_node() {
+    fn only_journal_events_for_rules_are_sent() {
         let event = |event: &str| {
             let json = format!(
                 r#"{{"time": null, "identifier": "x", "message": "{event}", "meaning": "{event}"}}"#

@@ -69,7 +69,7 @@ fn forget(args: &Args) -> anyhow::Result<Vec<String>> {
     Ok(lines)
 }
 
-/// The timer would take it back.
+/// Returns a warning if the join timer would enrol this node again.
 fn still_invited(place: &NodePaths, enrolled: &NodeEnrolment) -> Option<String> {
     let file = JoinFile::read(&place.host()).ok().flatten()?;
     (file.invitation.collector == enrolled.authority.collector).then(|| {

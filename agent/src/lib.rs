@@ -57,14 +57,15 @@ enum AgentCommand {
     GuardReboot(guard_reboot::Args),
 }
 
-/// The table of commands, for the manual.
+/// Returns the command-line definition, for the manual.
 pub fn command() -> clap::Command {
     AgentCli::command()
 }
 
-/// The program.
+/// Runs the program.
 pub fn main() -> ExitCode {
-    // A panic is said in the report of the source, or below: never in the middle of the output.
+    // Panics appear in the source's report or in the error below, never in the middle of the
+    // output.
     std::panic::set_hook(Box::new(|_| {}));
     let cli = match AgentCli::try_parse() {
         Ok(cli) => cli,
@@ -87,7 +88,7 @@ pub fn main() -> ExitCode {
 
 /// Prints help, the version or a usage error, and returns the exit code for it.
 fn usage(error: &clap::Error) -> ExitCode {
-    // If it cannot be printed, the code still tells.
+    // If printing fails, the exit code still reports the result.
     let _ = error.print();
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => ExitCode::SUCCESS,

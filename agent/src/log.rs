@@ -1,5 +1,6 @@
-//! The agent's own log is standard error. Where that is the journal, the line begins with its level (sd-daemon(3)) and
-//! the unit names who speaks; everywhere else the line says both itself.
+//! The agent's log, written to standard error. If that is the journal, each line starts with its
+//! level (sd-daemon(3)) and the unit identifies the program. Elsewhere each line starts with the
+//! program's name.
 
 use std::fmt::{Debug, Write as _};
 
@@ -8,12 +9,12 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-/// From now on everything that is said goes there.
+/// Installs the logger as the global `tracing` subscriber.
 pub(crate) fn begin() {
     let log = Log {
         is_journal: systemd::is_journal(),
     };
-    // Whoever began one before has it.
+    // If a subscriber is already installed, it stays.
     let _ = tracing::subscriber::set_global_default(log);
 }
 
@@ -22,7 +23,7 @@ struct Log {
 }
 
 impl Subscriber for Log {
-    /// What the libraries say of themselves is for who looks for a mistake in them.
+    /// Logs only this crate's events. Those of libraries are useful only for debugging them.
     fn enabled(&self, about: &Metadata<'_>) -> bool {
         *about.level() <= Level::INFO && about.target().starts_with(env!("CARGO_CRATE_NAME"))
     }
@@ -58,7 +59,7 @@ struct LogLine(String);
 impl Visit for LogLine {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         if field.name() == "message" {
-            // It is written to a text, which takes everything.
+            // Writing to a `String` cannot fail.
             let _ = write!(self.0, "{value:?}");
         }
     }

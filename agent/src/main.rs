@@ -1,4 +1,4 @@
-//! `quorate-agent`: the program; everything is in the library beside it, where the tests find it too.
+//! The `quorate-agent` binary. All code is in the library, so that tests can use it too.
 
 use std::process::ExitCode;
 

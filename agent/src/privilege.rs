@@ -1,8 +1,10 @@
-//! What the running agent may do, and what it gives up: it keeps one capability, CAP_NET_ADMIN, because the kernel
-//! prints a bond's LACP partners to nobody else (drivers/net/bonding/bond_procfs.c), and no process that it starts can
-//! get more (capabilities(7), `PR_SET_NO_NEW_PRIVS`).
+//! Drops the running agent's privileges.
 //!
-//! It does not change the user: corosync answers uid 0 alone, and needs no capability of it.
+//! The agent keeps one capability, `CAP_NET_ADMIN`, because the kernel shows a bond's LACP partners
+//! only with it (drivers/net/bonding/bond_procfs.c). No child process can gain more
+//! (capabilities(7), `PR_SET_NO_NEW_PRIVS`).
+//!
+//! The user stays the same: corosync answers only uid 0, but requires no capability.
 
 use caps::errors::CapsError;
 use caps::{CapSet, Capability};
@@ -15,8 +17,8 @@ use crate::host::Host;
 
 const KEPT: Capability = Capability::CAP_NET_ADMIN;
 
-/// What root could read only by CAP_DAC_OVERRIDE, it goes on reading as a member: the socket of lldpd, and the task
-/// lists and the rest of what Proxmox VE writes as www-data.
+/// Groups that replace `CAP_DAC_OVERRIDE` for reading lldpd's socket, and the task lists and other
+/// files that Proxmox VE writes as www-data.
 const GROUPS: &[&str] = &["_lldpd", "adm", "www-data"];
 
 #[derive(Debug, thiserror::Error)]
@@ -27,13 +29,15 @@ pub(crate) enum PrivilegeError {
     NoNewPrivs { source: Errno },
 }
 
-/// Gives up every capability but CAP_NET_ADMIN, for ever, in this thread and those that it starts: to be called before
-/// there is another. What it started without, it goes without. Hands out in finished sentences what could not be done
-/// and does no harm.
+/// Permanently drops every capability except `CAP_NET_ADMIN`, for this thread and those it starts.
+/// Call this before starting any other thread.
+///
+/// Never gains a capability that the process started without. Returns harmless failures as full
+/// sentences.
 pub(crate) fn give_up(host: &Host) -> Result<Vec<String>, PrivilegeError> {
     let mut remarks = Vec::new();
     remarks.extend(join_groups(host).err());
-    // Taking from the bounding set needs CAP_SETPCAP, so it comes before the sets that hold that.
+    // Changing the bounding set needs `CAP_SETPCAP`, so do it before dropping that.
     if let Err(error) = drop_all_but_kept(CapSet::Bounding) {
         remarks.push(format!(
             "{}: the agent started without CAP_SETPCAP. This is harmless: PR_SET_NO_NEW_PRIVS keeps any process \
@@ -41,7 +45,7 @@ pub(crate) fn give_up(host: &Host) -> Result<Vec<String>, PrivilegeError> {
             error_chain(&error)
         ));
     }
-    // No set may hold what the next one lacks.
+    // Drop in this order, because a set may only hold capabilities that the later sets allow.
     for set in [
         CapSet::Ambient,
         CapSet::Inheritable,
@@ -62,7 +66,7 @@ fn drop_all_but_kept(set: CapSet) -> Result<(), PrivilegeError> {
             .into_iter()
             .filter(|held| *held != KEPT)
             .try_for_each(|superfluous| caps::drop(None, set, superfluous)),
-        // All at once, and with those that this library does not know by name.
+        // Replace the whole set, which also drops capabilities unknown to this library.
         CapSet::Effective | CapSet::Inheritable | CapSet::Permitted => {
             let kept = held.into_iter().filter(|held| *held == KEPT).collect();
             caps::set(None, set, &kept)
@@ -71,7 +75,7 @@ fn drop_all_but_kept(set: CapSet) -> Result<(), PrivilegeError> {
     .map_err(failed)
 }
 
-/// Becomes a member of the groups, as far as they exist here.
+/// Joins those of `GROUPS` that exist on this machine.
 fn join_groups(host: &Host) -> Result<(), String> {
     if !geteuid().is_root() {
         return Ok(());
@@ -99,7 +103,7 @@ fn join_groups(host: &Host) -> Result<(), String> {
     })
 }
 
-/// By lines such as `www-data:x:33:`.
+/// Looks up group ids in lines such as `www-data:x:33:`.
 fn ids_of(names: &[&str], text: &str) -> Vec<Gid> {
     let id = |line: &str| {
         let mut fields = line.split(':');
@@ -110,13 +114,13 @@ fn ids_of(names: &[&str], text: &str) -> Vec<Gid> {
     text.lines().filter_map(id).collect()
 }
 
-/// Does the kernel print a bond's LACP partners to this process?
+/// Returns whether the kernel shows a bond's LACP partners to this process.
 pub(crate) fn may_see_lacp() -> bool {
-    // Where even that cannot be told, it is not claimed.
+    // If the check fails, assume that the capability is missing.
     caps::has_cap(None, CapSet::Effective, KEPT).unwrap_or(false)
 }
 
-/// What this process cannot see on this node for want of privileges, in finished sentences.
+/// Lists, in full sentences, what this process cannot see for lack of privileges.
 pub(crate) fn blind_spots() -> Vec<String> {
     blind_spots_of(geteuid().is_root(), may_see_lacp())
 }
@@ -152,11 +156,12 @@ mod tests {
 
     const NET_ADMIN: u64 = 1 << 12;
     const SETPCAP: u64 = 1 << 8;
-    /// How the child begins; without it, the test is the parent.
+    /// Environment variable that selects how the child starts. If unset, this process is the
+    /// parent.
     const BEGIN: &str = "QUORATE_TEST_PRIVILEGE";
     const BETWEEN: &str = "-- a process that it starts --";
 
-    /// What `/proc/self/status` says of a process.
+    /// The fields of `/proc/self/status` that describe privileges.
     #[derive(Debug, PartialEq, Eq)]
     struct Status {
         uid: u64,
@@ -181,9 +186,10 @@ mod tests {
         }
     }
 
-    /// The process as it stands behind `give_up`, one that it starts, and the remarks.
+    /// Runs a child. Returns its status after `give_up`, the status of its own child, and the
+    /// remarks.
     fn begun(how: &str) -> (Status, Status, String) {
-        // Of util-linux. All threads of the child begin with the same.
+        // `setpriv` is from util-linux. With it, all threads of the child start with the same sets.
         let child = Command::new("/usr/bin/setpriv")
             .args(match how {
                 // As in a unit with CapabilityBoundingSet=CAP_NET_ADMIN.
@@ -231,7 +237,7 @@ mod tests {
     mod as_root {
         use super::*;
 
-        /// The process of the tests gives up nothing: a child of it does.
+        /// The test process keeps its privileges; a child drops them.
         #[test]
         fn nothing_but_net_admin_is_left_however_it_began() {
             if let Ok(how) = std::env::var(BEGIN) {
@@ -247,7 +253,7 @@ mod tests {
             for how in ["as root", "bounded"] {
                 let (own, started, remarks) = begun(how);
                 assert_eq!((&own, &started), (&only, &only), "{how}");
-                // It may join groups only as long as it has CAP_SETGID.
+                // Joining groups needs `CAP_SETGID`.
                 assert_eq!(remarks.is_empty(), how == "as root", "{remarks}");
             }
 
@@ -260,7 +266,7 @@ mod tests {
             assert_eq!(started, own);
             assert_eq!(remarks, "");
 
-            // The bounding set stays, and is worth nothing.
+            // The bounding set stays, but `no_new_privs` makes it useless.
             let (own, started, remarks) = begun("without setpcap");
             assert_eq!(
                 own,
@@ -277,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_seen_is_said() {
+    fn missing_privileges_are_listed_as_blind_spots() {
         assert!(blind_spots_of(true, true).is_empty());
         let only_lacp = blind_spots_of(true, false);
         assert!(only_lacp[0].contains("LACP") && only_lacp.len() == 1);
@@ -292,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_are_found_by_name_and_a_torn_line_is_none() {
+    fn group_lookup_skips_incomplete_lines() {
         let text = "root:x:0:\nwww-data:x:33:\nwww:x:34:\n_lldpd:x:107:\nwww-data:x\n_lldpd\n";
         let ids = ids_of(GROUPS, text);
         assert_eq!(ids, [Gid::from_raw(33), Gid::from_raw(107)]);

@@ -1,5 +1,5 @@
-//! What a collector may ask of this node: a closed list, read-only, one question at a time and each kind only so often.
-//! A collector that asks for anything else, or too much, gets an error.
+//! The probes that a collector can run on this node: a fixed, read-only list. Each kind is
+//! rate-limited, and Ceph probes run one at a time. Unknown or too frequent probes get an error.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,21 +20,21 @@ use crate::latest_facts::LatestFacts;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
-/// How often each kind of question is answered.
+/// Maximum number of Ceph probes per daemon kind within `IN`.
 const MAX_OF_CEPH: usize = 6;
-/// One small read each.
+/// The limit for `/etc/pve` probes, each of which is one small read.
 const MAX_OF_ETC_PVE: usize = 600;
 const IN: Duration = Duration::from_secs(60);
-/// It answers in a millisecond, or after a moment when its disk is slow.
+/// `/etc/pve` answers in a millisecond, or a little later if its disk is slow.
 const ETC_PVE_WITHIN: Duration = Duration::from_secs(2);
 const TOLD_WITHIN: Duration = Duration::from_millis(1_500);
-/// How many daemons may be asked about at once.
+/// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
 const MAX_ID_BYTES: usize = 64;
-/// Without monitors in quorum the tool waits five minutes unless it is told otherwise.
+/// Without a monitor quorum, `ceph` waits five minutes by default.
 const CONNECT_TIMEOUT_S: &str = "3";
 
-/// The reason why a question is not answered.
+/// The reason why a probe is not answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
@@ -76,7 +76,8 @@ impl From<ProbeRefusal> for ReadError {
     }
 }
 
-/// A kind of question. One verdict on a node with Ceph takes one of monitors, one of OSDs and one of MDS.
+/// A kind of probe, for rate limiting. One verdict on a Ceph node needs one probe each for
+/// monitors, OSDs and MDS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeKind {
     EtcPve,
@@ -85,7 +86,7 @@ enum ProbeKind {
 }
 
 impl ProbeKind {
-    /// So often it is answered.
+    /// Returns the maximum number of probes of this kind within `IN`.
     fn most(&self) -> usize {
         match self {
             Self::EtcPve | Self::JoiningNode => MAX_OF_ETC_PVE,
@@ -94,13 +95,13 @@ impl ProbeKind {
     }
 }
 
-/// Answers the collector's questions; shared by its clones.
+/// Answers the collector's probes. Clones share the rate limits.
 #[derive(Debug, Clone)]
 pub(crate) struct Prober {
     timeouts: Timeouts,
     latest_facts: LatestFacts,
     looks: CounterChecks,
-    /// One at a time.
+    /// Allows one Ceph probe at a time.
     turn: Arc<tokio::sync::Mutex<()>>,
     asked: Arc<Mutex<ProbeHistory>>,
 }
@@ -154,7 +155,7 @@ impl Prober {
     }
 }
 
-/// What was changed there a moment ago is told before the answer.
+/// Checks that `/etc/pve` answers, and waits until recent changes there are published.
 async fn etc_pve(
     looks: &CounterChecks,
     latest_facts: &LatestFacts,
@@ -170,7 +171,7 @@ async fn etc_pve(
             latest_facts.has_since(family, changed_ms).await;
         }
     };
-    // What takes longer is old, and those who judge see that.
+    // After the timeout the facts are stale, which the gate sees from their age.
     let _ = timeout(TOLD_WITHIN, told).await;
     Ok("true".to_owned())
 }
@@ -180,7 +181,7 @@ fn joining(host: &Host, node: &NodeName) -> Result<String, ProbeRefusal> {
     Ok(serde_json::json!(announced).to_string())
 }
 
-/// When each kind was asked last.
+/// The times of recent probes, by kind.
 #[derive(Debug, Default)]
 struct ProbeHistory {
     times: VecDeque<(ProbeKind, Instant)>,
@@ -199,7 +200,7 @@ impl ProbeHistory {
     }
 }
 
-/// A question whose arguments are known to be harmless.
+/// A probe whose arguments have been validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeQuestion {
     EtcPve,
@@ -248,7 +249,7 @@ impl ProbeQuestion {
     }
 }
 
-/// It never begins like an option, and holds nothing but what daemons are called with.
+/// Returns whether `id` has only the characters of a daemon name and cannot be taken for an option.
 fn is_name(id: &str) -> bool {
     let is_usual = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     id.len() <= MAX_ID_BYTES
@@ -259,7 +260,8 @@ fn is_name(id: &str) -> bool {
         && id.bytes().all(is_usual)
 }
 
-/// ceph says yes even for daemons that it does not know: they are looked up first.
+/// Runs `ceph … ok-to-stop`. Looks the daemons up first, because ceph also says yes for unknown
+/// ones.
 fn ok_to_stop(host: &Host, what: DaemonKind, ids: &[String]) -> Result<String, ProbeRefusal> {
     if !source::is_ceph_set_up(host) {
         return Err(ProbeRefusal::NoCeph);
@@ -276,19 +278,19 @@ fn ok_to_stop(host: &Host, what: DaemonKind, ids: &[String]) -> Result<String, P
     let mut args = vec![word, "ok-to-stop"];
     args.extend(ids.iter().map(String::as_str));
     let said = ceph(host, &args)?;
-    // Which daemons it speaks of is left to its own words: a yes that names none is not one for those asked about.
+    // Take the daemon ids from ceph's output: a yes that names none does not cover those requested.
     let answer = ceph::ok_to_stop::parse(what, &said.text).map_err(ReadError::from)?;
-    // Its own yes, and an exit code that says something else: one of them is wrong.
+    // A yes with a failing exit code is contradictory.
     if answer.ok == Some(true) && !said.is_success {
         return Err(ProbeRefusal::Contradicts);
     }
     serde_json::to_string(&answer).map_err(|error| failed(&error))
 }
 
-/// All daemons of a kind that the monitors name.
+/// Returns all daemons of one kind that the monitors know.
 fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRefusal> {
     let args: &[&str] = match what {
-        // A monitor that never joined has no host, and a place in the map all the same.
+        // A monitor that never joined has no host, but is still in the monitor map.
         DaemonKind::Mon => &["quorum_status", "-f", "json"],
         _ => &["node", "ls", "-f", "json"],
     };

@@ -1,10 +1,11 @@
-//! The one runtime of a command that speaks to a collector.
+//! The async runtime of a command that talks to a collector.
 
 use tokio::runtime::{Builder, Runtime};
 
-/// Threads that read: more than there are sources, so that none ever waits for one that hangs.
+/// Maximum number of blocking threads. It exceeds the number of sources, so none waits for one that
+/// hangs.
 const MAX_THREADS: usize = 48;
-/// Nothing here recurses deeply. Only what is touched costs memory.
+/// Nothing here recurses deeply, and only touched pages cost memory.
 const STACK_BYTES: usize = 512 << 10;
 
 pub(crate) fn runtime() -> std::io::Result<Runtime> {

@@ -1,4 +1,5 @@
-//! One look at the journal: journalctl is run from the place reached, and what it prints is told and kept.
+//! One read of the journal: runs journalctl from the last cursor, then reports and stores its
+//! entries.
 
 #[cfg(test)]
 mod tests;
@@ -21,46 +22,46 @@ use crate::host::stream::{CommandStream, StuckCommand, take_line};
 use crate::spool::{JournalGap, NewRecord, RecordKind};
 
 const JOURNALCTL: &str = "/usr/bin/journalctl";
-/// The fields that are read; the others are not even printed.
+/// The fields that journalctl is asked to print.
 const FIELDS: &str = "_HOSTNAME,_TRANSPORT,SYSLOG_IDENTIFIER,_SYSTEMD_UNIT,_COMM,UNIT,_PID,SYSLOG_PID,PRIORITY,MESSAGE";
-/// How many entries of this boot are read where there is no place to go on from.
+/// Number of entries of this boot to read when there is no cursor to resume from.
 const FIRST_ENTRIES: &str = "5000";
-/// What is written at once: a long backlog is never in memory as a whole.
+/// Size limits of one write to the spool, so that a long backlog is never in memory as a whole.
 const MAX_BATCH_RECORDS: usize = 2_000;
 const MAX_BATCH_BYTES: usize = 256 << 10;
-/// After so many entries that mean nothing the place is kept all the same, so that they are not read again.
+/// After this many irrelevant entries the cursor is stored anyway, so that they are not reread.
 const MAX_PASSED: u64 = 5_000;
-/// journalctl that says nothing for so long has failed.
+/// journalctl has failed if it prints nothing for this long.
 const SILENCE: Duration = Duration::from_secs(20);
-/// How often journalctl is asked in one look, and how long to wait in between, while the journal's files move or the
-/// place is not found.
+/// Maximum number of journalctl runs per read, and the pause between them. A run is repeated if the
+/// journal files changed or the cursor was not found.
 const ATTEMPTS: u32 = 4;
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
-/// An entry from further in the future than this is not waited for: no clock explains it.
+/// An entry further in the future than this is not deferred: no clock explains such an offset.
 const MAX_AHEAD_US: u64 = 60_000_000;
 
-/// From where to read.
+/// The starting point of a journalctl run.
 #[derive(Debug, Clone)]
 enum ReadFrom {
     /// This boot's newest entries.
     Boot,
-    /// Only the newest entry, for its place.
+    /// Only the newest entry, to get its cursor.
     Newest,
     Place(Cursor),
-    /// This boot's newest entries, if it is another boot than that of the place, which is gone.
+    /// The cursor is gone. Read this boot's newest entries, unless the cursor is from this boot.
     OtherBoot(Cursor),
 }
 
-/// The end of one run of journalctl.
+/// The result of one journalctl run.
 enum RunOutcome {
-    /// All was read; or there is more, to be read later.
+    /// The run is complete. `again` is set if entries were left for later.
     Done {
         again: bool,
     },
     Absent,
     /// The journal's files changed while they were being opened.
     FilesMoved,
-    /// The entry of the place is not there; is there anything behind it?
+    /// The cursor's entry is missing. `any` is set if later entries exist.
     PlaceGone {
         any: bool,
     },
@@ -73,35 +74,38 @@ enum LineOutcome {
     Stop(RunOutcome),
 }
 
-/// Knows the place reached.
+/// Reads the journal and tracks the position reached.
 #[derive(Debug)]
 pub(super) struct JournalReader {
     settings: JournalSettings,
     spool: Option<SharedSpool>,
     shown: Arc<Mutex<JournalMemory>>,
     boot_id: String,
-    /// The last entry told.
+    /// The last entry reported.
     seen: Option<Cursor>,
     from_now: bool,
-    /// Since when writing fails and how often: until `retry_at` entries are only told.
+    /// Number of consecutive failed writes to the spool. Until `retry_at`, entries are reported but
+    /// not stored.
     failures: u32,
     retry_at: Option<Instant>,
     batch: Vec<NewRecord>,
     batch_bytes: usize,
     passed: u64,
-    /// Lines since the last entry: they have no place, and count once the entry behind them gives them one.
+    /// Bad lines since the last entry. They have no cursor, so they are counted with the next
+    /// entry.
     unreadable: u64,
     too_long: u64,
     left_behind: StuckCommand,
 }
 
-/// One run, while it goes on.
+/// The state of one journalctl run.
 struct JournalRun<'a> {
     from: ReadFrom,
-    /// The place was looked for before, and not found.
+    /// An earlier run did not find the cursor.
     is_gone: bool,
     is_first: bool,
-    /// The spool is behind what was told: entries up to `seen` are written, and not told again.
+    /// The spool lags behind the reported entries. Those up to `seen` are stored, but not reported
+    /// again.
     is_catching_up: bool,
     is_storing: bool,
     started_us: u64,
@@ -149,7 +153,7 @@ impl JournalReader {
         self.settings.dirs()
     }
 
-    /// How long until writing to the spool is tried again.
+    /// Returns the time until the next attempt to write to the spool.
     pub(super) fn until_retry(&self) -> Duration {
         let now = Instant::now();
         let left = |at: Instant| at.saturating_duration_since(now);
@@ -161,7 +165,7 @@ impl JournalReader {
         Cursor::read(locked(spool).cursor()?)
     }
 
-    /// Reads all that is new. Is there more, to be looked for without being woken?
+    /// Reads all new entries. Returns whether to read again without waiting for a change.
     pub(super) fn read_new(
         &mut self,
         noticed: Instant,
@@ -220,7 +224,8 @@ impl JournalReader {
         Ok(again)
     }
 
-    /// journalctl may have missed a file once; a place is gone when it was not found twice.
+    /// Handles a missing cursor. It counts as gone only the second time, because journalctl can
+    /// miss a file once.
     fn place_gone(&mut self, pass: &mut JournalRun<'_>, any: bool) {
         if let (true, false, ReadFrom::Place(place)) = (pass.is_gone, any, &pass.from) {
             let why = "the last entry read is gone from the journal, and there is no newer one";
@@ -233,7 +238,8 @@ impl JournalReader {
     fn args(&self, from: &ReadFrom) -> Vec<String> {
         let mut args = vec!["-o", "json", "--no-pager", "--output-fields", FIELDS];
         let place = match from {
-            // Not `--after-cursor`: that skips one entry, whichever it is, and a place that is gone would not be noticed.
+            // Not `--after-cursor`: that skips the first entry whatever it is, which would hide a
+            // missing cursor.
             ReadFrom::Place(place) => format!("--cursor={}", place.text()),
             ReadFrom::Boot | ReadFrom::OtherBoot(_) => {
                 args.extend(["-n", FIRST_ENTRIES]);
@@ -338,7 +344,8 @@ impl JournalReader {
             return LineOutcome::Line;
         };
         let ahead_us = cursor.monotonic_us().saturating_sub(pass.started_us);
-        // The newest one is only a place: without it the next look would tell all of this boot as new.
+        // Never defer the `Newest` entry. It only provides a cursor, and without one the next read
+        // would report this whole boot as new.
         let is_taken = !matches!(pass.from, ReadFrom::Newest);
         let is_ahead = ahead_us > 0 && ahead_us < MAX_AHEAD_US;
         if is_taken && is_ahead && cursor.is_of_boot(&self.boot_id) {
@@ -378,7 +385,7 @@ impl JournalReader {
             self.passed_over(&cursor, is_new, pass.is_storing);
         }
         if is_new {
-            // Whoever is told of it finds it in the list.
+            // Add the event to the list first, so that `on_event` receivers can find it there.
             locked(&self.shown).entry(entry.time, entry.event.clone());
             if let Some(event) = &entry.event {
                 (pass.on_event)(event, pass.noticed);
@@ -395,7 +402,7 @@ impl JournalReader {
         }
     }
 
-    /// The lines before this entry that could not be read are counted, and are a gap for the spool's readers.
+    /// Counts the unreadable lines before this entry and records them as a gap in the spool.
     fn passed_over(&mut self, behind: &Cursor, is_new: bool, is_storing: bool) {
         let (unreadable, too_long) = (self.unreadable, self.too_long);
         (self.unreadable, self.too_long) = (0, 0);
@@ -410,7 +417,7 @@ impl JournalReader {
                 count: Some(unreadable + too_long),
             };
             self.push_gap(&gap);
-            // The place behind it is kept with it in any case, so that it is not written again.
+            // Force storing the next entry's cursor, so that the gap is not written twice.
             self.passed = MAX_PASSED;
         }
     }
@@ -418,9 +425,9 @@ impl JournalReader {
     fn keep(&mut self, event: Option<JournalEvent>, cursor: &Cursor) {
         let (kind, json) = match event {
             Some(mut event) => {
-                // The record holds it.
+                // The record has its own cursor field.
                 event.cursor = None;
-                // An event is plain text and numbers: there is nothing in it that JSON cannot say.
+                // An event is plain text and numbers, so serialising cannot fail.
                 let json = serde_json::to_string(&event).unwrap_or_default();
                 (RecordKind::Journal, json)
             }
@@ -440,7 +447,7 @@ impl JournalReader {
         });
     }
 
-    /// A stretch that nobody has read is said, and kept with what comes behind it.
+    /// Reports a range of deleted entries and queues a gap record before the entries that follow.
     fn gap(&mut self, gap: &JournalGap) {
         let time = |time: Option<jiff::Timestamp>| {
             time.map_or_else(|| "an unknown time".to_owned(), |time| time.to_string())
@@ -469,8 +476,8 @@ impl JournalReader {
         self.batch.push(record);
     }
 
-    /// Writes what was collected. If that fails, the place stays where it was, and all behind it is read again when
-    /// writing is next tried.
+    /// Writes the batch to the spool. On failure the stored cursor does not advance, and the retry
+    /// rereads everything after it.
     fn write(&mut self, pass: &mut JournalRun<'_>) {
         let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
@@ -491,7 +498,7 @@ impl JournalReader {
     }
 }
 
-/// The clock that journald stamps its entries with.
+/// Reads the clock that journald stamps its entries with.
 fn monotonic_us() -> u64 {
     let now = clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from);
     now.map_or(u64::MAX, |now| {

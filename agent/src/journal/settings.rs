@@ -1,13 +1,13 @@
-//! Which journal is followed, and where its files lie.
+//! Selects the journal to follow and locates its files.
 
 use std::path::{Path, PathBuf};
 
-/// How many directories of one journal are watched.
+/// Maximum number of watched directories per journal.
 const MAX_DIRS: usize = 16;
 const MACHINE_ID_CHARS: usize = 32;
 
-/// `journal.directory` and `journal.namespace` of the configuration. With neither it is the system's own journal; with
-/// a directory the namespace has no meaning.
+/// `journal.directory` and `journal.namespace` from the configuration. With neither, the system
+/// journal is used. A directory overrides the namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct JournalSettings {
     pub(crate) directory: Option<PathBuf>,
@@ -15,7 +15,7 @@ pub(crate) struct JournalSettings {
 }
 
 impl JournalSettings {
-    /// What `journalctl` is told about it.
+    /// Returns the `journalctl` arguments that select this journal.
     pub(super) fn args(&self) -> Vec<String> {
         match (&self.directory, &self.namespace) {
             (Some(directory), _) => vec![format!("--directory={}", directory.display())],
@@ -24,8 +24,8 @@ impl JournalSettings {
         }
     }
 
-    /// The directories in which its files may lie. Which of them are there can change at any time: a journal begins
-    /// in `/run` and moves to `/var`.
+    /// Returns the directories that may hold the journal files. They can appear at any time: a
+    /// journal starts in `/run` and moves to `/var`.
     pub(super) fn dirs(&self) -> Vec<PathBuf> {
         if let Some(directory) = &self.directory {
             let mut dirs = vec![directory.clone()];
@@ -45,7 +45,7 @@ impl JournalSettings {
     }
 }
 
-/// journalctl looks into the directories that are called like a machine, too.
+/// Returns the subdirectories named after a machine id, which journalctl also searches.
 fn machines_below(directory: &Path) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(directory) else {
         return Vec::new();

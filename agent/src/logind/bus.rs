@@ -1,4 +1,4 @@
-//! The two calls and three signals of D-Bus that are needed of logind.
+//! The two D-Bus calls and three signals needed to work with logind.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -15,14 +15,14 @@ const LOGIND: &str = "org.freedesktop.login1";
 const PATH: &str = "/org/freedesktop/login1";
 const MANAGER: &str = "org.freedesktop.login1.Manager";
 const BUS: &str = "org.freedesktop.DBus";
-/// Who holds it, as `systemd-inhibit --list` shows it.
+/// The lock holder's name, as `systemd-inhibit --list` shows it.
 const WHO: &str = "Quorate";
-/// The only thing that is ever inhibited: power-off, reboot, halt and kexec.
+/// The only operation that is inhibited. It covers power-off, reboot, halt and kexec.
 const SHUTDOWN: &str = "shutdown";
 
-/// For the connection, and for each answer: the bus starts logind if it must.
+/// Timeout for connecting and for each reply. The bus may have to start logind first.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Signals that wait to be looked at; more come one by one, and logind sends two in the life of a node.
+/// Queue length for signals; further ones wait. logind sends only two per boot.
 const MAX_SIGNALS: usize = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ pub(crate) enum BusError {
     BrokeOff,
 }
 
-/// A request for an inhibitor lock, in logind's own words.
+/// A request for an inhibitor lock, in logind's terms.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Inhibit<'a> {
     /// `delay` or `block`.
@@ -50,7 +50,7 @@ pub(super) struct Inhibit<'a> {
     pub(super) why: &'a str,
 }
 
-/// A lock of logind: it is held until this is dropped, or the process ends.
+/// An inhibitor lock, held until it is dropped or the process exits.
 #[derive(Debug)]
 pub(super) struct InhibitorLock {
     _held: OwnedFd,
@@ -69,7 +69,7 @@ pub(super) struct Bus {
     connection: Connection,
     of_logind: MessageStream,
     of_its_name: MessageStream,
-    /// Its name on the bus: anybody may send a signal that looks like its own.
+    /// logind's unique bus name, used to reject signals forged by other clients.
     owner: Option<String>,
 }
 
@@ -95,7 +95,7 @@ impl Bus {
         })
     }
 
-    /// Takes a lock; the bus starts logind for it where it does not run.
+    /// Takes a lock. The bus starts logind if it is not running.
     pub(super) async fn inhibit(
         &mut self,
         inhibit: &Inhibit<'_>,
@@ -111,12 +111,12 @@ impl Bus {
             source,
         };
         let (held, answer): (OwnedFd, Message) = fd.map_err(failed)?;
-        // Who answered for that name has it.
+        // The sender of the reply owns logind's name.
         self.owner = answer.header().sender().map(ToString::to_string);
         Ok(InhibitorLock { _held: held })
     }
 
-    /// The next word of logind. An error ends it: what was said meanwhile is not known.
+    /// Waits for the next signal. An error is final, because signals may have been missed.
     pub(super) async fn next(&mut self) -> Result<Signal, BusError> {
         loop {
             let message = std::future::poll_fn(|context| self.poll(context)).await;
@@ -127,7 +127,8 @@ impl Bus {
         }
     }
 
-    /// Looks at what has come since, and waits for nothing.
+    /// Drains pending signals without waiting. Returns `false` if the bus closed or logind
+    /// restarted.
     pub(super) fn is_as_it_was(&mut self) -> bool {
         let mut context = Context::from_waker(Waker::noop());
         loop {
@@ -152,7 +153,7 @@ impl Bus {
         Poll::Pending
     }
 
-    /// Anything else that logind says is nothing to us.
+    /// Decodes a signal. Returns `None` for irrelevant or forged messages.
     fn understood(&mut self, message: &Message) -> Option<Signal> {
         let header = message.header();
         let sender = header.sender()?.as_str();
@@ -188,7 +189,7 @@ fn signal(begins: bool, mode: Option<ShutdownMode>) -> Signal {
     }
 }
 
-/// The manual writes `power-off`, and logind says `poweroff`.
+/// Parses a shutdown type. The manual says `power-off`, but logind sends `poweroff`.
 fn mode_of(word: &str) -> ShutdownMode {
     match word {
         "power-off" => ShutdownMode::PowerOff,

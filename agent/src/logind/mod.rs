@@ -1,9 +1,11 @@
-//! systemd-logind, over the system bus: it announces a shutdown to whoever holds a delay inhibitor, and waits for him
-//! (<https://systemd.io/INHIBITOR_LOCKS/>, org.freedesktop.login1(5)). The agent uses that moment to say so while the
-//! network is still there.
+//! Talks to systemd-logind over the system bus.
 //!
-//! It never holds a shutdown up for longer than [`TELLS_WITHIN`]; logind itself waits for 5 s at most
-//! (`InhibitDelayMaxSec=`). Without a bus or without logind the agent goes on without, and says so.
+//! logind announces a shutdown to the holders of delay inhibitors and waits for them
+//! (<https://systemd.io/INHIBITOR_LOCKS/>, org.freedesktop.login1(5)). The agent uses that time to
+//! report the shutdown while the network is still up.
+//!
+//! The agent delays a shutdown by at most [`TELLS_WITHIN`]; logind itself waits at most 5 s
+//! (`InhibitDelayMaxSec=`). Without a bus or logind, the agent keeps running and reports the gap.
 
 mod bus;
 #[cfg(test)]
@@ -24,13 +26,13 @@ use bus::{Bus, Inhibit, InhibitorLock, Signal};
 
 pub(crate) const SYSTEM_BUS: &str = "unix:path=/run/dbus/system_bus_socket";
 
-/// So long the agent holds a shutdown up at most.
+/// The maximum time by which the agent delays a shutdown.
 const TELLS_WITHIN: Duration = Duration::from_millis(1_500);
-/// A bus or a logind that is gone is looked for again after this time, and then after twice as long each time.
+/// First delay before reconnecting to the bus or logind. It doubles with each failure.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LAST_RETRY: Duration = Duration::from_secs(60);
 
-/// A block inhibitor: nobody but who goes round it shuts the node down while this is there.
+/// A block inhibitor. While it exists, the node shuts down only if someone overrides it.
 #[derive(Debug)]
 pub(crate) struct ShutdownBlock {
     bus: Bus,
@@ -45,7 +47,7 @@ impl ShutdownBlock {
         Ok(Self { bus, _lock: lock })
     }
 
-    /// Not where logind or the bus was started anew since: they may have forgotten it.
+    /// Returns `false` if logind or the bus has restarted, because the lock may be lost.
     pub(crate) fn is_alive(&mut self) -> bool {
         self.bus.is_as_it_was()
     }
@@ -56,23 +58,23 @@ const DELAY: Inhibit<'_> = Inhibit {
     why: "telling the collector that this node goes down",
 };
 
-/// An event that the rest of the agent must know.
+/// An event for the rest of the agent.
 #[derive(Debug)]
 pub(crate) enum LogindEvent {
-    /// It announces shutdowns from now on.
+    /// The agent holds a delay lock and will be notified of shutdowns.
     Attends,
-    /// Why it does not, in a finished sentence.
+    /// Shutdowns cannot be observed. Holds the reason as a full sentence.
     Blind(String),
-    /// All goes down. `told` is used once whoever is to know of it does: until then the shutdown waits.
+    /// The node is shutting down. Send on `told` once that is reported; the shutdown waits for it.
     GoingDown {
         announced: AnnouncedShutdown,
         told: oneshot::Sender<()>,
     },
-    /// The node stays up after all.
+    /// The shutdown was cancelled.
     TakenBack,
 }
 
-/// Attends to logind for as long as somebody listens, over any of its restarts.
+/// Follows logind across its restarts, until the receiver is dropped.
 pub(crate) async fn attend(address: &str, heard: mpsc::Sender<LogindEvent>) {
     let mut pause = FIRST_RETRY;
     loop {
@@ -91,14 +93,14 @@ pub(crate) async fn attend(address: &str, heard: mpsc::Sender<LogindEvent>) {
     }
 }
 
-/// Until the bus breaks off; well where nobody listens any more.
+/// Follows one bus connection until it fails. Returns `Ok` when the receiver is dropped.
 async fn once(
     address: &str,
     heard: &mpsc::Sender<LogindEvent>,
     pause: &mut Duration,
 ) -> Result<(), BusError> {
     let mut bus = Bus::connect(address).await?;
-    // It is held by being there; to let go of it is to drop it.
+    // Dropping this value releases the lock.
     let mut lock: Option<InhibitorLock> = Some(bus.inhibit(&DELAY).await?);
     *pause = FIRST_RETRY;
     if heard.send(LogindEvent::Attends).await.is_err() {
@@ -107,7 +109,7 @@ async fn once(
     let mut is_going = false;
     loop {
         match bus.next().await? {
-            // It is announced twice: with its kind, and in the old way without.
+            // A shutdown is announced twice: with its type, and by the old signal without it.
             Signal::GoingDown(_) if is_going => {}
             Signal::TakenBack if !is_going => {}
             Signal::GoingDown(mode) => {
@@ -122,7 +124,7 @@ async fn once(
                 {
                     return Ok(());
                 }
-                // Told or not: the shutdown goes on.
+                // The shutdown continues whether or not it was reported in time.
                 let _ = timeout(TELLS_WITHIN, all_know).await;
                 drop(lock.take());
             }
@@ -133,9 +135,9 @@ async fn once(
                 }
                 lock = Some(bus.inhibit(&DELAY).await?);
             }
-            // It forgets its locks where it was stopped.
+            // A stopped logind forgets its locks.
             Signal::LogindCameBack if !is_going => lock = Some(bus.inhibit(&DELAY).await?),
-            // It gives no lock while a shutdown is under way: one that it gives says that none is any more.
+            // logind grants no lock during a shutdown, so getting one means that it was cancelled.
             Signal::LogindCameBack => {
                 if let Ok(again) = bus.inhibit(&DELAY).await {
                     (lock, is_going) = (Some(again), false);

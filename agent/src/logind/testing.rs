@@ -1,5 +1,5 @@
-//! A fake of systemd-logind on a private bus, for tests: it gives locks and sees when they are let go, and it says what it
-//! is told to say. The bus is a real dbus-daemon.
+//! A fake systemd-logind for tests, on a private bus run by a real dbus-daemon. It grants locks,
+//! detects their release and emits signals on request.
 
 use std::collections::HashMap;
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -27,7 +27,7 @@ const CONFIGURATION: &str = r#"<busconfig>
   </policy>
 </busconfig>"#;
 
-/// A bus of its own, which ends with it.
+/// A private bus, stopped on drop.
 #[derive(Debug)]
 pub(crate) struct FakeBus {
     daemon: Child,
@@ -66,13 +66,13 @@ impl Drop for FakeBus {
     }
 }
 
-/// A lock that was given.
+/// A granted lock.
 #[derive(Debug, Clone)]
 pub(crate) struct Given {
     pub(crate) what: String,
     pub(crate) mode: String,
     pub(crate) why: String,
-    /// It is closed at the other end once the lock is let go.
+    /// One end of a pipe. Releasing the lock closes the other end.
     end: Arc<OwnedFd>,
 }
 
@@ -141,7 +141,7 @@ impl FakeLogind {
         Self::named(bus, "org.freedesktop.login1").await
     }
 
-    /// It says the same under another name: a stranger.
+    /// Starts the fake under any bus name, so that it can act as an impostor.
     pub(crate) async fn named(bus: &FakeBus, name: &'static str) -> Self {
         let locks = Locks::default();
         let manager = Manager {
@@ -159,7 +159,7 @@ impl FakeLogind {
         Self { connection, locks }
     }
 
-    /// What systemd does from version 255 on: the new signal, then the old one.
+    /// Sends the new signal and then the old one, as systemd 255 and later do.
     pub(crate) async fn announce(&self, start: bool, kind: &str) {
         let emitter = SignalEmitter::new(&self.connection, PATH).unwrap();
         let about = HashMap::from([("type", Value::from(kind))]);
@@ -174,7 +174,7 @@ impl FakeLogind {
         said.await.unwrap();
     }
 
-    /// The lock that was given last, and how many there were.
+    /// Returns the last granted lock and the total number granted.
     pub(crate) fn last_lock(&self) -> Option<(Given, usize)> {
         let locks = self.locks.lock().unwrap();
         Some((locks.last()?.clone(), locks.len()))

@@ -6,7 +6,7 @@ use facts::power::ShutdownMode;
 use super::testing::{FakeBus, FakeLogind};
 use super::*;
 
-/// An agent that attends to the bus, and its ear.
+/// Starts following the bus and returns the event receiver.
 fn listening(bus: &FakeBus) -> mpsc::Receiver<LogindEvent> {
     let (sender, heard) = mpsc::channel(4);
     let address = bus.address();
@@ -42,7 +42,7 @@ async fn until(what: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn a_shutdown_waits_until_it_is_told_and_no_longer() {
+async fn shutdown_is_delayed_until_reported_or_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
@@ -60,7 +60,7 @@ async fn a_shutdown_waits_until_it_is_told_and_no_longer() {
     told.send(()).unwrap();
     until(|| !lock.is_held()).await;
 
-    // It stays up after all, and the next time nobody can tell anything.
+    // The shutdown is cancelled. The next one is never reported, so the delay times out.
     logind.announce(false, "reboot").await;
     assert!(matches!(next(&mut heard).await, LogindEvent::TakenBack));
     until(|| logind.last_lock().unwrap().1 == 2).await;
@@ -75,7 +75,7 @@ async fn a_shutdown_waits_until_it_is_told_and_no_longer() {
 }
 
 #[tokio::test]
-async fn systemd_before_255_does_not_say_what_kind_it_is() {
+async fn systemd_before_255_gives_no_shutdown_mode() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
@@ -86,7 +86,7 @@ async fn systemd_before_255_does_not_say_what_kind_it_is() {
 }
 
 #[tokio::test]
-async fn what_a_stranger_says_in_its_name_is_not_believed() {
+async fn forged_signal_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
@@ -101,7 +101,7 @@ async fn what_a_stranger_says_in_its_name_is_not_believed() {
 }
 
 #[tokio::test]
-async fn the_lock_is_taken_again_from_a_logind_and_from_a_bus_that_came_back() {
+async fn lock_is_retaken_after_logind_or_bus_restart() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
@@ -126,7 +126,7 @@ async fn the_lock_is_taken_again_from_a_logind_and_from_a_bus_that_came_back() {
 }
 
 #[tokio::test]
-async fn without_a_bus_it_is_said_why() {
+async fn missing_bus_is_reported_with_a_reason() {
     let (sender, mut heard) = mpsc::channel(4);
     let address = "unix:path=/nonexistent/bus";
     tokio::spawn(attend(address, sender));

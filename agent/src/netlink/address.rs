@@ -1,4 +1,4 @@
-//! Addresses: RTM_NEWADDR to [`Address`], by the number of their interface.
+//! Parses `RTM_NEWADDR` messages into [`Address`] values, grouped by interface index.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(super) struct AddressDump {
     pub(super) unread: UnreadParts,
 }
 
-/// One message, before it is an address.
+/// The fields of one address message.
 struct RawAddress {
     prefix_len: u8,
     scope: u8,
@@ -38,7 +38,7 @@ impl AddressDump {
                 .add("an address message is too short".to_owned());
             return;
         };
-        // Phonet, MCTP, and whatever else has addresses.
+        // Skip other address families, such as Phonet and MCTP.
         if ![libc::AF_INET, libc::AF_INET6].contains(&i32::from(*family)) {
             return;
         }
@@ -85,7 +85,8 @@ impl RawAddress {
     }
 
     fn finish(self) -> Result<Address, BadAttribute> {
-        // Only a point-to-point address has two; IPv6 has no IFA_LOCAL otherwise.
+        // Only a point-to-point address has two different values. Other IPv6 addresses have no
+        // `IFA_LOCAL`.
         let own = self
             .local
             .or(self.address)

@@ -1,10 +1,10 @@
-//! What all messages of rtnetlink are made of: attributes (`struct rtattr`), one behind the other, some of them with
-//! attributes inside.
+//! Attributes (`struct rtattr`), the building blocks of all rtnetlink messages. They follow each
+//! other and can be nested.
 
 use facts::name::IfaceName;
 use netlink_packet_core::{DecodeError, NlaBuffer, NlasIterator, parse_u8, parse_u16, parse_u32};
 
-/// How many sentences on what could not be read are kept; the rest are counted.
+/// Maximum number of error messages kept. The rest are only counted.
 const MAX_SENTENCES: usize = 50;
 const MAX_CHARS: usize = 200;
 
@@ -52,12 +52,12 @@ impl UnreadParts {
 pub(super) struct Attribute<'a> {
     pub(super) kind: u16,
     pub(super) bytes: &'a [u8],
-    /// The same for netlink-packet-route, which wants it with its header.
+    /// The same attribute with its header, as netlink-packet-route needs it.
     pub(super) whole: NlaBuffer<&'a [u8]>,
 }
 
-/// Gives each attribute to `take`, and its failures to `bad`, with what was being read. An attribute that cannot be read
-/// does not lose the others; one whose length leads nowhere loses those behind it.
+/// Passes each attribute to `take`, and each error with its context to `bad`. An unreadable
+/// attribute does not affect the others, but an invalid length loses all that follow.
 pub(super) fn each<'a>(
     bytes: &'a [u8],
     mut take: impl FnMut(Attribute<'a>) -> Result<(), BadAttribute>,
@@ -72,7 +72,8 @@ pub(super) fn each<'a>(
             }
         };
         let kind = whole.kind();
-        // `value` of the library lives no longer than its buffer; the same bytes live as long as the message.
+        // The library's `value` borrows from the `NlaBuffer`. This slice lives as long as the
+        // message.
         let length = usize::from(whole.length());
         let bytes = whole.into_inner().get(4..length).unwrap_or_default();
         if let Err(BadAttribute(why)) = take(Attribute { kind, bytes, whole }) {
@@ -110,7 +111,7 @@ impl Attribute<'_> {
         Ok(parse_u32(self.bytes)?)
     }
 
-    /// Up to the first zero byte. What is not UTF-8 is replaced, as in every text of the agent.
+    /// Returns the text up to the first NUL. Invalid UTF-8 is replaced, as everywhere in the agent.
     pub(super) fn text(&self) -> String {
         let end = self.bytes.iter().position(|byte| *byte == 0);
         let text = self.bytes.get(..end.unwrap_or(self.bytes.len()));
@@ -128,7 +129,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn a_bad_attribute_costs_itself_and_a_bad_length_what_is_behind_it() {
+    fn bad_attribute_is_skipped_and_bad_length_stops() {
         let mtu = [8, 0, 4, 0, 220, 5, 0, 0];
         let short = [6, 0, 4, 0, 1, 2, 0, 0];
         let broken = [3, 0, 4, 0];
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_read_is_counted_and_only_partly_kept() {
+    fn error_messages_are_bounded_and_counted() {
         let mut unread = UnreadParts::default();
         for _ in 0..60 {
             unread.add("ä".repeat(1000));

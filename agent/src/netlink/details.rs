@@ -1,5 +1,5 @@
-//! What an interface is beside an interface: a bond, a bridge, a VLAN, and a port of a bond or a bridge (IFLA_INFO_DATA and
-//! IFLA_INFO_SLAVE_DATA).
+//! Type-specific link details: of a bond, bridge or VLAN (`IFLA_INFO_DATA`), and of a bond or
+//! bridge port (`IFLA_INFO_SLAVE_DATA`).
 
 use facts::bond::{BondMode, LacpRate};
 use facts::link::{BridgePortState, Link};
@@ -9,7 +9,7 @@ use netlink_packet_route::link::{InfoBond, InfoBondPort, InfoBridge, InfoBridgeP
 
 use super::attribute::{Attribute, BadAttribute};
 
-/// One attribute of an interface of this kind.
+/// Applies one attribute of an interface of type `kind`.
 pub(super) fn own(
     link: &mut Link,
     kind: &str,
@@ -43,7 +43,7 @@ pub(super) fn own(
     Ok(())
 }
 
-/// One attribute of a port of an interface of this kind.
+/// Applies one attribute of a port whose master is of type `kind`.
 pub(super) fn of_port(
     link: &mut Link,
     kind: &str,

@@ -1,8 +1,10 @@
-//! One question to the kernel and its whole answer (a "dump"), bounded in time and tries.
+//! One request to the kernel and its complete answer (a "dump"), with a deadline and limited
+//! retries.
 //!
-//! The kernel answers in pieces while the network goes on changing. If it changed meanwhile it says so
-//! (NLM_F_DUMP_INTR), and the question is asked again, with a socket of its own: nothing of an answer that was given up can
-//! come into the next one. After the last try what was read is kept and called what it is.
+//! The kernel answers in several datagrams while the network keeps changing. If it changed
+//! meanwhile, the kernel sets `NLM_F_DUMP_INTR` and the request is repeated. Each attempt has its
+//! own socket, so that an abandoned answer cannot leak into the next. After the last attempt the
+//! result is kept and marked as possibly inconsistent.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -18,13 +20,14 @@ use nix::libc;
 use nix::sys::socket::{setsockopt, sockopt::ReceiveTimeout};
 use nix::sys::time::TimeVal;
 
-/// How long the kernel may take for one answer. It takes milliseconds, unless somebody holds its lock.
+/// The time limit for one dump. It takes milliseconds unless the kernel's lock is held.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// How often a question is asked before an answer that changed while it was given is taken as it is.
+/// Number of attempts before an interrupted dump is accepted as it is.
 const TRIES: u32 = 4;
-/// What the kernel puts into one piece of an answer, at most, for a reader who has this much room.
+/// Initial receive buffer size: the most that the kernel normally puts into one datagram.
 const ROOM_BYTES: usize = 32 << 10;
-/// One interface with hundreds of virtual functions is a piece of its own; the kernel has no larger ones than this.
+/// Maximum receive buffer size. An interface with hundreds of virtual functions needs a large
+/// datagram, but none exceeds this.
 const MAX_ROOM_BYTES: usize = 4 << 20;
 const HEADER_BYTES: usize = 16;
 const SEQUENCE: u32 = 1;
@@ -51,16 +54,16 @@ pub(crate) enum NetlinkError {
     TooLarge { what: &'static str },
 }
 
-/// A question to the kernel.
+/// A dump request to the kernel.
 #[derive(Debug)]
 pub(super) struct DumpRequest {
     what: &'static str,
     message_type: u16,
     answer_type: u16,
     family: u8,
-    /// How long the fixed part of the request is, the family first and all else zero.
+    /// Length of the request's fixed part: the family, followed by zeros.
     fixed_bytes: usize,
-    /// RTEXT_FILTER_*: what else links are to tell.
+    /// `RTEXT_FILTER_*` flags that request extra link data.
     filter: Option<u32>,
 }
 
@@ -137,22 +140,23 @@ impl DumpRequest {
     }
 }
 
-/// A whole answer, and in words if it is not to be trusted wholly.
+/// A complete answer, with warnings if it may be inconsistent.
 pub(super) struct DumpAnswer<T> {
     pub(super) value: T,
     pub(super) problems: Vec<String>,
 }
 
-/// The end of one try.
+/// The result of one attempt.
 enum DumpEnd {
     Done,
-    /// The answer is whole, but the network changed meanwhile.
+    /// The answer is complete, but the network changed meanwhile.
     Changed,
-    /// Something of it was lost.
+    /// Part of the answer was lost.
     Lost,
 }
 
-/// Asks, and gives every message of the answer to `take`; each try begins with a new `start`.
+/// Sends the request and passes each message to `take`. Each attempt gets a fresh value from
+/// `start`.
 pub(super) fn ask<T>(
     question: &DumpRequest,
     start: impl Fn() -> T,
@@ -210,7 +214,7 @@ fn one_try(
             },
         };
         if from.port_number() != 0 {
-            // Only the kernel is believed.
+            // Accept messages only from the kernel.
             continue;
         }
         if length > room.len() {
@@ -248,7 +252,7 @@ struct DumpReader<'a> {
 }
 
 impl DumpReader<'_> {
-    /// Reads one piece; with the last one comes how the try ended.
+    /// Processes one datagram. Returns the attempt's result if it was the last one.
     fn piece(
         &mut self,
         mut rest: &[u8],
@@ -285,7 +289,8 @@ impl DumpReader<'_> {
         Ok(None)
     }
 
-    /// Both the end of an answer and an error begin with the kernel's error number, negative; zero is none.
+    /// Checks the negative error number that starts `NLMSG_DONE` and `NLMSG_ERROR`. Zero is
+    /// success.
     fn refusal(&self, payload: &[u8]) -> Result<(), NetlinkError> {
         let number = payload.get(..4).and_then(|bytes| parse_i32(bytes).ok());
         match number {
@@ -302,7 +307,7 @@ impl DumpReader<'_> {
 mod tests {
     use super::*;
 
-    /// A message with this type, flags and payload, as in the answer to our question.
+    /// Builds a message of the answer to our request.
     fn message(message_type: u16, flags: u16, payload: &[u8]) -> Vec<u8> {
         let mut header = NetlinkHeader::default();
         header.length = (HEADER_BYTES + payload.len()) as u32;
@@ -334,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_an_answer_are_told_apart() {
+    fn distinguishes_the_ways_a_dump_ends() {
         let link = message(libc::RTM_NEWLINK, 0, &[0; 17]);
         let done = message(NLMSG_DONE, 0, &0_i32.to_ne_bytes());
         check(&[link.clone(), link.clone()].concat(), "2 more");
@@ -356,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn another_questions_answer_is_not_taken() {
+    fn answer_to_another_request_is_ignored() {
         let mut stale = message(libc::RTM_NEWLINK, 0, &[]);
         stale[8] = 9;
         check(&stale, "0 more");

@@ -1,8 +1,9 @@
-//! What bridges have learnt: RTM_NEWNEIGH of AF_BRIDGE, counted and not kept. A bridge with 100,000 entries costs the time
-//! of reading them, and no memory.
+//! Counts the addresses that bridges have learnt (`RTM_NEWNEIGH` of `AF_BRIDGE`). Entries are not
+//! stored, so a bridge with 100,000 of them costs time but no memory.
 //!
-//! Counted is what a bridge learnt from frames and has not forgotten. Its own and its ports' addresses (permanent),
-//! those set by hand (static, NUD_NOARP) and those that a control plane told it (extern_learn) are not on the wire.
+//! Only current entries learnt from frames count. The addresses of the bridge and its ports
+//! (permanent), manual entries (static, `NUD_NOARP`) and entries from a control plane
+//! (`extern_learn`) were not seen on the wire.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +12,15 @@ use nix::libc;
 
 use super::attribute::{Attribute, UnreadParts, each};
 
-/// How many ports and VLANs, all bridges together, are told apart.
+/// Maximum number of port and VLAN combinations counted, over all bridges.
 const MAX_COUNTS: usize = 16_384;
 /// sizeof(struct ndmsg)
 const HEADER_BYTES: usize = 12;
 const NDA_MASTER: u16 = 9;
 const NTF_EXT_LEARNED: u8 = 0x10;
 
-/// The port where an address was learnt: bridge and port by their numbers, and the VLAN where the bridge tells them apart.
+/// The place where an address was learnt: bridge and port by index, and the VLAN if the bridge is
+/// VLAN-aware.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LearntPort {
     pub(crate) bridge: u32,
@@ -54,7 +56,8 @@ impl ForwardingDump {
         }
     }
 
-    /// `None` for what is no entry of a bridge: devices have such tables of their own.
+    /// Returns the entry's port and whether it was learnt. Returns `None` for entries that belong
+    /// to a device's own table instead of a bridge.
     fn place(&mut self, message: &[u8]) -> Option<(LearntPort, bool)> {
         let (Some(Ok(port)), Some(Ok(state)), Some(flags), Some(attributes)) = (
             message.get(4..8).map(parse_u32),

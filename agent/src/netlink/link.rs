@@ -1,5 +1,5 @@
-//! Links: RTM_NEWLINK to [`Link`]. What a message says of another interface it says by number; names come when the
-//! whole list is there.
+//! Parses `RTM_NEWLINK` messages into [`Link`] values. Messages refer to other interfaces by index,
+//! which is resolved to a name once the list is complete.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::{Names, details, names};
 /// sizeof(struct ifinfomsg)
 const HEADER_BYTES: usize = 16;
 const IFLA_ALT_IFNAME: u16 = 53;
-/// sizeof(struct rtnl_link_stats64) of today's kernels; older ones send less of it.
+/// `sizeof(struct rtnl_link_stats64)` in current kernels. Older ones send less.
 const STATISTICS_BYTES: usize = 200;
 
 /// The links of one answer.
@@ -28,7 +28,7 @@ pub(super) struct LinkDump {
     beyond_bound: usize,
 }
 
-/// Other interfaces that a link names by number.
+/// The other interfaces that a link refers to by index.
 #[derive(Default)]
 struct RelatedLinks {
     link: Option<u32>,
@@ -55,12 +55,12 @@ impl LinkHeader {
     }
 }
 
-/// The index and the attributes of a message on a link, of whatever family.
+/// Splits a link message of any family into its interface index and attributes.
 pub(super) fn index_and_attributes(message: &[u8]) -> Option<(u32, &[u8])> {
     LinkHeader::parse(message).map(|(header, attributes)| (header.index, attributes))
 }
 
-/// The name in a message on a link.
+/// Finds the interface name in the attributes of a link message.
 pub(super) fn name_in(attributes: &[u8]) -> Option<Result<IfaceName, BadAttribute>> {
     let mut name = None;
     each(
@@ -123,7 +123,7 @@ impl LinkDump {
         self.links.iter().filter_map(named).collect()
     }
 
-    /// Gives every link its addresses; without any it has none, which is known now.
+    /// Assigns each link its addresses. A link without any gets an empty list instead of `None`.
     pub(super) fn put(
         &mut self,
         mut addresses: BTreeMap<u32, Vec<Address>>,
@@ -140,7 +140,7 @@ impl LinkDump {
         }
     }
 
-    /// The links, with names for numbers, in the order of their numbers.
+    /// Resolves indexes to names and returns the links sorted by index.
     pub(super) fn finish(mut self, unread: &mut UnreadParts) -> Vec<Link> {
         if self.beyond_bound > 0 {
             unread.add(format!(
@@ -197,7 +197,7 @@ impl LinkReader {
         let link = &mut self.link;
         match attribute.kind {
             libc::IFLA_MTU => link.mtu_bytes = Some(attribute.u32()?),
-            // Zero: a tunnel that stands on no interface.
+            // Zero means a tunnel without an underlying interface.
             libc::IFLA_LINK => self.others.link = Some(attribute.u32()?).filter(|link| *link > 0),
             libc::IFLA_LINK_NETNSID => self.others.is_elsewhere = true,
             libc::IFLA_MASTER => self.others.master = Some(attribute.u32()?),
@@ -223,7 +223,7 @@ impl LinkReader {
         Ok(())
     }
 
-    /// Other names of the same interface.
+    /// Reads the interface's alternative names.
     fn properties(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
         let altnames = &mut self.link.altnames;
         let take = |attribute: Attribute<'_>| {
@@ -240,7 +240,7 @@ impl LinkReader {
         each(bytes, take, |why| bad.push(why));
     }
 
-    /// What kind of interface it is, and what kind of port, with the details of each. The kinds stand before them.
+    /// Reads the interface kind and port kind with their details. Each kind precedes its details.
     fn info(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
         let (mut port_of, mut inner) = (String::new(), Vec::new());
         let link = &mut self.link;
@@ -269,7 +269,7 @@ impl LinkReader {
     }
 }
 
-/// `None` for tunnels over IP, which have their end point there.
+/// Returns `None` for IP tunnels, whose address attribute holds their endpoint.
 fn hardware_address(link_type: u16, bytes: &[u8]) -> Result<Option<HardwareAddress>, BadAttribute> {
     if names::has_ip_for_mac(link_type) || bytes.is_empty() {
         return Ok(None);

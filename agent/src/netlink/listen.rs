@@ -1,14 +1,16 @@
-//! Listens to the kernel's announcements of changed links, addresses and VLANs, and says that something changed: not
-//! what. What is there now a fresh answer tells ([`super::links`]), so nothing of an announcement is kept, and one that was
-//! lost has lost nothing: an overrun of the socket's buffer (ENOBUFS) is one more reason to ask.
+//! Listens for kernel notifications about links, addresses and VLANs, and reports only that
+//! something changed.
 //!
-//! That bounds the work. Up to [`BUDGET`] announcements in each [`WINDOW`] are read at once, as they come; beyond that the
-//! rest of the window is slept, the kernel drops what the buffer cannot hold, and tells so. 10,000 flaps a second cost no
-//! more than 1,280.
+//! The current state comes from a fresh dump ([`super::links`]). So notifications are not stored,
+//! and losing one is harmless: a socket overrun (`ENOBUFS`) is just another reason to dump.
 //!
-//! Listened to are the groups of links (to which bonds and the ports of bridges belong, also their LACP and STP state), IPv4
-//! and IPv6 addresses, and VLANs of bridges. Counters have no announcements. Those of wireless events, which a WLAN card
-//! makes at each scan, are passed over.
+//! This bounds the work. Up to [`BUDGET`] notifications per [`WINDOW`] are read as they arrive.
+//! Then the listener sleeps for the rest of the window; the kernel drops what the buffer cannot
+//! hold and reports the overrun. 10,000 flaps a second cost no more than 1,280.
+//!
+//! The subscribed groups are links (including bonds and bridge ports with their LACP and STP
+//! state), IPv4 and IPv6 addresses, and bridge VLANs. Counters have no notifications. Wireless
+//! events, which a WLAN card sends on every scan, are ignored.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -29,27 +31,30 @@ const GROUPS: &[u32] = &[
     libc::RTNLGRP_IPV6_IFADDR,
     libc::RTNLGRP_BRVLAN,
 ];
-/// How many announcements are read in one window.
+/// Maximum number of notifications read per window.
 const BUDGET: u32 = 128;
 const WINDOW: Duration = Duration::from_millis(100);
-/// An announcement that is longer is cut: only its beginning is looked at.
+/// Receive buffer size. Longer notifications are truncated, as only their start is needed.
 const ROOM_BYTES: usize = 4 << 10;
 
-/// Something changed.
+/// A notice that the network configuration changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct KernelNotice {
-    /// When the first announcement since the last word was taken out of the socket, or its loss was learnt.
+    /// When the first notification since the last notice was read, or its loss was detected.
     pub(crate) at: Instant,
-    /// How many announcements were read, since listening began.
+    /// Number of notifications read since listening started.
     pub(crate) messages: u64,
-    /// How many of them were passed over.
+    /// Number of those that were ignored.
     pub(crate) passed_over: u64,
-    /// How often announcements were lost.
+    /// Number of overruns, in which notifications were lost.
     pub(crate) overruns: u64,
 }
 
-/// Says `woke` whenever something changed, at most once for all that was waiting; returns when the socket fails. Whoever
-/// listens must ask for the state once after the first poll of this future: changes before it were not heard.
+/// Calls `woke` whenever something changed, once per batch of pending notifications. Returns when
+/// the socket fails.
+///
+/// The caller must read the state once after first polling this future, because earlier changes are
+/// not reported.
 pub(crate) async fn listen(woke: impl FnMut(KernelNotice)) -> io::Error {
     match open() {
         Ok(socket) => hear(&socket, woke).await,
@@ -62,7 +67,7 @@ fn open() -> io::Result<TokioSocket> {
     socket.socket_mut().bind(&SocketAddr::new(0, 0))?;
     for group in GROUPS {
         match socket.socket_mut().add_membership(*group) {
-            // Kernels before 5.6 have no group of their own for VLANs; there the links' group tells of them.
+            // Kernels before 5.6 have no VLAN group and report VLAN changes in the link group.
             Err(_) if *group == libc::RTNLGRP_BRVLAN => {}
             joined => joined?,
         }
@@ -83,7 +88,7 @@ async fn hear(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice)) -> io::E
         room.clear();
         let mut next = socket.recv(&mut room).await;
         let mut first = None;
-        // All that waits already is one piece of news.
+        // Combine all pending notifications into one notice.
         loop {
             match next {
                 Ok(()) => {
@@ -123,7 +128,7 @@ async fn hear(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice)) -> io::E
     }
 }
 
-/// The number of messages read lately.
+/// Counts the messages read in the current window.
 struct Window {
     began: Instant,
     read: u32,
@@ -137,7 +142,7 @@ impl Window {
         }
     }
 
-    /// Counts one that was read; may another be?
+    /// Counts one message and returns whether another may be read.
     fn has_room(&mut self, now: Instant) -> bool {
         if now.saturating_duration_since(self.began) >= WINDOW {
             *self = Self::begin(now);
@@ -146,15 +151,16 @@ impl Window {
         self.read < BUDGET
     }
 
-    /// When the next one may be read, if not now.
+    /// Returns the end of the window if its budget is used up.
     fn is_spent(&self) -> Option<Instant> {
         (self.read >= BUDGET).then(|| self.began + WINDOW)
     }
 }
 
-/// Does this announcement say nothing of what is kept? Only what is surely noise is.
+/// Returns whether the notification is certainly irrelevant: a wireless event.
 fn is_noise(bytes: &[u8]) -> bool {
-    // A long one may be cut; its header says the whole length, so it is not checked against the room.
+    // A long message may be truncated, so the length in its header is not checked against the
+    // buffer.
     if bytes.len() < HEADER_BYTES {
         return false;
     }
@@ -186,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_is_read_by_the_window() {
+    fn flood_is_limited_per_window() {
         let began = Instant::now();
         let mut window = Window::begin(began);
         let read = (1..=BUDGET).take_while(|_| window.has_room(began)).count();

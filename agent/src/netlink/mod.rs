@@ -1,16 +1,17 @@
-//! The kernel's own account of its network, over rtnetlink: links, addresses, VLANs of bridges, what bridges have
-//! learnt, who is reached how; and a listener that says at once that something of it changed.
+//! Reads the kernel's network state over rtnetlink: links, addresses, bridge VLANs, learnt
+//! addresses and neighbours. A listener reports changes at once.
 //!
-//! netlink-sys and netlink-packet-route are used directly, and not the `rtnetlink` crate on top of them: its channel of
-//! messages has no bound, and it silently skips a message that it cannot decode. Here every answer is taken out of the
-//! socket by whoever asked, a value that cannot be decoded costs only itself and is said, and of what the listener
-//! hears nothing is kept.
+//! This module uses netlink-sys and netlink-packet-route directly. The `rtnetlink` crate built on
+//! them has an unbounded message channel and silently skips messages that it cannot decode. Here
+//! the caller reads each answer from the socket itself, an undecodable value is reported and
+//! affects nothing else, and the listener stores nothing.
 //!
-//! Truth comes from rtnetlink(7), the kernel's include/uapi/linux/if_link.h, if_addr.h, neighbour.h and if_bridge.h; words
-//! (`UP`, `802.1ad`, `global`) are those of iproute2, so that a fact is the same whether it was read here or parsed from a
-//! captured `ip -j -d -s addr`.
+//! The references are rtnetlink(7) and the kernel's `if_link.h`, `if_addr.h`, `neighbour.h` and
+//! `if_bridge.h` in `include/uapi/linux`. Names (`UP`, `802.1ad`, `global`) follow iproute2, so
+//! that a fact is the same whether it is read here or parsed from a captured `ip -j -d -s addr`.
 //!
-//! Nothing here needs a privilege. The listener cannot raise its buffer above `net.core.rmem_max`, and does not try to.
+//! Nothing here needs privileges. The listener cannot raise its buffer above `net.core.rmem_max`,
+//! and does not try to.
 
 mod address;
 mod attribute;
@@ -45,14 +46,14 @@ use dump::{DumpRequest, ask};
 #[derive(Debug)]
 pub(crate) struct KernelAnswer<T> {
     pub(crate) value: T,
-    /// In sentences; bounded.
+    /// A bounded list of error messages.
     pub(crate) problems: Vec<String>,
 }
 
-/// Names by the kernel's numbers, as in the answer that they come from.
+/// Interface names by index, as of the dump that they came from.
 pub(crate) type Names = BTreeMap<u32, IfaceName>;
 
-/// Every interface of this network namespace with its addresses.
+/// Returns every interface of this network namespace with its addresses.
 pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
     let mut found = ask(
         &DumpRequest::LINKS,
@@ -74,7 +75,7 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
             unread.merge(addresses.value.unread);
             unread.extend(addresses.problems);
         }
-        // The links without their addresses are better than nothing, and say `None` of them.
+        // Links are still useful without addresses, which stay `None`.
         Err(error) => unread.add(error_chain(&error)),
     }
     Ok(KernelAnswer {
@@ -83,7 +84,7 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
     })
 }
 
-/// The VLANs of every bridge and every port of a bridge that has any.
+/// Returns the VLANs of every bridge and bridge port that has any.
 pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>, NetlinkError> {
     let found = ask(
         &DumpRequest::BRIDGE_VLANS,
@@ -99,7 +100,7 @@ pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>
     ))
 }
 
-/// How many addresses every bridge has learnt, by port and VLAN.
+/// Returns how many addresses each bridge has learnt, by port and VLAN.
 pub(crate) fn learnt() -> Result<KernelAnswer<Learnt>, NetlinkError> {
     let found = ask(
         &DumpRequest::FORWARDING,
@@ -113,7 +114,7 @@ pub(crate) fn learnt() -> Result<KernelAnswer<Learnt>, NetlinkError> {
     ))
 }
 
-/// By which hardware addresses an address of another machine is reached, if it is on a network of this node's own.
+/// Returns the hardware addresses of a neighbour, if it is on a directly connected network.
 pub(crate) fn reached_by(
     address: IpAddr,
 ) -> Result<KernelAnswer<BTreeSet<HardwareAddress>>, NetlinkError> {
@@ -137,7 +138,7 @@ fn answer<T>(value: T, mut unread: UnreadParts, problems: Vec<String>) -> Kernel
     }
 }
 
-/// Names by number.
+/// Maps interface indexes to names.
 pub(crate) fn names_of(links: &[Link]) -> Names {
     links
         .iter()

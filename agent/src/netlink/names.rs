@@ -1,8 +1,8 @@
-//! iproute2's words for the kernel's numbers, where neither the model nor netlink-packet-route has them.
+//! iproute2's names for kernel constants that neither the model nor netlink-packet-route names.
 
 use nix::libc;
 
-/// RFC 2863's states by the kernel's number.
+/// Returns the RFC 2863 name of an operational state.
 pub(super) fn operstate(number: u8) -> String {
     const WORDS: &[&str] = &[
         "UNKNOWN",
@@ -16,7 +16,7 @@ pub(super) fn operstate(number: u8) -> String {
     word(WORDS, number.into())
 }
 
-/// The word at a place in a table, or the number where the table ends.
+/// Returns `words[number]`, or the number itself if it is out of range.
 fn word(words: &[&str], number: u32) -> String {
     let place = usize::try_from(number).unwrap_or(usize::MAX);
     words
@@ -24,7 +24,8 @@ fn word(words: &[&str], number: u32) -> String {
         .map_or_else(|| number.to_string(), |word| (*word).to_owned())
 }
 
-/// ARPHRD_*: the types that a Linux server can have (lib/ll_types.c); others stand in brackets, as there.
+/// Names the `ARPHRD_*` types that a Linux server can have, as in iproute2's `lib/ll_types.c`.
+/// Other types appear as a number in brackets, as they do there.
 pub(super) fn link_type(number: u16) -> String {
     let word = match number {
         libc::ARPHRD_ETHER => "ether",
@@ -54,7 +55,7 @@ pub(super) fn link_type(number: u16) -> String {
 
 pub(super) const ARPHRD_IP6GRE: u16 = 823;
 
-/// Do interfaces of this type write IP addresses where others have hardware addresses?
+/// Returns whether this link type has an IP address in place of a hardware address.
 pub(super) fn has_ip_for_mac(number: u16) -> bool {
     matches!(
         number,
@@ -66,7 +67,7 @@ pub(super) fn has_ip_for_mac(number: u16) -> bool {
     )
 }
 
-/// RT_SCOPE_*
+/// Names an `RT_SCOPE_*` value.
 pub(super) fn scope(number: u8) -> String {
     match number {
         0 => "global".to_owned(),

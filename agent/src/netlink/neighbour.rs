@@ -1,5 +1,5 @@
-//! By which hardware addresses the kernel reaches one address: RTM_NEWNEIGH of IPv4 and IPv6. Of the table, which can be
-//! long and changes all the time, nothing else is kept.
+//! Finds the hardware addresses of one IPv4 or IPv6 neighbour in `RTM_NEWNEIGH` messages. The rest
+//! of the table, which can be long and changes constantly, is discarded.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -50,7 +50,7 @@ impl NeighbourDump {
         each(attributes, take, |why| {
             unread.add(format!("a neighbour: {why}"));
         });
-        // What nobody answered for, or was a try that failed, is no neighbour.
+        // Skip entries whose address resolution is incomplete or failed.
         let answered = state & (libc::NUD_INCOMPLETE | libc::NUD_FAILED) == 0;
         if let Some(hardware) = hardware.filter(|_| is_it && answered) {
             self.reached_by.insert(hardware);

@@ -1,5 +1,5 @@
-//! The VLAN table of a bridge (AF_BRIDGE with RTEXT_FILTER_BRVLAN_COMPRESSED, in which VLANs that follow each other and are
-//! treated alike are one range).
+//! The VLAN table of a bridge (`AF_BRIDGE` with `RTEXT_FILTER_BRVLAN_COMPRESSED`, which merges
+//! consecutive VLANs with the same flags into one range).
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub(super) struct VlanDump {
 }
 
 impl VlanDump {
-    /// A port without any VLAN is left out, as by iproute2.
+    /// Parses one message. A port without VLANs is omitted, as in iproute2.
     pub(super) fn take(&mut self, message: &[u8], names: &Names) {
         let Some((index, attributes)) = index_and_attributes(message) else {
             self.unread
@@ -64,10 +64,11 @@ impl VlanDump {
         }
     }
 
-    /// Adds to a port's ranges; what cannot be kept is said.
+    /// Stores a port's ranges. Returns the reason if they cannot be stored.
     fn put(&mut self, name: IfaceName, ranges: Vec<VlanRange>) -> Option<String> {
         if let Some(place) = self.places.get(&name) {
-            // A VLAN-aware bridge that is itself a port of a bridge is told of twice; the first holds.
+            // A VLAN-aware bridge that is itself a bridge port is listed twice. The first entry
+            // wins.
             let known = self.ports.get(*place).map(|port| &port.vlans);
             return (known != Some(&ranges)).then(|| "they are listed twice".to_owned());
         }
@@ -129,7 +130,7 @@ mod tests {
 
     use super::*;
 
-    /// An AF_BRIDGE message on interface 7 with these entries: flags and VLAN.
+    /// Builds an `AF_BRIDGE` message for interface 7 from (flags, VLAN) entries.
     fn message(entries: &[(u16, u16)]) -> Vec<u8> {
         let mut bytes = vec![7, 0, 1, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
         let length = 4 + entries.len() * 8;
@@ -165,7 +166,7 @@ mod tests {
     const END: u16 = 16;
 
     #[test]
-    fn ranges_are_read_as_the_kernel_compresses_them() {
+    fn parses_compressed_ranges() {
         check(
             &[(PVID_UNTAGGED, 1), (BEGIN, 2), (END, 4094)],
             &expect!["1-1 PVID untagged; 2-4094"],
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_is_none_costs_itself() {
+    fn invalid_entries_are_skipped_and_reported() {
         check(
             &[(0, 5), (0, 4095), (END, 9), (BEGIN, 20)],
             &expect![

@@ -43,7 +43,7 @@ fn only_names_and_numbers_become_arguments() {
 }
 
 #[test]
-fn a_kind_is_asked_only_so_often() {
+fn each_kind_is_rate_limited() {
     let (mut asked, now) = (ProbeHistory::default(), Instant::now());
     let of = ProbeKind::CephOkToStop;
     for _ in 0..MAX_OF_CEPH {
@@ -59,7 +59,7 @@ fn a_kind_is_asked_only_so_often() {
 }
 
 #[tokio::test]
-async fn a_question_of_a_newer_collector_gets_a_sentence() {
+async fn unknown_probe_gets_an_error() {
     let prober = Prober::new(
         Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT),
         LatestFacts::default(),
@@ -86,7 +86,7 @@ async fn ask_etc_pve(
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_changed_below_etc_pve_is_told_before_the_answer() {
+async fn etc_pve_changes_are_published_before_answering() {
     let (latest_facts, looks) = (LatestFacts::default(), CounterChecks::default());
     let read = |read_at_boottime_ms| ReadFact {
         fact: Arc::new(Family::Ha.absent()),
@@ -111,7 +111,7 @@ async fn what_was_changed_below_etc_pve_is_told_before_the_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_etc_pve_that_hangs_is_told_in_time() {
+async fn hanging_etc_pve_times_out() {
     let told = ask_etc_pve(&LatestFacts::default(), &CounterChecks::default()).await;
     assert!(
         matches!(told, Some(v1::probe_answer::Answer::Failed(error)) if error.kind() == v1::read_error::Kind::Timeout)
@@ -126,7 +126,7 @@ const NODE_LS: &str =
     "{\"mon\":{},\"osd\":{\"pve-02\":[3,4]},\"mds\":{\"pve-02\":[\"3\"]},\"mgr\":{}}\n";
 const QUORUM: &str = include_str!("../../../facts/fixtures/ceph/written-quincy-quorum_status.json");
 
-/// A node with a ceph that is a script.
+/// A node whose `ceph` is a shell script.
 struct Node {
     root: tempfile::TempDir,
 }
@@ -159,7 +159,7 @@ impl Node {
         self.root.path().join("asked")
     }
 
-    /// With which arguments it was run, a line each.
+    /// Returns the arguments of each run, one run per line.
     fn asked(&self) -> String {
         std::fs::read_to_string(self.asked_path()).unwrap_or_default()
     }
@@ -174,7 +174,7 @@ impl Node {
     }
 }
 
-/// Prints this to standard output and that to standard error.
+/// Returns a script that prints `out` and `err` and exits with `code`.
 fn says(out: &str, err: &str, code: u8) -> String {
     format!("cat <<'END'\n{out}END\ncat >&2 <<'END'\n{err}END\nexit {code}")
 }
@@ -199,7 +199,7 @@ fn check_no_answer(script: &str, part: &str) {
 }
 
 #[test]
-fn a_yes_and_a_no_are_told_as_ceph_prints_them() {
+fn ceph_yes_and_no_are_passed_on() {
     use DaemonKind::{Mds, Osd};
     let no = "{\"ok_to_stop\":false,\"osds\":[3],\"num_ok_pgs\":21,\"num_not_ok_pgs\":2,\
               \"bad_become_inactive\":[\"1.2\",\"1.9\"],\"ok_become_degraded\":[\"1.0\"]}\n";
@@ -219,7 +219,7 @@ fn a_yes_and_a_no_are_told_as_ceph_prints_them() {
 }
 
 #[test]
-fn what_ceph_does_not_name_is_not_named() {
+fn ids_come_only_from_ceph_output() {
     let said = [
         (DaemonKind::Osd, says(YES, "", 0), json!(["3"])),
         (
@@ -240,12 +240,12 @@ fn what_ceph_does_not_name_is_not_named() {
 }
 
 #[test]
-fn a_yes_that_ends_with_an_error_is_no_answer() {
+fn yes_with_failing_exit_code_is_an_error() {
     expect!["ceph says yes, but exits with an error"].assert_eq(&no_answer(&says(YES, "", 1)));
 }
 
 #[test]
-fn what_is_no_answer_is_told_as_that() {
+fn unusable_ceph_output_is_an_error() {
     check_no_answer(
         &says("", "Error ENOENT: osd.3 does not exist\n", 2),
         "ENOENT",
@@ -263,7 +263,7 @@ fn what_is_no_answer_is_told_as_that() {
     check_no_answer("head -c 64 /dev/urandom", "");
     check_no_answer(&says("{\"ok_to_stop\":tru\n", "", 0), "");
     check_no_answer("kill -SEGV $$", "signal 11");
-    // One more than is read of any tool.
+    // One byte over the output limit for tools.
     check_no_answer("head -c 33554433 /dev/zero | tr '\\0' 'x'", "32 MiB");
 }
 
@@ -283,7 +283,7 @@ fn without_ceph_there_is_no_answer() {
 }
 
 #[test]
-fn a_ceph_that_does_not_answer_is_ended_and_not_asked_twice_in_one_look() {
+fn hanging_ceph_times_out_and_runs_once() {
     let node = Node::with("sleep 600");
     let why = node.answer(DaemonKind::Mon, &["pve-01"], Duration::from_millis(300));
     let why = why.unwrap_err();
@@ -297,7 +297,7 @@ fn a_ceph_that_does_not_answer_is_ended_and_not_asked_twice_in_one_look() {
 }
 
 #[test]
-fn a_monitor_is_looked_up_before_ceph_says_yes_to_any_name() {
+fn monitor_is_looked_up_before_ok_to_stop() {
     let quorum = says(QUORUM, "", 0);
     let yes = says(
         "",
@@ -322,8 +322,8 @@ fn a_monitor_is_looked_up_before_ceph_says_yes_to_any_name() {
 }
 
 #[test]
-fn osds_and_mds_are_looked_up_too_because_ceph_says_yes_to_any_number() {
-    // As ceph 16.2.15 says it to an OSD that is not there.
+fn unknown_osd_or_mds_is_rejected() {
+    // The answer of ceph 16.2.15 for an OSD that does not exist.
     let yes = include_str!(
         "../../../facts/fixtures/ceph/captured-pacific-16.2.15-osd-ok-to-stop-unknown.json"
     );

@@ -1,5 +1,7 @@
-//! What changed on the node, on its way into the spool. The hub hands a change over and goes on; a thread that may wait
-//! for the disk writes it. What comes too fast is counted and not written: the state converges without it.
+//! Writes the node's changes to the spool.
+//!
+//! The hub hands a change over without waiting, and a blocking thread writes it. Changes that
+//! arrive too fast are counted and dropped; the state converges without them.
 
 use std::time::{Duration, Instant};
 
@@ -15,17 +17,17 @@ use super::limits::Limits;
 use crate::journal::SharedSpool;
 use crate::spool::{NewRecord, RecordKind};
 
-/// How many changes a second are kept in the long run, and how many at once.
+/// Sustained rate of stored changes per second, and the burst size.
 const A_SECOND: u32 = 50;
 const AT_ONCE: u32 = 200;
-/// How many may wait for the disk.
+/// Maximum number of jobs waiting for the disk.
 const MAX_WAITING: usize = 256;
-/// At the end: how long the disk is waited for.
+/// How long to wait for the disk when the agent stops.
 const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const TOO_FAST: &str = "changes that came too fast to be kept";
 const NOT_WRITTEN: &str = "changes that could not be written to the spool";
 
-/// The event, as a collector gets it.
+/// A change event in the form that a collector receives.
 #[derive(Serialize)]
 struct ChangeEvent<'a> {
     at: Timestamp,
@@ -33,15 +35,15 @@ struct ChangeEvent<'a> {
     change: &'a Change,
 }
 
-/// A piece of work for the thread that writes.
+/// A job for the writer.
 #[derive(Debug)]
 enum WriterJob {
     Record(NewRecord),
-    /// Somebody wants to know when all before it is written.
+    /// A request to be notified once all earlier records are written.
     Mark(oneshot::Sender<()>),
 }
 
-/// The hub's end.
+/// The hub's handle to the writer.
 #[derive(Debug)]
 pub(super) struct ChangeWriter {
     sender: mpsc::Sender<WriterJob>,
@@ -69,7 +71,7 @@ impl ChangeWriter {
             return;
         }
         let transition = ChangeEvent { at: *at, change };
-        // A change is plain text and JSON already.
+        // A change is plain text and JSON, so serialising cannot fail.
         let json = serde_json::to_string(&transition).unwrap_or_default();
         let record = NewRecord {
             kind: RecordKind::Change,
@@ -81,17 +83,18 @@ impl ChangeWriter {
         }
     }
 
-    /// Answers once all that was kept until now is written; it breaks off where too much waits to say so.
+    /// Returns a receiver that completes once all changes so far are written. It fails at once if
+    /// the queue is full.
     pub(super) fn written(&self) -> oneshot::Receiver<()> {
         let (mark, written) = oneshot::channel();
         let _ = self.sender.try_send(WriterJob::Mark(mark));
         written
     }
 
-    /// What waits is written.
+    /// Flushes the pending changes and stops the writer.
     pub(super) async fn end(self) {
         drop(self.sender);
-        // A disk that hangs must not keep the agent from ending.
+        // A hanging disk must not keep the agent from stopping.
         let _ = timeout(TIMEOUT, self.writer).await;
     }
 }
@@ -115,20 +118,20 @@ async fn write(mut waiting: mpsc::Receiver<WriterJob>, spool: SharedSpool, limit
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
             let before = spool.next_number();
-            // The spool says in its state why it cannot be written.
+            // The spool reports write errors in its own state.
             let _ = spool.append(&batch);
             spool.next_number().saturating_sub(before)
         });
         let lost = (count as u64).saturating_sub(written.await.unwrap_or(0));
         limits.hit(NOT_WRITTEN, lost);
         for mark in marks {
-            // Whoever gave up waiting does not hear it.
+            // The receiver may have stopped waiting.
             let _ = mark.send(());
         }
     }
 }
 
-/// So many at once, and so many a second.
+/// A token bucket that limits the rate of changes.
 #[derive(Debug)]
 struct Allowance {
     left: f64,
@@ -163,7 +166,7 @@ mod tests {
     use crate::spool::{MIN_MAX_BYTES, Spool, SpoolItem};
 
     #[test]
-    fn a_flood_is_cut_to_its_share() {
+    fn flood_is_limited_to_burst_plus_rate() {
         let now = Instant::now();
         let mut allowance = Allowance::new(now);
         let ms = |ms| now + Duration::from_millis(ms);
@@ -172,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_is_in_the_spool_when_the_agent_has_ended() {
+    async fn pending_changes_are_flushed_on_stop() {
         let dir = tempfile::tempdir().unwrap();
         let spool = Spool::open(dir.path(), MIN_MAX_BYTES).unwrap();
         let spool = Arc::new(Mutex::new(spool));

@@ -1,5 +1,5 @@
-//! Directories whose files wake a source when they change (inotify(7)). Nothing below `/etc/pve` is watched: inotify
-//! never sees there what another node wrote, and a watch would keep it from being unmounted.
+//! Wakes sources when files in certain directories change (inotify(7)). Nothing below `/etc/pve` is
+//! watched: inotify does not see writes by other nodes there, and a watch would prevent unmounting.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -30,13 +30,14 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/run/systemd", Wake::Power),
     ("/run/systemd/shutdown", Wake::Power),
 ];
-/// A directory that was not there is looked for again after this time.
+/// Interval for retrying directories that did not exist.
 const AGAIN_MS: u16 = 60_000;
-/// Room for some events at a time. What they say beyond the directory is not looked at.
+/// Room for a few events at a time. Only their directory matters.
 const ROOM_BYTES: usize = 2048;
 const STACK_BYTES: usize = 64 << 10;
 
-/// Wakes for as long as the process lives, on a thread that sleeps until a file changes.
+/// Starts a thread that sleeps until a file changes and then wakes its sources. It runs for the
+/// life of the process.
 pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
     let inotify = Inotify::init()?;
     let thread = thread::Builder::new()
@@ -44,7 +45,7 @@ pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
         .stack_size(STACK_BYTES);
     thread.spawn(move || {
         if hear(inotify, &wakes, &limits).is_err() {
-            // The paces of the sources stay.
+            // The sources still poll at their own intervals.
             limits.hit("changes of files cannot be heard any more", 1);
         }
     })?;
@@ -81,8 +82,8 @@ fn hear(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::Result<()> 
     }
 }
 
-/// Watches what is not watched yet. The directory of a scheduled shutdown, for one, comes and goes with it, and its
-/// parent says so. Adding one that is watched already gives the same descriptor again.
+/// Adds the missing watches. Directories can come and go: the one for a scheduled shutdown does,
+/// and its parent reports that. Adding an existing watch returns the same descriptor.
 fn watch_all(inotify: &Inotify, watched: &mut Vec<(WatchDescriptor, Wake)>) {
     let mask = WatchMask::CREATE
         | WatchMask::CLOSE_WRITE
@@ -90,7 +91,7 @@ fn watch_all(inotify: &Inotify, watched: &mut Vec<(WatchDescriptor, Wake)>) {
         | WatchMask::DELETE
         | WatchMask::ONLYDIR;
     for (dir, wake) in WATCHED {
-        // What is not there is looked for again.
+        // A missing directory is retried later.
         if let Ok(watch) = inotify.watches().add(dir, mask)
             && !watched.iter().any(|(known, _)| *known == watch)
         {

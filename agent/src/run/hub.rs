@@ -1,4 +1,5 @@
-//! The one owner of what this node has told: takes facts from the sources, keeps the report, and tells what changed.
+//! The owner of this node's report. Receives facts from the sources, updates the report and returns
+//! the changes.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -8,18 +9,18 @@ use facts::journal::JournalEvent;
 use facts::report::{Fact, Family, NodeReport};
 use jiff::Timestamp;
 
-/// How many facts may wait for the hub. Sources wait when it is full; nothing is lost by that.
+/// Capacity of the hub's queue. Sources wait when it is full, so nothing is lost.
 pub(crate) const MAX_WAITING: usize = 64;
 
-/// Something for the hub.
+/// An input to the hub.
 #[derive(Debug)]
 pub(crate) enum HubEvent {
-    /// A family was read anew.
+    /// A new reading of a family.
     Fact {
         fact: Box<Fact>,
-        /// When the kernel's or corosync's word of it reached this process; nothing if it was just time to look.
+        /// When the kernel's or corosync's notification arrived. `None` for a scheduled poll.
         noticed: Option<Instant>,
-        /// CLOCK_BOOTTIME when the reading began: what it tells may be as old as that.
+        /// `CLOCK_BOOTTIME` at the start of the reading. The data may be that old.
         began_boottime_ms: u64,
         at: Timestamp,
     },
@@ -31,7 +32,7 @@ pub(crate) enum HubEvent {
     },
 }
 
-/// A change, and when it came to our ears.
+/// A change, and when it was noticed.
 #[derive(Debug)]
 pub(crate) struct TimedChange {
     pub(crate) change: Change,
@@ -43,7 +44,7 @@ pub(crate) struct TimedChange {
 pub(crate) struct Hub {
     report: NodeReport,
     heard: Vec<Family>,
-    /// What was last known of the families that cannot be read just now.
+    /// The last known fact of each family that is currently unreadable.
     known_before: BTreeMap<Family, Fact>,
 }
 
@@ -60,7 +61,7 @@ impl Hub {
         &self.report
     }
 
-    /// Takes a piece of news, and says what is different from before.
+    /// Applies an event and returns the resulting changes.
     pub(crate) fn take(&mut self, news: HubEvent) -> Vec<TimedChange> {
         match news {
             HubEvent::Fact {
@@ -93,7 +94,7 @@ impl Hub {
         changes
     }
 
-    /// What changed while a family could not be read: it is told when it can be read again.
+    /// When a family becomes readable again, returns what changed while it was not.
     fn while_it_was_unknown(&mut self, before: Fact, now: &Fact) -> Vec<Change> {
         let family = now.family();
         match (before.standing().known, now.standing().known) {
@@ -107,7 +108,7 @@ impl Hub {
         Vec::new()
     }
 
-    /// The families that nobody has told of yet.
+    /// Returns the families that have no reading yet.
     pub(crate) fn missing(&self) -> impl Iterator<Item = Family> {
         Family::ALL
             .iter()
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changed_while_it_could_not_be_read_is_told_when_it_can() {
+    fn changes_during_outage_are_reported_afterwards() {
         let mut hub = Hub::new();
         assert!(told(&mut hub, corosync(true)).is_empty());
         let failed = Family::Corosync.failed(facts::read_error::ReadError::other("gone"));

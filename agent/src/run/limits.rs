@@ -1,22 +1,22 @@
-//! Limits that the running agent ran into, counted since it started. What a single source could not take is a problem in
-//! its own reading; here is what no reading tells.
+//! Counts the limits that the agent has hit since it started. A limit hit by a single source is a
+//! problem in that source's reading; this module covers the rest.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Shared by its clones.
+/// Hit counts by limit name. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Limits(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
 impl Limits {
-    /// The limit of this name was hit so often more.
+    /// Adds `times` to the count of the limit `name`.
     pub(crate) fn hit(&self, name: &'static str, times: u64) {
         if times > 0 {
             *self.counts().entry(name).or_default() += times;
         }
     }
 
-    /// How often the limit of this name was hit.
+    /// Returns how often the limit `name` was hit.
     pub(crate) fn count(&self, name: &str) -> u64 {
         self.counts().get(name).copied().unwrap_or_default()
     }

@@ -1,7 +1,7 @@
-//! `quorate-agent run`: the agent as it lives on a node.
+//! `quorate-agent run`: the daemon on a node.
 //!
-//! One thread runs everything that waits; sources that read are asked in threads that come and go. What they tell
-//! flows one way: source -> hub -> whoever listens.
+//! One thread runs all async tasks. Sources are read on short-lived blocking threads. Facts flow
+//! one way: source -> hub -> listeners.
 
 mod change_writer;
 mod files;
@@ -53,7 +53,7 @@ use socket::{Socket, SocketQuestion, SocketRequest};
 pub(crate) use source_set::{SourceSet, SourceSetOptions};
 use systemd::SystemdNotifier;
 
-/// How many questions may wait for the hub.
+/// Maximum number of socket requests waiting for the hub.
 const MAX_QUESTIONS: usize = 8;
 const MAX_WORDS_OF_LOGIND: usize = 4;
 const BYTES_PER_MIB: u64 = 1 << 20;
@@ -80,12 +80,12 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// Everything that can be wrong with how it was started is said before anything is begun.
+/// Runs the agent. Startup errors are reported before any source starts.
 fn live(args: &Args) -> anyhow::Result<()> {
     let began = Instant::now();
     log::begin();
     let config = Config::read(args.config.as_deref())?;
-    // The directory it was started in may lie on a file system that hangs, or is to be unmounted.
+    // The initial directory may be on a file system that hangs or needs to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
     let timeouts = Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT);
     for remark in privilege::give_up(&Host::live(&timeouts))? {
@@ -136,12 +136,12 @@ fn live(args: &Args) -> anyhow::Result<()> {
         tokio::spawn(guard.keep(config.state_dir.clone()));
         attend(sources, asked, own, began).await
     });
-    // A source that hangs must not keep it from ending.
+    // A hanging source must not keep the agent from stopping.
     runtime.shutdown_background();
     ended
 }
 
-/// Takes news and answers questions until it is told to end.
+/// The main loop: handles events and socket requests until a signal stops the agent.
 async fn attend(
     mut sources: SourceSet,
     mut questions: SocketAnswerer,
@@ -197,7 +197,7 @@ struct SocketAnswerer {
 
 /// The agent's own state, beyond what its source reads.
 struct AgentStatus {
-    /// Or in a sentence why nothing is kept.
+    /// The spool, or a sentence on why events are not stored.
     spool: Result<SharedSpool, String>,
     limits: Limits,
     latest_facts: LatestFacts,
@@ -206,7 +206,8 @@ struct AgentStatus {
 }
 
 impl AgentStatus {
-    /// Tells it, and lets know whoever waits once it is on the disk and on its way to every collector that is connected.
+    /// Publishes an urgent event. Notifies its waiter once the event is on disk and handed to the
+    /// connected collector.
     fn tell_at_once(
         &self,
         urgent: UrgentEvent,
@@ -222,7 +223,7 @@ impl AgentStatus {
         let handed_over = uplink.handed_over();
         tokio::spawn(async move {
             if let Some(written) = written {
-                // Without an answer there is nothing to wait for.
+                // A closed channel means that there is nothing to wait for.
                 let _ = written.await;
             }
             handed_over.await;
@@ -230,7 +231,8 @@ impl AgentStatus {
         });
     }
 
-    /// Hands a piece of news to the hub, what changed by it to the spool, and the family to the collector.
+    /// Passes an event to the hub, the resulting changes to the spool, and the fact to the
+    /// collector.
     fn publish(&self, news: HubEvent, hub: &mut Hub, mut transitions: Option<&mut ChangeWriter>) {
         let read = match &news {
             HubEvent::Fact {
@@ -238,7 +240,7 @@ impl AgentStatus {
                 began_boottime_ms,
                 ..
             } => Some((fact.family(), *began_boottime_ms)),
-            // The journal's own thread keeps it.
+            // The journal's thread writes these events to the spool itself.
             HubEvent::Event { .. } => None,
         };
         let told = hub.take(news);
@@ -263,7 +265,8 @@ impl AgentStatus {
         });
     }
 
-    /// While the spool is being written its state is not known.
+    /// Adds the agent's own state to a fact. The spool's state is unknown while it is being
+    /// written.
     fn complete(&self, news: &mut HubEvent) {
         let HubEvent::Fact { fact, .. } = news else {
             return;
@@ -280,8 +283,8 @@ impl AgentStatus {
     }
 }
 
-/// An agent whose disk is full or read-only goes on watching, and says that it keeps nothing. Two agents with one spool
-/// would both be wrong.
+/// Opens the spool. On a full or read-only disk the agent keeps running and reports that it stores
+/// nothing (the inner error). A spool in use by another agent is fatal (the outer error).
 fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
     let max_bytes = u64::from(config.spool_max_mib) * BYTES_PER_MIB;
     match Spool::open(&config.spool_dir(), max_bytes) {
@@ -296,10 +299,10 @@ fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
 }
 
 impl SocketAnswerer {
-    /// What is known is at hand; a command is run in a thread, and nobody waits for it but who asked.
+    /// Answers from memory. A command runs on a blocking thread, so that only its client waits.
     fn answer(&self, asked: SocketRequest, report: &NodeReport) {
         let SocketRequest { question, answer } = asked;
-        // Whoever does not wait for his answer any more does not get it.
+        // Send errors are ignored: the client has stopped waiting.
         match question {
             SocketQuestion::Report => {
                 let _ = answer.send(json_of(report));

@@ -1,5 +1,6 @@
-//! What root on this node says to the collector, passed on with the node's certificate. Nothing of it is read here: it is
-//! plain HTTP/2, and the collector decides what root of a node may ask (its table of roles).
+//! Forwards root's connections to the collector, authenticated with the node's certificate. The
+//! plain HTTP/2 traffic is not inspected; the collector's role table decides what a node's root may
+//! request.
 
 use std::io;
 use std::path::{Path, PathBuf};

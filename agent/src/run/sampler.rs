@@ -1,6 +1,7 @@
-//! Asks each source at its own pace and when something woke it. Sources are asked in threads of their own, so one that
-//! hangs or panics costs its own family and nothing else: it has failed at its deadline, and is not asked again before
-//! it has come back. None waits for another's thread.
+//! Reads each source at its own interval and when it is woken.
+//!
+//! Every read has its own thread, so a source that hangs or panics affects only its own family. A
+//! hanging source fails at its deadline and is not read again until the call returns.
 
 use std::time::{Duration, Instant};
 
@@ -19,15 +20,15 @@ use crate::run::hub::HubEvent;
 use crate::run::wakes::{Subscriber, Wakes};
 use crate::source::Source;
 
-/// A source takes at most one part in this of a core, however often it is woken: 5 % in the worst flood.
+/// Ratio of rest to work. However often it is woken, a source uses at most 5 % of a core.
 const REST_PER_WORK: u32 = 20;
 /// The longest rest after a wake.
 const MAX_REST: Duration = Duration::from_secs(30);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// Unless something wakes its source.
+/// Poll interval for an absent source, unless something wakes it.
 const UNTIL_IT_APPEARS: Duration = Duration::from_secs(MISSING_EVERY_S);
 
-/// Everything that the sources are asked with.
+/// The context shared by the loops of all sources.
 #[derive(Debug, Clone)]
 pub(crate) struct Sampler {
     timeouts: Timeouts,
@@ -44,7 +45,7 @@ impl Sampler {
         }
     }
 
-    /// Begins to ask this source, until the runtime ends.
+    /// Starts reading this source, until the runtime stops.
     pub(crate) fn begin(&self, source: &'static Source) {
         let asking = SourceLoop {
             source,
@@ -58,17 +59,17 @@ impl Sampler {
 
 /// The pause and the cost of one reading.
 struct SampleTiming {
-    /// Until it is asked again.
+    /// The time until the next scheduled read.
     pause: Duration,
     cost: Duration,
 }
 
-/// One source, asked again and again.
+/// The polling loop of one source.
 struct SourceLoop {
     source: &'static Source,
     wakes: Subscriber,
     sampler: Sampler,
-    /// In a row.
+    /// Number of consecutive failures.
     failures: u32,
 }
 
@@ -84,7 +85,7 @@ impl SourceLoop {
         }
     }
 
-    /// Asks once and hands the answer on. Gives the time until it is asked again; nothing if nobody listens any more.
+    /// Reads the source once and sends the fact to the hub. Returns `None` if the hub is gone.
     async fn ask(&mut self, noticed: Option<Instant>) -> Option<SampleTiming> {
         let (source, timeouts) = (self.source, self.sampler.timeouts.clone());
         let began = boottime_ms();
@@ -95,7 +96,7 @@ impl SourceLoop {
         });
         let (fact, cost) = match timeout(source.deadline, &mut asked).await {
             Ok(Ok(answer)) => answer,
-            // It did not even come to an end of its own.
+            // The blocking task itself panicked or was cancelled.
             Ok(Err(error)) => (
                 source.family.failed(ReadError::other(error.to_string())),
                 Duration::ZERO,
@@ -104,7 +105,7 @@ impl SourceLoop {
                 let failed = self.late();
                 let pause = self.pause_after(&failed.standing());
                 self.hand_on(failed, noticed, began).await?;
-                // What it says then is of a time long past: it is asked again.
+                // The late answer is stale. Discard it; the source is read again.
                 let _ = asked.await;
                 return Some(SampleTiming {
                     pause,
@@ -153,14 +154,15 @@ impl SourceLoop {
         }
     }
 
-    /// Waits for the pace, or for a wake and that it has settled. Woken again and again, it rests in proportion to what the last look cost.
+    /// Waits for `pause`, or for a wake and until further wakes settle. After a wake it still waits
+    /// out `rest`, which is proportional to the cost of the last read.
     async fn wait(&mut self, pause: Duration, rest: Duration) -> Option<Instant> {
         let asked = time::Instant::now();
         tokio::select! {
             () = time::sleep(pause) => None,
             noticed = self.wakes.woken() => {
                 self.settle().await;
-                // Even a timer that is over costs up to a millisecond.
+                // Even an expired timer takes up to a millisecond.
                 if asked.elapsed() < rest {
                     time::sleep_until(asked + rest).await;
                 }
@@ -201,7 +203,8 @@ mod tests {
         }
     }
 
-    /// Lets what hangs come back at the end of a test, also when that fails: the runtime waits for its threads.
+    /// Releases a hanging source on drop, even if the test fails, because the runtime waits for its
+    /// threads.
     struct Release(&'static AtomicBool);
 
     impl Drop for Release {
@@ -210,7 +213,7 @@ mod tests {
         }
     }
 
-    /// The next fact of this family; others may come before it.
+    /// Returns the next fact of this family, skipping others.
     async fn next(news: &mut mpsc::Receiver<HubEvent>, family: Family) -> Fact {
         loop {
             match news.recv().await {
@@ -233,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_source_that_hangs_has_failed_by_its_deadline_and_is_asked_again_when_it_came_back() {
+    async fn hanging_source_times_out_and_is_retried() {
         static ASKED: AtomicU32 = AtomicU32::new(0);
         static MAY_COME_BACK: AtomicBool = AtomicBool::new(false);
         static HANGING: Source = Source {
@@ -254,14 +257,14 @@ mod tests {
         expect!["it did not answer within 0.02 s; still waiting"].assert_eq(&error.detail);
         assert_eq!(ASKED.load(Ordering::SeqCst), 1);
         drop(release);
-        // The late answer itself is not taken for a new one.
+        // The late answer is discarded, and the source is read again.
         let second = next(&mut news, Family::Ceph).await;
         assert_eq!(second, Fact::Ceph(Reading::Absent));
         assert_eq!(ASKED.load(Ordering::SeqCst), 2);
     }
 
     #[tokio::test]
-    async fn one_that_panics_or_hangs_leaves_the_others_alone_and_a_wake_asks_at_once() {
+    async fn failing_sources_do_not_delay_others() {
         static MAY_COME_BACK: AtomicBool = AtomicBool::new(false);
         static PANICS: Source = source(Family::Lldp, |_| panic!("a panic in a source"));
         static HANGS: Source = source(Family::Ceph, |_| {

@@ -1,5 +1,5 @@
-//! That the node is about to go down, from logind to the hub, the spool and the collector: while there is still a
-//! network, and before the agent itself is ended.
+//! Passes logind's shutdown announcement to the hub, the spool and the collector, while the network
+//! is still up and before the agent is stopped.
 
 use facts::power::{AnnouncedShutdown, Power};
 use facts::reading::{Problem, Reading};
@@ -11,14 +11,14 @@ use super::hub::HubEvent;
 use crate::clock::boottime_ms;
 use crate::logind::LogindEvent;
 
-/// The shutdown that logind announced, for as long as it holds.
+/// The shutdown that logind announced, until it is cancelled.
 #[derive(Debug, Default)]
 pub(super) struct ShutdownWatch {
     announced: Option<AnnouncedShutdown>,
     blind_spot: Option<String>,
 }
 
-/// A piece of news, and who waits until it is told.
+/// An event, and an optional channel to notify once it is reported.
 #[derive(Debug)]
 pub(super) struct UrgentEvent {
     pub(super) news: HubEvent,
@@ -26,12 +26,13 @@ pub(super) struct UrgentEvent {
 }
 
 impl ShutdownWatch {
-    /// What is to be told now, if anything is.
+    /// Applies a logind event and returns the event to publish, if any.
     pub(super) fn take(&mut self, heard: LogindEvent, report: &NodeReport) -> Option<UrgentEvent> {
         match heard {
             LogindEvent::Attends => {
                 self.blind_spot = None;
-                // A lock is given where no shutdown is under way, and that one was taken back may not have been heard.
+                // logind grants a lock only if no shutdown is in progress, so a cancellation may
+                // have been missed.
                 self.announced.take()?;
                 let news = self.news(report);
                 Some(UrgentEvent { news, told: None })
@@ -59,7 +60,7 @@ impl ShutdownWatch {
         }
     }
 
-    /// The node's power as it was read last, with what was announced since.
+    /// Combines the last power reading with the current announcement.
     fn news(&self, report: &NodeReport) -> HubEvent {
         let power = match &report.power {
             Reading::NeverHeard | Reading::Absent => known(Power::default(), Vec::new()),
@@ -75,14 +76,14 @@ impl ShutdownWatch {
         }
     }
 
-    /// Adds to a reading what only the running agent knows.
+    /// Adds the data that only the running agent has to a reading.
     pub(super) fn complete(&self, fact: &mut Fact) {
         match fact {
             Fact::Agent(Reading::Known { value, .. }) => {
                 value.blind_spots.extend(self.blind_spot.clone());
             }
             Fact::Power(Reading::Known { value, .. }) => value.announce(self.announced.clone()),
-            // On its way down systemd does not answer for long, and what was announced still holds.
+            // systemd soon stops answering during a shutdown, but the announcement still holds.
             Fact::Power(Reading::Failed(error)) if self.announced.is_some() => {
                 let mut power = Power::default();
                 power.announce(self.announced.clone());
@@ -148,12 +149,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_announced_is_told_at_once_and_holds_until_it_is_taken_back() {
+    fn announced_shutdown_holds_until_cancelled() {
         let (mut shutdown, mut report) = (ShutdownWatch::default(), running());
         let fact = told(&mut shutdown, going_down(), &report);
         assert_eq!(state(&fact), PowerState::ShuttingDown);
         report.replace(fact);
-        // systemd is asked anew, and says that it runs, or nothing at all.
+        // systemd is queried again and reports "running", or does not answer.
         let mut asked = Fact::Power(running().power);
         shutdown.complete(&mut asked);
         assert_eq!(state(&asked), PowerState::ShuttingDown);
@@ -167,14 +168,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_nothing_was_read_of_can_go_down_too() {
+    fn shutdown_is_reported_without_a_prior_reading() {
         let never = NodeReport::never_heard();
         let fact = told(&mut ShutdownWatch::default(), going_down(), &never);
         assert_eq!(state(&fact), PowerState::ShuttingDown);
     }
 
     #[test]
-    fn that_logind_is_not_there_is_a_blind_spot_until_it_is() {
+    fn missing_logind_is_a_blind_spot() {
         let (mut shutdown, report) = (ShutdownWatch::default(), running());
         let spots = |shutdown: &ShutdownWatch| {
             let value = facts::agent::Agent::default();

@@ -1,14 +1,15 @@
-//! `/run/quorate/agent.sock`: what root on this node may ask the running agent. One line asks, one line of JSON answers:
+//! `/run/quorate/agent.sock`: root's interface to the running agent. A request is one line, and the
+//! answer is one line of JSON:
 //!
 //! ```text
-//! report            everything it knows now, as `snapshot --json`
-//! pvecm status      what `pvecm status` says, run now
+//! report            the current report, as in `snapshot --json`
+//! pvecm status      the output of `pvecm status`, run now
 //! guard-reboot      whether a reboot is blocked, and why (`quorate-agent guard-reboot`)
 //! uplink            the state of the connection to the collector
-//! collector         from then on it is a line to the collector itself
+//! collector         forwards the rest of the connection to the collector
 //! ```
 //!
-//! The file's mode (0600) keeps others out, and who comes is asked for besides: the kernel says which user it is.
+//! The file mode (0600) keeps other users out. The peer's uid, from the kernel, is checked too.
 
 use std::fs;
 use std::io;
@@ -26,15 +27,15 @@ use tokio::time::timeout;
 use super::proxy::pass_on;
 use crate::guard_reboot::QUESTION;
 
-/// How many may ask at the same time; more wait.
+/// Maximum number of concurrent clients. Others wait.
 const AT_ONCE: usize = 32;
 const WHAT_MAY_BE_ASKED: &str =
     "unknown request; known are `report`, `pvecm status`, `uplink`, `guard-reboot` and `collector`";
 const COLLECTOR: &str = "collector";
 const MAX_QUESTION_BYTES: u64 = 256;
-/// Until the question has come, and until the answer is taken.
+/// Timeout for reading the request and for writing the answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long it waits after the system refused a connection (too many open files).
+/// Pause after `accept` fails (too many open files).
 const AFTER_AN_ERROR: Duration = Duration::from_millis(200);
 
 #[derive(Debug, thiserror::Error)]
@@ -72,14 +73,14 @@ impl SocketQuestion {
     }
 }
 
-/// A question, and where the line that answers it goes.
+/// A question and the channel for its answer.
 #[derive(Debug)]
 pub(crate) struct SocketRequest {
     pub(crate) question: SocketQuestion,
     pub(crate) answer: oneshot::Sender<String>,
 }
 
-/// The socket of this agent; the file goes with it.
+/// The agent's socket. Dropping it removes the file.
 #[derive(Debug)]
 pub(crate) struct Socket {
     listener: UnixListener,
@@ -100,7 +101,7 @@ impl Socket {
                 .create(dir)
                 .map_err(failed)?;
         }
-        // Made with its final mode: there is no moment in which others could connect.
+        // Create the socket with its final mode, so that others can never connect.
         let before = umask(Mode::from_bits_truncate(0o177));
         let bound = UnixListener::bind(path);
         umask(before);
@@ -110,7 +111,7 @@ impl Socket {
         })
     }
 
-    /// Passes on every question of root, for ever. Enrolments are in the state directory.
+    /// Accepts connections forever and forwards root's requests. `state_dir` holds the enrolment.
     pub(crate) async fn serve(self, asked: mpsc::Sender<SocketRequest>, state_dir: PathBuf) {
         let places = Arc::new(Semaphore::new(AT_ONCE));
         loop {
@@ -121,7 +122,7 @@ impl Socket {
                 Ok((stream, _)) => {
                     let (asked, state_dir) = (asked.clone(), state_dir.clone());
                     tokio::spawn(async move {
-                        // Whoever breaks off has lost his answer, and nobody else anything.
+                        // A broken connection affects only that client.
                         let _ = attend(stream, &asked, state_dir).await;
                         drop(place);
                     });
@@ -134,7 +135,7 @@ impl Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        // The directory may have gone before; then there is nothing to remove.
+        // The directory may be gone already.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -168,7 +169,7 @@ async fn attend(
     let reading = BufReader::new((&mut stream).take(MAX_QUESTION_BYTES));
     timeout(TIMEOUT, { reading }.read_line(&mut line)).await??;
     if line.trim() == COLLECTOR {
-        // As long as root wants.
+        // No timeout: the connection lasts as long as root wants.
         return pass_on(stream, state_dir).await;
     }
     let answer = match SocketQuestion::read(&line) {
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_question_is_passed_on_and_nonsense_is_refused() {
+    async fn forwards_known_requests_and_rejects_others() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("run/agent.sock");
         let socket = Socket::listen(&path).unwrap();
@@ -239,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_second_agent_is_refused_and_a_dead_ones_socket_is_taken_over() {
+    async fn replaces_stale_socket_but_not_live_one() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("agent.sock");
         let first = Socket::listen(&path).unwrap();

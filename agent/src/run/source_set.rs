@@ -1,5 +1,5 @@
-//! Opens all the agent's eyes at once: every source at its pace, the threads that tell by themselves, and every
-//! listener that wakes them.
+//! Starts all inputs of the agent: the polled sources, the threads that report by themselves, and
+//! the listeners that wake them.
 
 mod corosync;
 mod journal;
@@ -27,9 +27,9 @@ use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, SOURCES, Wake};
 
-/// A listener whose socket failed is opened again after this time.
+/// Delay before reopening a listener whose socket failed.
 const AGAIN: Duration = Duration::from_secs(1);
-/// These are told by threads of their own, and not asked.
+/// Families that have their own threads and are not polled by the sampler.
 const TOLD: [Family; 3] = [Family::Corosync, Family::Cmap, Family::Journal];
 
 pub(super) const LOST_ANNOUNCEMENTS: &str =
@@ -39,16 +39,16 @@ pub(super) const LOST_ANNOUNCEMENTS: &str =
 #[derive(Debug)]
 pub(crate) struct SourceSetOptions {
     pub(crate) timeouts: Timeouts,
-    /// Families that nobody wants to see here.
+    /// The families disabled in the configuration.
     pub(crate) disabled: Vec<Family>,
     pub(crate) journal: JournalSettings,
-    /// Where the journal is begun, and whether it is kept.
+    /// Where to start reading the journal, and whether to store its events.
     pub(crate) start: Start,
     pub(crate) limits: Limits,
     pub(crate) looks: CounterChecks,
 }
 
-/// All sources of the running agent; their news come in the order in which it was seen.
+/// All sources of the running agent. Their events arrive in the order observed.
 #[derive(Debug)]
 pub(crate) struct SourceSet {
     news: mpsc::Receiver<HubEvent>,
@@ -70,7 +70,7 @@ impl SourceSet {
         let (sender, news) = mpsc::channel(MAX_WAITING);
         let wakes = Wakes::default();
         let is_wanted = |family: &Family| !disabled.contains(family);
-        // Who listens first misses nothing that happens while the sources are asked for the first time.
+        // Start the listeners first, so that no change during the first readings is missed.
         tokio::spawn(listen_to_the_kernel(wakes.clone(), limits.clone()));
         files::listen(wakes.clone(), limits)?;
         if is_wanted(&Family::Ovs) {
@@ -80,7 +80,7 @@ impl SourceSet {
             }));
         }
         tokio::spawn(pmxcfs::pmxcfs(timeouts.clone(), wakes.clone(), looks));
-        // One thread tells both.
+        // One thread reports both families.
         if is_wanted(&Family::Corosync) || is_wanted(&Family::Cmap) {
             corosync::corosync(timeouts.clone(), &wakes, sender.clone(), disabled.clone())?;
         }
@@ -98,13 +98,13 @@ impl SourceSet {
         Ok(Self { news, opened })
     }
 
-    /// The next piece of news. There is always another one: sources are asked until the runtime ends.
+    /// Waits for the next event. There always is one, as sources run until the runtime stops.
     pub(crate) async fn next(&mut self) -> Option<HubEvent> {
         self.news.recv().await
     }
 }
 
-/// What is switched off has failed as far as anybody knows: it is not absent.
+/// Reports disabled families as failed. They are unknown, not absent.
 async fn say_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
     for family in disabled {
         let error =
@@ -133,13 +133,13 @@ async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {
             "the kernel's announcements could not be heard for a moment",
             1,
         );
-        // What happened in between is seen now.
+        // After the pause, wake the sources to pick up any missed changes.
         sleep(AGAIN).await;
         wakes.wake(Wake::Network, Instant::now());
     }
 }
 
-/// It was read after that was noticed; nothing: just now.
+/// Wraps a fact whose reading started at `noticed`, or just now if that is `None`.
 fn fact_now(fact: Fact, noticed: Option<Instant>) -> HubEvent {
     fact_of(fact, noticed, noticed.unwrap_or_else(Instant::now))
 }

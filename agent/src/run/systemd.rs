@@ -1,8 +1,8 @@
-//! What systemd is told of the running agent: that it is ready, how it is, and that it goes on.
+//! Notifies systemd of the agent's readiness, status and liveness.
 //!
-//! The sign of life is given by the loop that takes the news, between two pieces of news, and by nobody else: if that
-//! loop stands still, so does the sign, and systemd starts the agent anew. A source, `/etc/pve` or a disk that hangs
-//! stops a thread and not the loop: a new start would mend nothing there.
+//! Only the main loop sends the watchdog ping, between two events. If that loop stalls, the pings
+//! stop and systemd restarts the agent. A hanging source, `/etc/pve` or disk blocks a thread but
+//! not the loop, since a restart would not help there.
 
 use std::time::Duration;
 
@@ -13,21 +13,22 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use super::hub::Hub;
 use crate::uplink::{Uplink, UplinkState};
 
-/// How often it is said how the agent is, where systemd does not wait for signs of life.
+/// Interval of status updates if systemd's watchdog is off.
 const PACE: Duration = Duration::from_secs(10);
 
-/// The agent's end of the line to systemd.
+/// The agent's connection to systemd.
 #[derive(Debug)]
 pub(super) struct SystemdNotifier {
     systemd: Systemd,
-    /// Nothing where nobody listens.
+    /// `None` if systemd is not listening.
     pace: Option<Interval>,
     said: String,
 }
 
 impl SystemdNotifier {
-    /// Says that the agent is ready: it listens, and looks. It does not wait for the first reading of every source: corosync
-    /// starts after the agent, and sources wait for corosync. Must be called within the runtime.
+    /// Reports that the agent is ready: its socket and sources are running. Does not wait for every
+    /// first reading, because corosync starts after the agent and some sources wait for it. Must be
+    /// called within the runtime.
     pub(super) fn begin() -> Self {
         let systemd = Systemd::of_the_environment();
         let pace = systemd.is_there().then(|| {
@@ -44,7 +45,7 @@ impl SystemdNotifier {
         }
     }
 
-    /// Waits until a sign of life is due.
+    /// Waits until the next watchdog ping is due.
     pub(super) async fn is_due(&mut self) {
         match &mut self.pace {
             Some(pace) => drop(pace.tick().await),

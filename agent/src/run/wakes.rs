@@ -1,5 +1,5 @@
-//! What wakes the sources: the kernel's, corosync's and the journal's own word that something changed. A wake is a
-//! moment, not a message: ten thousand of them while a source is busy make it look once more, and no queue grows.
+//! Wakes sources when the kernel, corosync or the journal reports a change. Wakes coalesce: ten
+//! thousand of them while a source is busy cause one more read, and no queue grows.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -8,16 +8,16 @@ use tokio::sync::Notify;
 
 use crate::source::Wake;
 
-/// Shared by its clones.
+/// The registry of subscribers. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wakes {
     subscriptions: Arc<Mutex<Vec<Listener>>>,
 }
 
-/// What somebody listens to, and his ear.
+/// The kinds that a subscriber listens to, and its subscription.
 type Listener = (&'static [Wake], Arc<Subscription>);
 
-/// Of one listener: when the first word came that it has not looked after yet.
+/// The state of one subscriber: the time of its first unhandled wake.
 #[derive(Debug, Default)]
 struct Subscription {
     first: Mutex<Option<Instant>>,
@@ -25,12 +25,12 @@ struct Subscription {
 }
 
 impl Wakes {
-    /// Something of this kind happened, and was noticed then.
+    /// Wakes the subscribers of `kind`, for a change noticed at `noticed`.
     pub(crate) fn wake(&self, kind: Wake, noticed: Instant) {
         self.notify(noticed, |kinds| kinds.contains(&kind));
     }
 
-    /// Something of every kind may have happened.
+    /// Wakes all subscribers, because anything may have changed.
     pub(crate) fn wake_all(&self, noticed: Instant) {
         self.notify(noticed, |_| true);
     }
@@ -63,13 +63,13 @@ impl Subscription {
     }
 }
 
-/// One listener's end.
+/// The receiving end of a subscription.
 #[derive(Debug)]
 pub(crate) struct Subscriber(Arc<Subscription>);
 
 impl Subscriber {
-    /// Waits for a word of any kind that it listens to; for ever, if it listens to none. Gives the moment of the first
-    /// word since it was asked last.
+    /// Waits for a wake of any subscribed kind, or forever if there is none. Returns the time of
+    /// the first wake since the last call.
     pub(crate) async fn woken(&mut self) -> Instant {
         loop {
             if let Some(noticed) = self.0.first().take() {
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_word_is_heard_by_those_who_listen_to_its_kind_and_many_are_one() {
+    async fn wakes_are_filtered_by_kind_and_coalesced() {
         let wakes = Wakes::default();
         let mut network = wakes.listen(&[Wake::Power, Wake::Network]);
         let mut nobody = wakes.listen(&[]);

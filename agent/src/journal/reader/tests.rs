@@ -1,4 +1,4 @@
-//! Single lines, and what they do to the place reached.
+//! Tests of how single lines affect the reader's position.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn looker(start: Start) -> JournalReader {
     JournalReader::new(JournalSettings::default(), start, shown)
 }
 
-/// As journalctl prints it, from this boot.
+/// Returns an entry of this boot as journalctl prints it.
 fn entry(looker: &JournalReader, number: u64, monotonic_us: u64) -> String {
     let boot = looker.boot_id.replace('-', "");
     format!(
@@ -29,7 +29,7 @@ fn pass<'a>(from: ReadFrom, on_event: &'a mut dyn FnMut(&JournalEvent, Instant))
 }
 
 #[test]
-fn the_newest_entry_is_a_place_even_if_it_is_younger_than_the_look() {
+fn newest_entry_is_never_deferred() {
     let mut looker = looker(Start::Now);
     let line = entry(&looker, 7, 1_000_500);
     let mut told = 0;
@@ -43,7 +43,7 @@ fn the_newest_entry_is_a_place_even_if_it_is_younger_than_the_look() {
 }
 
 #[test]
-fn lines_that_cannot_be_read_are_a_gap_once_an_entry_is_behind_them() {
+fn unreadable_lines_become_gap_at_next_entry() {
     let mut looker = looker(Start::Boot);
     let lines = [
         entry(&looker, 1, 500),

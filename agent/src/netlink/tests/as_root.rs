@@ -1,5 +1,5 @@
-//! The real kernel, in a network namespace of its own. A thread can be in another namespace than its process, so these
-//! tests do not disturb each other.
+//! Tests against the real kernel. Each test's thread has its own network namespace, so the tests do
+//! not interfere with each other.
 
 use std::process::Command;
 use std::sync::{Arc, Mutex};
@@ -11,10 +11,10 @@ use nix::sched::{CloneFlags, unshare};
 
 use super::*;
 
-/// As long as a slow machine may take; nothing here waits so long.
+/// Generous, for slow machines. No test normally waits this long.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Does the work in a new network namespace.
+/// Runs `work` in a new network namespace.
 fn in_namespace(work: impl FnOnce() + Send + 'static) {
     let done = thread::spawn(|| {
         unshare(CloneFlags::CLONE_NEWNET).unwrap();
@@ -23,7 +23,7 @@ fn in_namespace(work: impl FnOnce() + Send + 'static) {
     done.join().unwrap();
 }
 
-/// Runs `ip` or `bridge` with these words, in the namespace of this thread.
+/// Runs an `ip` or `bridge` command line in this thread's namespace.
 #[track_caller]
 fn run(line: &str) {
     let mut words = line.split_whitespace();
@@ -34,7 +34,7 @@ fn run(line: &str) {
 }
 
 #[test]
-fn an_address_is_reached_by_whoever_answered_for_it() {
+fn neighbour_lookup_returns_resolved_addresses() {
     in_namespace(|| {
         run("ip link add vmbr0 type bridge");
         run("ip addr add 10.0.0.1/24 dev vmbr0");
@@ -63,7 +63,7 @@ fn an_address_is_reached_by_whoever_answered_for_it() {
 }
 
 #[test]
-fn what_a_bridge_learnt_is_counted_by_port() {
+fn learnt_addresses_are_counted_by_port() {
     in_namespace(|| {
         run("ip link add vmbr0 type bridge");
         run("ip link add eno1 type veth peer name eno1p");
@@ -93,7 +93,7 @@ fn what_a_bridge_learnt_is_counted_by_port() {
                 format!("{} {} {count}", names[&place.bridge], names[&place.port])
             })
             .collect();
-        // The other end of the cable may have spoken too.
+        // The peer interface may also have sent a frame.
         assert!(
             ["vmbr0 eno1 2", "vmbr0 eno1 3"].contains(&rows.join("; ").as_str()),
             "{rows:?}"
@@ -102,7 +102,7 @@ fn what_a_bridge_learnt_is_counted_by_port() {
 }
 
 #[test]
-fn a_lost_carrier_wakes_the_listener_and_the_next_answer_shows_it() {
+fn lost_carrier_wakes_the_listener() {
     in_namespace(|| {
         run("ip link add eno1 type veth peer name eno1p");
         run("ip link set eno1 up");
@@ -130,7 +130,7 @@ fn a_lost_carrier_wakes_the_listener_and_the_next_answer_shows_it() {
 }
 
 #[test]
-fn a_flood_of_changes_costs_a_bounded_number_of_wakes() {
+fn flood_of_changes_is_rate_limited() {
     in_namespace(|| {
         let began = Instant::now();
         let heard = listening(|_| {
@@ -148,13 +148,13 @@ fn a_flood_of_changes_costs_a_bounded_number_of_wakes() {
     });
 }
 
-/// Listens while `work` is done; what was heard, in order.
+/// Listens while `work` runs and returns the notices in order.
 fn listening(work: impl FnOnce(&Mutex<Vec<KernelNotice>>)) -> Vec<KernelNotice> {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let (stop, mut stopped) = tokio::sync::oneshot::channel::<()>();
     let listener = thread::scope(|scope| {
         let writer = Arc::clone(&heard);
-        // A thread begins in the namespace of the one that starts it.
+        // A new thread inherits its parent's namespace.
         let listener = scope.spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -168,7 +168,7 @@ fn listening(work: impl FnOnce(&Mutex<Vec<KernelNotice>>)) -> Vec<KernelNotice> 
                 }
             })
         });
-        // It listens once it hears something.
+        // The first notice shows that the listener is ready.
         let mut mtu = 2000;
         wait_until(|| {
             mtu += 1;

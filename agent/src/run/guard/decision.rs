@@ -1,4 +1,4 @@
-//! Is a reboot of this node to be blocked? Only while it is certain that it should not be: in every doubt it is not.
+//! Decides whether to block a reboot of this node. When in doubt, the reboot is allowed.
 
 use std::time::{Duration, Instant};
 
@@ -6,32 +6,32 @@ use facts::text::is_unprintable;
 use model::gate::ReasonKind;
 use proto::v1;
 
-/// A verdict is acted on for so long at most, whatever it says of itself.
+/// Maximum age of a usable verdict, even if it claims a longer validity.
 const VALID: Duration = Duration::from_secs(30);
-/// Of the sentence that says why: `systemd-inhibit --list` and the shell show it in one line.
+/// Maximum length of the reason, which `systemd-inhibit --list` and the shell show on one line.
 const MAX_WHY_CHARS: usize = 160;
 const WAY_ROUND: &str = "to reboot anyway: systemctl reboot -i";
-/// Where the votes are unknown, nobody knows that it would be wrong.
+/// With unknown votes, a reboot is not known to be harmful.
 const VOTES_UNKNOWN: [ReasonKind; 2] = [ReasonKind::VotesUnknown, ReasonKind::VotesUnconfirmed];
 
-/// The last verdict of the collector that decides.
+/// The last verdict from the deciding collector.
 #[derive(Debug, Clone)]
 pub(super) struct LastVerdict {
     pub(super) verdict: v1::Verdict,
-    /// Whether somebody holds the lease for this node: then it may go.
+    /// Whether someone holds the lease for this node, which allows a reboot.
     pub(super) has_lease: bool,
     pub(super) at: Instant,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum GuardDecision {
-    /// With the words that whoever is stopped reads.
+    /// Block reboots, with the message for whoever tries one.
     Hold(String),
-    /// With a sentence for whoever asks why not.
+    /// Allow reboots, with the reason.
     LetGo(String),
 }
 
-/// `said`: or why nothing is known.
+/// Decides from `said`: the last verdict, or the reason why there is none.
 pub(super) fn decide(said: Result<&LastVerdict, &str>, now: Instant) -> GuardDecision {
     let let_go = |why: &str| GuardDecision::LetGo(why.to_owned());
     let said = match said {
@@ -68,12 +68,12 @@ pub(super) fn decide(said: Result<&LastVerdict, &str>, now: Instant) -> GuardDec
             "{}; {WAY_ROUND}",
             shortened(&first.text().attributed())
         )),
-        // A NO-GO that does not say why is none that somebody could be stopped with.
+        // Do not block anyone without a reason to show.
         None => let_go("the verdict does not say why"),
     }
 }
 
-/// What a collector said, as a screen may show it.
+/// Sanitises and shortens a collector's text for display.
 fn shortened(sentence: &str) -> String {
     let sentence = sentence.replace(is_unprintable, " ");
     if sentence.chars().count() <= MAX_WHY_CHARS {
@@ -128,7 +128,7 @@ mod tests {
     const DOWN: (&str, v1::Weight) = ("node-down", v1::Weight::Blocker);
 
     #[test]
-    fn it_holds_while_a_young_verdict_says_no_go_and_why() {
+    fn blocks_on_fresh_no_go_with_reason() {
         let note = ("guests-stop", v1::Weight::Note);
         let no_go = said(v1::Answer::NoGo, &[note, DOWN]);
         expect!["this is node-down; to reboot anyway: systemctl reboot -i"]
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn in_every_doubt_it_lets_go() {
+    fn allows_reboot_when_in_doubt() {
         let no_go = said(v1::Answer::NoGo, &[DOWN]);
         check_lets_go(&no_go, 30, &expect!["the last verdict is too old"]);
         let mut short = no_go.clone();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_that_would_turn_the_screen_around_is_blanked() {
+    fn control_characters_in_reason_are_blanked() {
         let mut hostile = said(v1::Answer::NoGo, &[DOWN]);
         hostile.verdict.reasons[0].headline = "sw-1\u{202e}\u{1b}is down".to_owned();
         assert_eq!(why_held(&hostile, 0), format!("sw-1  is down; {WAY_ROUND}"));

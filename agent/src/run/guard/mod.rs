@@ -1,5 +1,6 @@
-//! Blocks a reboot of this node while the collector says NO-GO to it, where root has enabled that
-//! (`quorate-agent guard-reboot`). The collector is asked on behalf of root, as root's own command line asks it.
+//! Blocks a reboot of this node while the collector's verdict is NO-GO, if root enabled that with
+//! `quorate-agent guard-reboot`. The collector is asked on behalf of root, just as from root's
+//! command line.
 
 mod decision;
 
@@ -25,15 +26,16 @@ use crate::identity::enrolled::NodeEnrolment;
 use crate::logind::{SYSTEM_BUS, ShutdownBlock};
 use decision::{GuardDecision, LastVerdict, decide};
 
-/// The collector is asked this often, and sooner after a change on the node.
+/// Interval between checks. A change on the node triggers one sooner.
 const EVERY: Duration = Duration::from_secs(15);
-/// While a reboot is blocked: who has just taken the lease is not to wait for long.
+/// A shorter interval while blocking, so that someone who just took the lease does not wait long.
 const EVERY_WHILE_HELD: Duration = Duration::from_secs(5);
 const NOT_SOONER: Duration = Duration::from_secs(3);
-/// With [`EVERY`] less than a verdict is valid: one that is held for is never too old.
+/// The request timeout. Added to [`EVERY`], it is less than a verdict's validity, so a block never
+/// rests on an expired verdict.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// For whoever asks on the agent's socket.
+/// The guard's state, as reported on the agent's socket.
 #[derive(Debug, Clone, Default, Serialize)]
 struct GuardState {
     is_enabled: bool,
@@ -41,7 +43,7 @@ struct GuardState {
     why: String,
 }
 
-/// Shared by its clones.
+/// A handle to the reboot guard. Clones share its state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RebootGuard {
     standing: Arc<Mutex<GuardState>>,
@@ -49,7 +51,7 @@ pub(super) struct RebootGuard {
 }
 
 impl RebootGuard {
-    /// Something changed on the node: the verdict may be another one now.
+    /// Triggers a check, because a change on the node may have changed the verdict.
     pub(super) fn wake(&self) {
         self.changed.notify_one();
     }
@@ -59,7 +61,7 @@ impl RebootGuard {
         super::json_of(&*standing)
     }
 
-    /// Until the runtime ends. With the process the lock goes, however that ends.
+    /// Runs until the runtime stops. The lock is released when the process exits for any reason.
     pub(super) async fn keep(self, state_dir: PathBuf) {
         let (mut held, mut line) = (HeldBlock::default(), None);
         loop {
@@ -107,12 +109,13 @@ impl RebootGuard {
     }
 }
 
-/// The lock, and the words that it was taken with.
+/// The inhibitor lock, if held, and the reason it was taken with.
 #[derive(Debug, Default)]
 struct HeldBlock(Option<(String, ShutdownBlock)>);
 
 impl HeldBlock {
-    /// Takes, keeps or lets go of it. A lock for another reason is taken before the old one is let go.
+    /// Takes, keeps or releases the lock. When the reason changes, the new lock is taken before the
+    /// old one is released.
     async fn follow(&mut self, decision: GuardDecision, address: &str) -> (bool, String) {
         let why = match decision {
             GuardDecision::Hold(why) => why,
@@ -136,10 +139,10 @@ impl HeldBlock {
     }
 }
 
-/// A connection to the collector, and for whom it was made.
+/// A connection to the collector, and the enrolment it was made with.
 type Line = Option<(NodeEnrolment, Channel)>;
 
-/// What it says of a reboot of this node now, or in words why it says nothing.
+/// Asks the collector for a verdict on rebooting this node now.
 async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
     let dir = state_dir.to_owned();
     let loaded = spawn_blocking(move || NodeEnrolment::load(&dir)).await;
@@ -164,7 +167,7 @@ async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
         .map_err(|status| status.message().to_owned())?
         .into_inner();
     let mut has_lease = false;
-    // Nothing is held otherwise.
+    // Leases matter only for NO-GO, since nothing else blocks.
     if verdict.answer() == v1::Answer::NoGo {
         let leases = gate
             .list_leases(of_root(v1::ListLeasesRequest::default()))
@@ -200,7 +203,7 @@ async fn reach(enrolled: &NodeEnrolment) -> Result<Channel, String> {
     Err(failed.join("; "))
 }
 
-/// Root on this node has enabled it, and so it is he who asks.
+/// Marks a request as made on behalf of root, who enabled the guard.
 fn of_root<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     let root = MetadataValue::from_static(ROOT);
@@ -244,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lock_that_was_lost_is_taken_again_and_without_a_bus_there_is_none() {
+    async fn lost_lock_is_retaken_while_bus_exists() {
         let dir = tempfile::tempdir().unwrap();
         let bus = FakeBus::start(dir.path()).await;
         let logind = FakeLogind::start(&bus).await;

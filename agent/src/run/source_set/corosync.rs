@@ -1,4 +1,4 @@
-//! corosync, attended by a thread of its own that can hang with it.
+//! Runs the corosync watcher on its own thread, which can hang when corosync does.
 
 use std::io;
 use std::time::Instant;
@@ -35,7 +35,8 @@ pub(super) fn corosync(
         if disabled.contains(&fact.family()) {
             return;
         }
-        // It waits where the hub is behind; the hub never waits for corosync. At the end nobody listens any more.
+        // Blocks if the hub lags; the hub never waits for corosync. Fails only when the agent
+        // stops.
         let _ = sender.blocking_send(fact_now(fact, Some(noticed)));
     })?;
     tokio::spawn(async move {
@@ -43,7 +44,7 @@ pub(super) fn corosync(
             tokio::select! {
                 () = sleep_until(supervisor.deadline().into()) => {}
                 _ = listening.woken() => {
-                    // Only a lack of memory can refuse this, and the thread looks by itself soon.
+                    // Fails only if memory runs out, and the thread polls soon anyway.
                     let _ = supervisor.wake();
                     continue;
                 }
@@ -54,14 +55,15 @@ pub(super) fn corosync(
                     return;
                 }
             }
-            // A thread that is late stays late until it comes back, and that was said once.
+            // The deadline stays in the past until the thread resumes, and the stall is already
+            // reported.
             sleep(AGAIN).await;
         }
     });
     Ok(())
 }
 
-/// Who belongs together, and whether that is enough.
+/// Extracts the values that identify a membership: quorum, ring id and total votes.
 fn membership(fact: &Fact) -> Option<(Option<bool>, Option<String>, Option<u32>)> {
     let Fact::Corosync(reading) = fact else {
         return None;

@@ -1,4 +1,4 @@
-//! The journal, followed by a thread of its own; its entries wake the sources that know more.
+//! Runs the journal follower on its own thread. Entries wake the sources that they concern.
 
 use std::io;
 use std::sync::Arc;
@@ -16,12 +16,13 @@ use crate::run::hub::HubEvent;
 use crate::run::wakes::Wakes;
 use crate::source::Wake;
 
-/// How long to wait before it is looked again whether the journal was read for the first time: longer each time.
+/// First interval for checking whether the first read has finished. It doubles each time.
 const UNTIL_READ: Duration = Duration::from_millis(5);
 const LONGEST_UNTIL_READ: Duration = Duration::from_secs(1);
-/// The report's list of events is made anew at most this often. An alarm of the watchdog does not wait: rules read it in the list.
+/// Minimum interval between updates of the report's event list. A watchdog alarm skips the wait,
+/// because rules read it from the list.
 const BETWEEN_LISTS: Duration = Duration::from_secs(5);
-/// A look that hangs is noticed although nothing wakes the list.
+/// The list is also refreshed at this interval without a wake, so that a hanging read is noticed.
 const EVERY: Duration = Duration::from_secs(30);
 
 pub(super) fn journal(
@@ -47,12 +48,12 @@ pub(super) fn journal(
             noticed,
             at: Timestamp::now(),
         };
-        // The follower waits where the hub is behind: the journal keeps what comes meanwhile.
+        // Blocks if the hub lags. New entries wait in the journal meanwhile.
         let _ = events.blocking_send(event);
     })?;
     tokio::spawn(async move {
         list(view, wakes, &alarm, news).await;
-        // Following ends with the one who listens.
+        // Stop following once the hub is gone.
         drop(stopper);
     });
     Ok(())
@@ -89,7 +90,7 @@ fn longer(waited: Duration) -> Duration {
     (waited * 2).min(LONGEST_UNTIL_READ)
 }
 
-/// Who knows more about what this entry tells.
+/// Returns the wakes for the sources that this entry concerns.
 fn woken_by(event: &JournalEvent) -> impl Iterator<Item = Wake> {
     let program = event.identifier.as_deref();
     let by_program = match program {
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_first_look_that_does_not_end_is_asked_for_less_and_less_often() {
+    fn polling_for_the_first_read_backs_off() {
         let waits = std::iter::successors(Some(UNTIL_READ), |waited| Some(longer(*waited)));
         let waits: Vec<Duration> = waits.take(68).collect();
         assert!(waits.iter().sum::<Duration>() > Duration::from_secs(60));

@@ -1,4 +1,5 @@
-//! pmxcfs' counters: nothing but asking tells that another node wrote below `/etc/pve`.
+//! Polls pmxcfs's version counters, the only way to notice that another node wrote below
+//! `/etc/pve`.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use crate::run::wakes::Wakes;
 use crate::source::pve_version::{CounterChecks, CounterValues, changed};
 
 const EVERY: Duration = Duration::from_secs(5);
-/// Where there is none.
+/// Poll interval on a node without pmxcfs.
 const UNTIL_IT_COMES: Duration = Duration::from_secs(60);
 
 pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, looks: CounterChecks) {
@@ -30,7 +31,7 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, looks: CounterCheck
             for kind in woken.iter().flatten() {
                 wakes.wake(*kind, noticed);
             }
-            // That it cannot be read, the sources below it say themselves.
+            // The sources that read `/etc/pve` report read errors themselves.
             if now.counters.is_none() && woken.as_ref().is_ok_and(BTreeSet::is_empty) {
                 pause = UNTIL_IT_COMES;
             }

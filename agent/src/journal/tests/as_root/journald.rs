@@ -1,4 +1,5 @@
-//! A real systemd-journald of a namespace of its own, started by hand: it needs root, `/etc/machine-id` and no systemd.
+//! A real systemd-journald in its own journal namespace, started directly. Needs root and
+//! `/etc/machine-id`, but no running systemd.
 
 use std::io::Read as _;
 use std::os::unix::net::UnixDatagram;
@@ -14,12 +15,12 @@ use crate::journal::JournalSettings;
 
 static COUNT: AtomicU32 = AtomicU32::new(0);
 
-/// Removed with all its files when it is dropped.
+/// A running journald. Dropping it stops the process and removes its files.
 #[derive(Debug)]
 pub(super) struct Journald {
     namespace: String,
     child: Child,
-    /// Programs are told apart by what their process is called.
+    /// Holds named links to the test binary, because programs are identified by process name.
     programs: tempfile::TempDir,
 }
 
@@ -29,7 +30,7 @@ impl Journald {
         let namespace = format!("quorate-test-{}-{count}", std::process::id());
         let settings = conf_dir(&namespace);
         std::fs::create_dir_all(&settings).unwrap();
-        // One that has to enforce a retention does not end when nobody speaks for half a minute.
+        // With a retention limit to enforce, journald does not exit after 30 s without input.
         let text = "[Journal]\nStorage=volatile\nRateLimitIntervalSec=0\nRuntimeMaxFileSize=1M\n\
                     RuntimeMaxUse=400M\nRuntimeMaxFiles=1000\nForwardToSyslog=no\n\
                     MaxRetentionSec=1day\n";
@@ -81,7 +82,7 @@ impl Journald {
             .collect()
     }
 
-    /// A process of this name that runs one test of this binary and nothing else.
+    /// Returns a command that runs one test of this binary as a process called `name`.
     pub(super) fn program(&self, name: &str, test: &str) -> Command {
         let path = self.programs.path().join(name);
         if !path.exists() {
@@ -96,7 +97,7 @@ impl Journald {
         command
     }
 
-    /// Writes lines as the program of this name, and waits until they can be read.
+    /// Logs lines as the program `name` and waits until they are readable.
     pub(super) fn say(&self, name: &str, lines: &[String]) {
         let mut program = self.program(name, "journal::tests::as_root::a_program_that_speaks");
         let status = program
@@ -125,7 +126,7 @@ impl Journald {
         kill(Pid::from_raw(self.child.id() as i32), signal).unwrap();
     }
 
-    /// Puts the file aside that is being written, and begins another.
+    /// Rotates the active journal file.
     pub(super) fn rotate(&self) {
         self.signal(Signal::SIGUSR2);
     }
@@ -172,7 +173,7 @@ pub(super) fn send(sender: &UnixDatagram, name: &str, message: &str) {
     sender.send(datagram.as_bytes()).unwrap();
 }
 
-/// Waits until whoever started this process lets go of its standard input.
+/// Waits until the parent closes this process's standard input.
 pub(super) fn wait_for_end_of_input() {
     let _ = std::io::stdin().read_to_end(&mut Vec::new());
 }

@@ -1,5 +1,6 @@
-//! The agent is killed at random moments while the journal is written, and its files are rotated: every line is in
-//! the spool exactly once. `QUORATE_KILLS` says how often, `QUORATE_SEED` when.
+//! Kills the agent at random moments while the journal is written and rotated. Every line must
+//! reach the spool exactly once. `QUORATE_KILLS` sets the number of kills, `QUORATE_SEED` their
+//! timing.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -13,7 +14,7 @@ use super::*;
 const KILLS: u64 = 100;
 const WRITERS: [&str; 2] = ["corosync", "pmxcfs"];
 
-/// No test of its own: the process that is killed.
+/// Not a real test: the entry point of the process that is killed.
 #[test]
 fn a_follower_to_be_killed() {
     let (Ok(namespace), Ok(dir)) = (
@@ -34,7 +35,7 @@ fn a_follower_to_be_killed() {
     thread.join().unwrap();
 }
 
-/// No test of its own: writes lines in bursts until its standard input ends, then says how many.
+/// Not a real test: logs lines in bursts until its standard input ends, then prints the count.
 #[test]
 fn a_program_that_goes_on_speaking() {
     let (Ok(socket), Ok(name)) = (
@@ -64,7 +65,7 @@ fn a_program_that_goes_on_speaking() {
     std::io::stdout().flush().unwrap();
 }
 
-/// Moments need no good randomness (xorshift).
+/// A xorshift generator, which is random enough for timing.
 struct Draw(u64);
 
 impl Draw {
@@ -76,7 +77,7 @@ impl Draw {
     }
 }
 
-/// Reads what is new in the spool as a collector would, and acknowledges it.
+/// Reads and acknowledges new spool records, as a collector would.
 struct Collector {
     dir: PathBuf,
     next: u64,
@@ -123,7 +124,7 @@ impl Collector {
 }
 
 #[test]
-fn every_line_is_in_the_spool_exactly_once_however_often_the_agent_is_killed() {
+fn every_line_is_spooled_once_despite_kills() {
     let wanted = |variable, usual| {
         std::env::var(variable).map_or(usual, |number: String| number.parse().unwrap())
     };
@@ -153,7 +154,7 @@ fn every_line_is_in_the_spool_exactly_once_however_often_the_agent_is_killed() {
     let (mut rotations, begun) = (0, Instant::now());
     for killed in 1..=kills {
         let mut follower = start();
-        // Mostly within the first look; sometimes within the second, that the journal's change woke.
+        // Usually kill during the first read, sometimes during the second, which a change triggers.
         let most_us = if killed % 20 == 0 { 4_000_000 } else { 60_000 };
         std::thread::sleep(Duration::from_micros(draw.below(most_us)));
         if draw.below(3) == 0 {
@@ -169,7 +170,8 @@ fn every_line_is_in_the_spool_exactly_once_however_often_the_agent_is_killed() {
     }
     let written: BTreeMap<String, u64> = writers.into_iter().zip(WRITERS).map(end).collect();
     let ended = Instant::now();
-    // Each lives longer than the one before: on a busy machine a short life comes to nothing.
+    // Each follower lives longer than the last, because on a busy machine a short run makes no
+    // progress.
     let mut life = Duration::from_millis(300);
     while collector.lines != written {
         assert!(

@@ -1,5 +1,5 @@
-//! The follower against a real journald. These tests need root, and `systemd` and `journalctl` of Debian; they do not
-//! need a running systemd.
+//! Tests of the follower against a real journald. They need root and Debian's `systemd` and
+//! `journalctl`, but no running systemd.
 
 mod journald;
 mod kill;
@@ -20,7 +20,7 @@ use journald::{Journald, send};
 const MAX_BYTES: u64 = 16 << 20;
 const LONG: Duration = Duration::from_secs(120);
 
-/// No test of its own: the process that [`Journald::say`] starts.
+/// Not a real test: the entry point of the process that [`Journald::say`] starts.
 #[test]
 fn a_program_that_speaks() {
     let (Ok(socket), Ok(name), Ok(lines)) = (
@@ -94,7 +94,7 @@ fn is_known(reading: &Reading<Journal>) -> bool {
     reading.known().is_some()
 }
 
-/// Kind and text of all records of a spool.
+/// Returns the kind and text of every record in a spool.
 fn kept(spool: &SharedSpool) -> Vec<(RecordKind, String)> {
     let (mut spool, mut from, mut kept) = (locked(spool), 1, Vec::new());
     loop {
@@ -120,7 +120,7 @@ fn as_kept(lines: &[String]) -> Vec<(RecordKind, String)> {
 }
 
 #[test]
-fn what_was_written_while_the_agent_was_away_is_read_once_and_rotation_changes_nothing() {
+fn resumes_exactly_after_restart_and_rotation() {
     let journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
     journald.say("corosync", &lines(1, 20));
@@ -156,7 +156,7 @@ fn what_was_written_while_the_agent_was_away_is_read_once_and_rotation_changes_n
 }
 
 #[test]
-fn other_programs_are_neither_told_nor_kept_and_a_known_line_is_typed() {
+fn ignores_other_programs_and_classifies_known_lines() {
     let journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
     journald.say("sshd", &lines(1, 3000));
@@ -174,7 +174,7 @@ fn other_programs_are_neither_told_nor_kept_and_a_known_line_is_typed() {
 }
 
 #[test]
-fn from_now_on_there_is_no_history() {
+fn starting_now_skips_history() {
     let journald = Journald::start();
     journald.say("corosync", &lines(1, 5));
     let following = follow(journald.settings(), Start::Now);
@@ -185,7 +185,7 @@ fn from_now_on_there_is_no_history() {
 }
 
 #[test]
-fn a_vacuumed_journal_is_a_gap_and_what_is_left_of_it_is_read() {
+fn vacuumed_journal_is_reported_as_a_gap() {
     let mut journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
     journald.say("corosync", &lines(1, 5));
@@ -195,7 +195,7 @@ fn a_vacuumed_journal_is_a_gap_and_what_is_left_of_it_is_read() {
     following.until(is_known);
     following.stop();
     drop(store);
-    // What is written, rotated and then removed, nobody has read.
+    // These lines are deleted before anything reads them.
     journald.say("corosync", &lines(6, 8));
     journald.stop();
     for file in journald.files() {
@@ -222,7 +222,7 @@ fn a_vacuumed_journal_is_a_gap_and_what_is_left_of_it_is_read() {
 
 /// Needs root: a small file system is mounted in a mount namespace of the follower's threads.
 #[test]
-fn on_a_full_disk_following_goes_on_and_later_all_of_it_is_kept_once() {
+fn spool_catches_up_after_a_full_disk() {
     use nix::mount::{MsFlags, mount};
     const NONE: Option<&str> = None;
     let journald = Journald::start();
@@ -258,7 +258,7 @@ fn on_a_full_disk_following_goes_on_and_later_all_of_it_is_kept_once() {
 }
 
 #[test]
-fn a_journal_that_is_not_there_is_failed_where_one_was_named() {
+fn missing_configured_journal_is_a_failure() {
     let settings = JournalSettings {
         directory: Some("/no/such/journal".into()),
         namespace: None,
