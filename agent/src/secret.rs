@@ -1,14 +1,16 @@
-//! What neither a capture nor a report may tell: files that hold secrets are never opened, values of options that hold
-//! one are left out, and of logs only the lines of the programs that decide about quorum are kept.
+//! Keeps secrets out of captures and reports.
+//!
+//! Files that hold secrets are never opened, and the values of secret options are redacted. Logs
+//! are reduced to the lines of the programs that decide about quorum.
 
 use std::borrow::Cow;
 
 use facts::parse::{guests, ha_config, storage};
 
-/// Stands where a secret stood.
+/// The placeholder for a redacted secret.
 pub(crate) const LEFT_OUT: &str = "(left-out)";
 
-/// What is never read, in words for capture.json.
+/// A description of the data that is never read, for `capture.json`.
 pub(crate) const NEVER_READ: &[&str] = &[
     "files below /etc/pve/priv, /etc/corosync/authkey, *.key, *.pem, *keyring*, *shadow*, *secret*",
     "the value of any key, password or secret in /etc/network, corosync.conf, ceph.conf and corosync's map",
@@ -17,7 +19,7 @@ pub(crate) const NEVER_READ: &[&str] = &[
     "entries of all programs but those that decide about quorum",
 ];
 
-/// Is this a file that nobody but its node should ever see?
+/// Returns whether the file holds secrets that must not leave the node.
 pub(crate) fn is_secret_file(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path).to_ascii_lowercase();
     path.starts_with("etc/pve/priv")
@@ -29,7 +31,8 @@ pub(crate) fn is_secret_file(path: &str) -> bool {
             .any(|word| name.contains(word))
 }
 
-/// Is this what a secret is called: `key`, `wpa-psk`, `wireless-key1`, `PrivateKey`, `totem.key`?
+/// Returns whether the word names a secret: `key`, `wpa-psk`, `wireless-key1`, `PrivateKey`,
+/// `totem.key`.
 pub(crate) fn names_a_secret(word: &str) -> bool {
     let word = word.to_ascii_lowercase();
     let word = word.trim_end_matches(|sign: char| sign.is_ascii_digit());
@@ -43,7 +46,7 @@ pub(crate) fn names_a_secret(word: &str) -> bool {
             .any(|inside| word.contains(inside))
 }
 
-/// The text without what it must not tell, and how many lines were changed or dropped.
+/// Returns the redacted text and the number of changed or dropped lines.
 pub(crate) fn cleaned<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
     if path.starts_with("var/log/pve/tasks/") {
         return only(text, |line| line.starts_with("UPID:"));
@@ -74,8 +77,8 @@ pub(crate) fn cleaned<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
     }
 }
 
-/// Which lines of a file of Proxmox VE are kept: those that a source reads. Others can hold a password, a key, a name, or
-/// whatever somebody wrote down.
+/// Returns the line filter for a Proxmox VE file. Only lines that a source reads are kept; others
+/// can hold a password, a key, a name or free text.
 fn of_proxmox(path: &str) -> Option<fn(&str) -> bool> {
     let below = path.strip_prefix("etc/pve/")?;
     match below.rsplit('/').next().unwrap_or(below) {
@@ -97,14 +100,14 @@ fn is_guests_file(path: &str) -> bool {
     path.starts_with("etc/pve/") && dirs.iter().any(|dir| path.contains(dir))
 }
 
-/// The beginning of a section, what ends one, or one of these options.
+/// Matches a section header, the blank line that ends a section, or one of `options`.
 fn is_section_or(line: &str, options: &[&str]) -> bool {
     let indented = line.starts_with([' ', '\t']);
     let word = line.split_ascii_whitespace().next();
     word.is_none_or(|word| (!indented && !word.starts_with('#')) || options.contains(&word))
 }
 
-/// Behind a word that names a secret nothing of the line is kept.
+/// Redacts the rest of the line after a word that names a secret.
 fn without_secrets(text: &str) -> (Cow<'_, str>, usize) {
     let mut changed = 0;
     let mut clean = String::with_capacity(text.len());
@@ -126,7 +129,8 @@ fn without_secrets(text: &str) -> (Cow<'_, str>, usize) {
     (Cow::Owned(clean), changed)
 }
 
-/// Where the value of a secret begins: `wpa-psk |topsecret`, `key: |…`, `psk=|…`, `totem.key (str) = |…`.
+/// Finds the start of a secret's value: `wpa-psk |topsecret`, `key: |…`, `psk=|…`,
+/// `totem.key (str) = |…`.
 fn secret_begins(line: &str) -> Option<usize> {
     let mut offset = 0;
     for piece in line.split_inclusive(|sign: char| sign.is_whitespace() || "=:".contains(sign)) {
@@ -136,7 +140,7 @@ fn secret_begins(line: &str) -> Option<usize> {
             continue;
         }
         let behind = line.get(offset..)?;
-        // The type of a value in corosync's map is none of the secret.
+        // In corosync's map, the value's type is not part of the secret.
         let value = match behind.split_once(" = ") {
             Some((kind, value)) if kind.starts_with('(') => value,
             _ => {
@@ -161,13 +165,13 @@ fn only(text: &str, keep: impl Fn(&str) -> bool) -> (Cow<'_, str>, usize) {
     (Cow::Owned(kept), dropped)
 }
 
-/// What is kept of a package: the paragraph's end, too.
+/// Matches the package fields to keep, and the blank line that ends a paragraph.
 fn is_of_a_package(line: &str) -> bool {
     let fields = ["Package:", "Status:", "Version:"];
     line.trim().is_empty() || fields.iter().any(|field| line.starts_with(field))
 }
 
-/// Storage in the network is named by server, share and user, which nobody needs to know.
+/// Rejects network mounts, which reveal the server, share and user.
 fn is_of_a_device(line: &str) -> bool {
     let device = line.split_ascii_whitespace().next().unwrap_or_default();
     let options = ["password=", "secret=", "username=", "user="];
@@ -185,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn no_key_of_wireless_or_wireguard_leaves_the_node() {
+    fn redacts_wireless_and_wireguard_keys() {
         check(
             "etc/network/interfaces",
             "iface wlan0 inet dhcp\n\twpa-ssid cafe\n\twpa-psk top secret\n\tmtu 1500\n",
@@ -204,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_sounds_like_a_secret_stays() {
+    fn keeps_words_that_only_resemble_secrets() {
         for line in [
             "\tovs_options bond_mode=balance-tcp lacp=passive tag=5\n",
             "auto turkey0 eno1\n",
@@ -215,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn corosyncs_key_is_neither_taken_from_its_file_nor_from_its_map() {
+    fn redacts_corosync_key_in_config_and_map() {
         check(
             "etc/corosync/corosync.conf",
             "  key: abc\n  token: 1\n",
@@ -229,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn of_proxmox_files_only_the_lines_that_are_read_are_kept() {
+    fn keeps_only_used_lines_of_proxmox_files() {
         check(
             "etc/pve/qemu-server/100.conf",
             "#hunter2\nargs: -x hunter2\ncipassword: hunter2\nname: a\nsshkeys: hunter2\nscsi0: b:c\n\n[snap]\n#hunter2\nname: d\n",
@@ -265,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_secrets_are_never_opened() {
+    fn recognises_secret_files() {
         for path in [
             "etc/pve/priv/lock",
             "etc/corosync/authkey",
@@ -279,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn of_packages_only_names_states_and_versions_are_kept() {
+    fn keeps_only_package_name_status_and_version() {
         let text =
             "Package: a\nStatus: install ok installed\nMaintainer: x\nVersion: 1\n Version: 2\n\n";
         let kept = "Package: a\nStatus: install ok installed\nVersion: 1\n\n";
@@ -287,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn of_mounts_those_of_the_network_are_left_out() {
+    fn drops_network_mounts() {
         let kept = "/dev/mapper/pve-root / ext4 rw 0 0\nrpool/ROOT / zfs rw 0 0\n";
         let dropped = "192.0.2.1:/x /mnt nfs rw 0 0\n//nas/x /mnt cifs rw,username=me 0 0\n\
                        [2001:db8::1]:/x /mnt ceph rw,name=admin,secret=<hidden> 0 0\n";

@@ -1,4 +1,4 @@
-//! `quorate-agent snapshot`: everything that this node, or a captured tree, can tell, once.
+//! `quorate-agent snapshot`: prints one full report of this node or of a captured tree.
 
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
@@ -56,17 +56,17 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// What takes so long waits for something: a healthy node is read within a second.
+/// A read that takes this long is blocked: a healthy node is read within a second.
 const LONG: Duration = Duration::from_secs(2);
 
-/// Says on a terminal why nothing is to be seen yet.
+/// Runs `read`, and prints a notice on a terminal if it is slow.
 fn patiently<T>(read: impl FnOnce() -> T) -> T {
     let (is_read, waits) = mpsc::channel::<()>();
     std::thread::spawn(move || {
         if waits.recv_timeout(LONG) == Err(RecvTimeoutError::Timeout) && io::stderr().is_terminal()
         {
             let most_s = Timeouts::OF_A_REPORT.as_secs();
-            // Whoever does not read it gets the report all the same.
+            // The report is printed even if this notice cannot be written.
             let _ = writeln!(
                 io::stderr(),
                 "a source does not answer; waiting up to {most_s} s"
@@ -111,7 +111,7 @@ fn nothing(root: Option<&Path>) -> String {
     }
 }
 
-/// Says that there is no report. Who asked for JSON gets the reason as JSON too.
+/// Prints why there is no report, also as JSON if JSON was requested.
 fn refuse(args: &Args, why: &str) -> ExitCode {
     print_error(why);
     if args.json {
@@ -131,7 +131,7 @@ fn print_json(report: &NodeReport) -> io::Result<()> {
     out.flush()
 }
 
-/// What is not there stands in the end, and what is there and could not be read says why.
+/// Prints the report as text. Failed readings show their reason; absent ones are listed last.
 fn print_lines(report: &NodeReport) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let mut absent = Vec::new();
@@ -152,7 +152,7 @@ fn print_lines(report: &NodeReport) -> io::Result<()> {
     out.flush()
 }
 
-/// The readings of all families, summed up.
+/// A summary of the readings of all families.
 struct FamilySummary {
     anything_there: bool,
     anything_known: bool,

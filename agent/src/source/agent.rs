@@ -1,4 +1,4 @@
-//! The agent itself: what it cannot see, and what it costs.
+//! The agent itself: its blind spots and its resource usage.
 
 use facts::agent::{Agent, AgentCost};
 use facts::parse::own_cost;
@@ -8,15 +8,15 @@ use jiff::Timestamp;
 use crate::host::Host;
 use crate::privilege;
 
-/// The kernel tells times of processes in hundredths of a second (USER_HZ), whatever its own tick is.
+/// The kernel reports process times in hundredths of a second (USER_HZ), whatever its tick rate.
 const MS_PER_TICK: u64 = 10;
 
-/// Absent in a captured tree: that was another agent.
+/// Absent for a captured tree, which another agent made.
 pub(crate) fn collect(host: &Host) -> Reading<Agent> {
     if host.is_captured() {
         return Reading::Absent;
     }
-    // A kernel without one of these files leaves the value unknown; that is all there is to say of it.
+    // If the kernel lacks one of these files, the value is unknown and no problem is reported.
     let read = |path: &str| Some(host.read(path).ok()??.text);
     let memory = read("proc/self/smaps_rollup");
     let stat = read("proc/self/stat");

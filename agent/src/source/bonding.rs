@@ -1,5 +1,7 @@
 //! Bonds, as the kernel prints them in `/proc/net/bonding/<bond>`.
-//! LACP's partners are printed only to a reader with CAP_NET_ADMIN: what another one cannot see is said.
+//!
+//! The kernel shows LACP partners only to readers with CAP_NET_ADMIN. Without it, a problem is
+//! reported.
 
 use facts::bond::{Bond, BondMode};
 use facts::name::IfaceName;
@@ -16,7 +18,7 @@ pub(crate) const FILES: &[&str] = &["proc/net/bonding/"];
 
 const HIDDEN: &str = "cannot read this bond's LACP partners: quorate-agent lacks CAP_NET_ADMIN";
 
-/// Absent: no bonding driver here, or no bond. One bond that cannot be read does not lose the others.
+/// Absent without a bonding driver or bonds. An unreadable bond does not affect the others.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Bond>> {
     let mut builder = ReadingBuilder::default();
     let mut bonds = Vec::new();

@@ -1,4 +1,5 @@
-//! What the next boot needs: the network that waits for it, and file systems that have room and can be written to.
+//! Conditions for the next boot: pending network changes, and writable file systems with free
+//! space.
 
 use facts::boot::{Boot, FileSystem};
 use facts::parse::mounts;
@@ -12,13 +13,14 @@ use crate::source::reading_builder::ReadingBuilder;
 const ETC_NETWORK: &str = "etc/network";
 const PENDING: &str = "interfaces.new";
 const MOUNTS: &str = "proc/mounts";
-/// As the system has them. The agent's own table is another one below its unit: there / is read-only to it.
+/// The system's mount table. Under its systemd unit the agent has its own, in which `/` is
+/// read-only.
 const MOUNTS_OF_ALL: &str = "proc/1/mounts";
 pub(crate) const FILES: &[&str] = &[MOUNTS];
-/// File systems that the node cannot boot, log or keep its cluster's configuration without.
+/// File systems that the node needs to boot, log and store the cluster configuration.
 const MOUNT_POINTS: &[&str] = &["/", "/boot", "/boot/efi", "/var", "/var/lib", "/var/log"];
 
-/// Absent: a captured tree without any of these files.
+/// Absent for a captured tree without any of these files.
 pub(crate) fn collect(host: &Host) -> Reading<Boot> {
     let mut builder = ReadingBuilder::default();
     let boot = Boot {
@@ -33,7 +35,7 @@ fn network_pending(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
     Some(names.iter().any(|name| name == PENDING))
 }
 
-/// The names in a directory; on a live node that is a reading of its own.
+/// Lists a directory. On a live node the listing itself counts as a reading.
 fn seen(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<String>> {
     let names = builder.found(dir, host.list(dir))?;
     if host.is_captured() {
@@ -43,7 +45,7 @@ fn seen(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<Stri
 }
 
 fn file_systems(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<FileSystem>> {
-    // A captured tree has the one of who made it, and no process 1.
+    // A captured tree has no process 1, only the mount table of the capturing process.
     let text = match host.read(MOUNTS_OF_ALL) {
         Ok(Some(text)) => text,
         _ => builder.found(MOUNTS, host.read(MOUNTS))?,
@@ -85,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_has_a_root_with_room_or_without() {
+    fn reads_usage_of_local_root_file_system() {
         let boot = collect(&Host::here());
         let boot = boot.known().unwrap();
         let file_systems = boot.file_systems.as_ref().unwrap();
@@ -94,15 +96,15 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_without_any_of_it_has_no_reading() {
+    fn empty_tree_is_absent() {
         let dir = tempfile::tempdir().unwrap();
         let host = Host::captured(dir.path()).unwrap();
         assert_eq!(collect(&host), Reading::Absent);
     }
 
-    /// As below its unit, where the agent's own table says that all is read-only.
+    /// Under the agent's systemd unit, its own mount table shows everything as read-only.
     #[test]
-    fn what_is_read_only_is_asked_of_the_system_and_not_of_the_agents_own_mounts() {
+    fn read_only_flag_comes_from_system_mounts() {
         let mounts = [
             ("proc/mounts", "/dev/vda / ext4 ro 0 0\n"),
             ("proc/1/mounts", "/dev/vda / ext4 rw 0 0\n"),

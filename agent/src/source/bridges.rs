@@ -1,5 +1,7 @@
-//! Bridges: the VLAN table, on a live node from the kernel over rtnetlink and in a captured tree from `bridge vlan show`,
-//! joined with what the links say of bridges and their ports; and on a live node how many addresses were learnt where.
+//! Bridges: the VLAN table joined with the bridges and ports from the links.
+//!
+//! The table comes from rtnetlink on a live node, and from `bridge vlan show` in a captured tree. A
+//! live node also counts the addresses learnt on each port.
 //!
 //! The VLAN table names ports but not their bridges; the links name each port's master.
 
@@ -25,8 +27,8 @@ const VLANS: HostCommand = HostCommand {
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[VLANS];
 
-/// Absent: no bridge here. Failed: neither links nor VLANs could be read, or VLANs alone could not and no bridge is
-/// known.
+/// Absent if there is no bridge. Failed if neither links nor VLANs could be read, or if the VLANs
+/// could not be read and no bridge is known.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Bridge>> {
     if host.is_captured() {
         captured(host)
@@ -37,13 +39,13 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Bridge>> {
 
 const SOURCE: &str = "rtnetlink";
 
-/// A node without a bridge has no table to be asked for.
+/// Reads the live bridges. Skips the VLAN query if the node has none.
 fn live(host: &Host) -> Reading<Vec<Bridge>> {
     let mut of_links = ReadingBuilder::default();
     let Some(links) = links::listed(host, &mut of_links) else {
         return of_links.fail();
     };
-    // What is wrong in the links' answer is said there.
+    // Problems with the links are reported by the links source.
     let mut builder = ReadingBuilder::default();
     if !links
         .iter()
@@ -80,7 +82,8 @@ fn live(host: &Host) -> Reading<Vec<Bridge>> {
     builder.finish(bridges)
 }
 
-/// Puts what was learnt to its bridge. A port that has gone meanwhile is left out: it has nothing on the wire any more.
+/// Adds the learnt addresses to their bridges. Skips ports that have since been removed: they carry
+/// no traffic.
 fn add_seen(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::Names) {
     let mut rows: HashMap<&IfaceName, Vec<LearntAddresses>> = HashMap::new();
     for (place, addresses) in learnt {
@@ -106,7 +109,7 @@ fn captured(host: &Host) -> Reading<Vec<Bridge>> {
     let table = builder.answer(host, &VLANS, bridge_vlan::parse);
     let links = match links::collect(host) {
         Reading::Known { value, at, .. } => {
-            // What is wrong in the links' texts is said there; here they only have their age.
+            // The links source reports its own problems; only the timestamp is used here.
             builder
                 .take_from("links", at, Ok(Parsed::whole(value)))
                 .unwrap_or_default()
@@ -118,7 +121,7 @@ fn captured(host: &Host) -> Reading<Vec<Bridge>> {
     builder.finish((!bridges.is_empty()).then_some(bridges))
 }
 
-/// Puts ports and VLANs to their bridges, in the order of the links; ports of no known bridge come last.
+/// Assigns ports and VLANs to their bridges, in link order. Ports without a known bridge come last.
 fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
     let mut vlans: HashMap<IfaceName, Vec<VlanRange>> = table
         .iter()
@@ -203,7 +206,7 @@ mod tests {
         {"ifindex":3,"ifname":"eno1","master":"bond0","linkinfo":{"info_slave_kind":"bond"}},
         {"ifindex":4,"ifname":"vmbr0","linkinfo":{"info_kind":"bridge","info_data":{"vlan_filtering":1}}}]"#;
 
-    /// The bridges of a captured tree, as `name[own VLANs]: port[VLANs] …`, one a line.
+    /// Checks the bridges of a captured tree, one per line, as `name[own VLANs]: port[VLANs] …`.
     #[track_caller]
     fn check(captured: &[(&str, &str)], expect: &Expect) {
         let dir = tempfile::tempdir().unwrap();
@@ -244,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_come_to_their_bridge_and_strays_are_kept() {
+    fn assigns_ports_to_bridges_and_keeps_strays() {
         let captured = [
             ("bridge_-j_vlan_show", VLAN_TABLE),
             ("ip_-j_-d_-s_addr", LINKS),
@@ -258,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn without_links_no_vlan_is_lost() {
+    fn keeps_vlans_without_links() {
         let captured = [("bridge_vlan", VLAN_TABLE)];
         check(
             &captured,
@@ -267,12 +270,12 @@ mod tests {
     }
 
     #[test]
-    fn without_a_vlan_table_the_vlans_are_unknown_and_not_none() {
+    fn vlans_are_unknown_without_vlan_table() {
         check(&[("ip_-j_-d_addr", LINKS)], &expect!["vmbr0[?]: bond0[?]"]);
     }
 
     #[test]
-    fn a_node_without_a_bridge_has_none_and_a_failed_tool_is_a_failure() {
+    fn no_bridge_is_absent_and_tool_error_fails() {
         check(
             &[("ip_-j_addr", r#"[{"ifname":"eno1"}]"#)],
             &expect![[r#""absent""#]],

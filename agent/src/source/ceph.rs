@@ -1,6 +1,8 @@
-//! Ceph, where this node is set up for it. Without monitors in quorum the command line waits five minutes unless it
-//! is told otherwise, and `/usr/bin/ceph` is installed on every Proxmox VE node: so nothing is asked unless there is
-//! a ceph.conf, and nothing more is asked once an answer failed.
+//! Ceph, if this node is set up for it.
+//!
+//! Without a monitor quorum, `ceph` waits five minutes by default, and `/usr/bin/ceph` is installed
+//! on every Proxmox VE node. So it runs only if there is a `ceph.conf`, and no further command runs
+//! after one has failed.
 
 use facts::ceph::Ceph;
 use facts::parse::ceph;
@@ -13,7 +15,7 @@ use crate::source::reading_builder::ReadingBuilder;
 
 const CEPH: &str = "/usr/bin/ceph";
 
-/// In this order: what the first answers is said better than by the later ones.
+/// The order matters: earlier commands give better answers than later ones.
 pub(crate) const COMMANDS: &[HostCommand] = &[
     HostCommand {
         path: CEPH,
@@ -37,13 +39,13 @@ pub(crate) const COMMANDS: &[HostCommand] = &[
     },
 ];
 
-/// The cluster's file lies below pmxcfs, which can hang: it is looked at first, with a deadline, because the other
-/// is a link to it on Proxmox VE.
+/// The cluster's file is on pmxcfs, which can hang. It is read first, with a deadline, because on
+/// Proxmox VE the other file is a link to it.
 pub(crate) const FILES: &[&str] = &["etc/pve/ceph.conf", OWN];
-/// What `ceph` itself reads.
+/// The file that `ceph` itself reads.
 const OWN: &str = "etc/ceph/ceph.conf";
 
-/// Absent: this node is not set up for ceph.
+/// Absent if this node is not set up for Ceph.
 pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     let mut builder = ReadingBuilder::default();
     let configuration = configuration(host, &mut builder);
@@ -56,7 +58,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
         return builder.finish(Some(ceph));
     }
     match (builder.finish(None), configuration) {
-        // An error that was said on the way says more than this.
+        // Only if no error was recorded: that would be more specific.
         (Reading::Absent, Some(text)) => Reading::Failed(ReadError::other(format!(
             "{} exists, but {CEPH} gave no output",
             text.source
@@ -65,13 +67,13 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     }
 }
 
-/// Is this node set up for ceph? Where that cannot be told it is not asked.
+/// Returns whether this node is set up for Ceph, or `false` if that is unknown.
 pub(crate) fn is_set_up(host: &Host) -> bool {
     configuration(host, &mut ReadingBuilder::default()).is_some()
 }
 
 fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
-    // The other one is the whole cluster's. Whether this one is there can be told when pmxcfs is not.
+    // The other file is cluster-wide. This one can be checked even when pmxcfs is down.
     if !host.is_captured() && !host.is_there(OWN) {
         return None;
     }
@@ -81,7 +83,7 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
             Ok(None) => {}
             Err(error) => {
                 builder.found::<()>(path, Err(error));
-                // Whether there is ceph is not known, and on a live node the other name may hang as well.
+                // The Ceph setup is unknown, and on a live node the other path could hang as well.
                 return None;
             }
         }
@@ -89,7 +91,8 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
     None
 }
 
-/// Each answer fills in what those before it left open: `health detail` comes before the health in `status`.
+/// Merges the answers of all commands. Earlier ones win, so `health detail` overrides the health in
+/// `status`.
 fn ask(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
     let mut known: Option<Ceph> = None;
     for command in COMMANDS {
@@ -126,14 +129,14 @@ mod tests {
         "monmap":{"epoch":3,"fsid":"f","mons":[{"rank":0,"name":"a"},{"rank":1,"name":"b"}]}}"#;
 
     #[test]
-    fn without_ceph_there_is_nothing_and_a_silent_ceph_has_failed() {
+    fn unconfigured_is_absent_and_no_output_fails() {
         assert_eq!(tree(&[]), Reading::Absent);
         let silent = tree(&[("etc/pve/ceph.conf", "[global]\n")]);
         assert!(matches!(silent, Reading::Failed(_)), "{silent:?}");
     }
 
     #[test]
-    fn an_error_of_the_tool_fails_with_its_words() {
+    fn tool_error_fails_with_its_message() {
         let said = "[errno 110] RADOS timed out (error connecting to the cluster)\n";
         let Reading::Failed(error) = tree(&[("commands/ceph_-s_-f_json", said)]) else {
             panic!("it has not failed");
@@ -142,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn each_answer_gives_its_part_and_one_that_is_none_is_said() {
+    fn merges_answers_and_reports_invalid_ones() {
         let reading = tree(&[
             ("commands/ceph_quorum_status", QUORUM),
             (

@@ -1,5 +1,5 @@
-//! The certificates of a Proxmox VE node, as `openssl` reads them: when they end, and the cluster's identity, which is the
-//! unit in the subject of its own authority.
+//! The certificates of a Proxmox VE node, read with `openssl`: their expiry dates and the cluster's
+//! identity. The identity is the organisational unit in the subject of the cluster's CA.
 
 use facts::certificate::Certificate;
 use facts::parse::openssl_x509;
@@ -29,7 +29,8 @@ pub(crate) const COMMANDS: &[HostCommand] = &[
     ),
 ];
 
-/// Absent: this is no node of Proxmox VE. `pveproxy-ssl.pem` is only there where somebody put one.
+/// Absent if this is not a Proxmox VE node. `pveproxy-ssl.pem` exists only if somebody installed
+/// it.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Certificate>> {
     let mut builder = ReadingBuilder::default();
     let mut certificates = Vec::new();
@@ -48,7 +49,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Certificate>> {
     builder.finish(value)
 }
 
-/// Has this node the file that the command reads? `etc/pve/local` leads to the directory of this node.
+/// Returns whether the file that `command` reads exists. `etc/pve/local` links to this node's
+/// directory.
 pub(crate) fn is_there(host: &Host, command: &HostCommand) -> Result<bool, HostError> {
     let Some((dir, name)) = file(command).trim_start_matches('/').rsplit_once('/') else {
         return Ok(false);
@@ -66,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_captured_certificate_is_read_and_where_there_is_none_it_is_absent() {
+    fn reads_captured_certificate_or_is_absent() {
         let dir = tempfile::tempdir().unwrap();
         let host = Host::captured(dir.path()).unwrap();
         assert_eq!(collect(&host), Reading::Absent);

@@ -1,8 +1,10 @@
-//! Who keeps the node's clock, and how well. chrony is asked first, as Proxmox VE installs it; systemd-timedated, which
-//! is started to answer, only where chrony gives no answer.
+//! The node's time synchronisation.
 //!
-//! The kernel's own clock state (adjtimex(2)) is in no file, and no established crate has it without `unsafe` at the
-//! caller; chrony and timedated tell the same of it.
+//! chrony is queried first, because Proxmox VE installs it. systemd-timedated, which starts on
+//! demand, is queried only if chrony does not answer.
+//!
+//! The kernel's clock state (adjtimex(2)) is in no file, and no established crate reads it without
+//! `unsafe` at the caller. chrony and timedated report the same state.
 
 use facts::clock::Clock;
 use facts::parse::{chronyc, timedatectl};
@@ -23,10 +25,10 @@ const TIMEDATE: HostCommand = HostCommand {
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[TRACKING, TIMEDATE];
 
-/// It is there where systemd is the init (sd_booted(3)).
+/// Exists if systemd is the init system (sd_booted(3)).
 const SYSTEMD: &str = "run/systemd/system";
 
-/// Absent: neither chrony nor systemd keeps a clock here.
+/// Absent if neither chrony nor systemd manages the clock.
 pub(crate) fn collect(host: &Host) -> Reading<Clock> {
     let mut builder = ReadingBuilder::default();
     let by_chrony = builder.answer(host, &TRACKING, chronyc::tracking);
@@ -61,7 +63,7 @@ mod tests {
     const TRACKED: &str = "chronyc_-n_-c_tracking";
 
     #[test]
-    fn chrony_says_whether_the_clock_is_kept() {
+    fn reads_sync_state_from_chrony() {
         for (fixture, synchronised) in [
             ("chronyc/written-following-a-server", true),
             ("chronyc/chrony-4.3-hears-nobody", false),
@@ -72,14 +74,14 @@ mod tests {
     }
 
     #[test]
-    fn without_chrony_systemd_says_it() {
+    fn falls_back_to_systemd_without_chrony() {
         let reading = captured(&[("timedatectl_show", "timedatectl/lab-257")]);
         let clock = reading.known().unwrap();
         assert_eq!((clock.synchronised, &clock.chrony), (Some(false), &None));
     }
 
     #[test]
-    fn a_daemon_that_does_not_answer_is_never_a_good_clock() {
+    fn unresponsive_daemon_is_a_failure() {
         let said = "506 Cannot talk to daemon\n";
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("commands")).unwrap();

@@ -1,8 +1,8 @@
 //! The guests of this node: their files below `/etc/pve`, and whether they run.
 //!
-//! A read below `/etc/pve` is expensive where there are hundreds. pmxcfs gives each guest's file another number after
-//! each write (`.vmlist`), so a live node reads anew only those whose number changed. The guests of other nodes are only
-//! counted: their files are theirs to tell.
+//! Reading hundreds of files below `/etc/pve` is expensive. pmxcfs changes a guest's version in
+//! `.vmlist` on each write, so a live node rereads only files whose version changed. The files of
+//! guests on other nodes are left to those nodes.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -24,32 +24,32 @@ mod running;
 use running::RunningGuests;
 
 const LIST: &str = "etc/pve/.vmlist";
-/// Links to the directories of this node, which a capture may hold as directories.
+/// Links to this node's directories. A capture can hold them as real directories.
 const MACHINES: &str = "etc/pve/qemu-server";
 const CONTAINERS: &str = "etc/pve/lxc";
 pub(crate) const FILES: &[&str] = &[LIST, "etc/pve/qemu-server/", "etc/pve/lxc/"];
 
-/// How many guests of this node are kept.
+/// The maximum number of guests reported for this node.
 const MAX_GUESTS: usize = 2000;
-/// After so many files that could not be read, the others are not asked for.
+/// After this many unreadable files, the rest are skipped.
 const MAX_FAILURES: usize = 3;
 
-/// The guests' files read before, with the number that pmxcfs gave each.
+/// The cached guest files, each with its pmxcfs version.
 #[derive(Debug, Default)]
 struct GuestCache {
-    /// When this pmxcfs started: the numbers are its own.
+    /// The start time of pmxcfs. Versions are valid only within one run of it.
     start_time: Option<i64>,
     configs: BTreeMap<u32, (u64, Parsed<GuestConfig>)>,
 }
 
-/// Kept from one asking to the next; a captured tree is read whole.
+/// The cache between reads of a live node. A captured tree is always read in full.
 static REMEMBERED: Mutex<GuestCache> = Mutex::new(GuestCache {
     start_time: None,
     configs: BTreeMap::new(),
 });
 
-/// Absent: this is no Proxmox VE, or pmxcfs is not mounted. Failed: which guests are here cannot be told, whatever else
-/// could be read.
+/// Absent if this is not Proxmox VE or pmxcfs is not mounted. Failed if the guests cannot be
+/// listed, even if other data could be read.
 pub(crate) fn collect(host: &Host) -> Reading<Guests> {
     if host.is_captured() {
         return collect_with(host, &mut GuestCache::default());
@@ -101,7 +101,7 @@ struct GuestFile {
     path: String,
 }
 
-/// The files of this node's guests, and how many more there are.
+/// Returns the files of this node's guests, and the number left out.
 fn files(host: &Host, builder: &mut ReadingBuilder) -> Result<(Vec<GuestFile>, usize), NotRead> {
     let mut files = Vec::new();
     for (kind, dir, below_node) in [
@@ -110,7 +110,7 @@ fn files(host: &Host, builder: &mut ReadingBuilder) -> Result<(Vec<GuestFile>, u
     ] {
         let mut dir = dir.to_owned();
         let mut names = builder.seen(&dir, host.list(&dir))?;
-        // A tree that was laid by hand may lack the links.
+        // A handmade tree can lack the links.
         if names.is_none()
             && host.is_captured()
             && let Some(node) = own_name(host, &mut ReadingBuilder::default())
@@ -151,11 +151,11 @@ fn read(
             .remove(&file.id)
             .filter(|(known, _)| version == Some(*known));
         let parsed = match same {
-            // What pmxcfs says is unchanged is as fresh as its list.
+            // An unchanged file is as fresh as the list from pmxcfs.
             Some((_, parsed)) => Some((parsed, Timestamp::now())),
             None if failures >= MAX_FAILURES => None,
             None => match host.read(&file.path) {
-                // It moved away since the directory was read.
+                // The guest moved away after the directory was listed.
                 Ok(None) => continue,
                 Ok(Some(text)) => Some((guests::config::parse(&file.kind, &text.text), text.at)),
                 Err(error) => {

@@ -1,6 +1,7 @@
-//! The HA manager: its files below `/etc/pve`, and how it is configured. `ha-manager status` costs a second of Perl and tells
-//! what these files hold.
-//! Without quorum the files are yesterday's and reading them does not fail: the time stamps inside tell.
+//! The HA manager: its status and configuration files below `/etc/pve`.
+//!
+//! `ha-manager status` costs a second of Perl and shows only the contents of these files. Without
+//! quorum the files are stale but still readable; only the timestamps inside reveal that.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ use crate::source::reading_builder::ReadingBuilder;
 
 const CRM: &str = "usr/sbin/pve-ha-crm";
 const NODES: &str = "etc/pve/nodes";
-/// A link to the directory of this node, which a capture may hold as a directory of its own.
+/// In a link to this node's directory. A capture can hold the link as a real directory.
 const LOCAL: &str = "etc/pve/local/lrm_status";
 const MANAGER: &str = "etc/pve/ha/manager_status";
 const COMMANDS_WAITING: &str = "etc/pve/ha/crm_commands";
@@ -38,10 +39,10 @@ pub(crate) const FILES: &[&str] = &[
     DATACENTER,
 ];
 
-/// So many of them are told.
+/// The maximum number of queued commands to report.
 const MAX_COMMANDS: usize = 100;
 
-/// Absent: nobody has used HA here.
+/// Absent if HA has never been used here.
 pub(crate) fn collect(host: &Host) -> Reading<Ha> {
     let mut builder = ReadingBuilder::default();
     let own = own_name(host, &mut builder);
@@ -59,7 +60,8 @@ fn manager(host: &Host, builder: &mut ReadingBuilder, own: Option<&str>) -> Opti
     let text = builder.found(MANAGER, host.read(MANAGER))?;
     let mut manager = builder.take(&text, lrm_status::parse_manager_status(&text.text))?;
     if !host.is_captured() {
-        // A master that was stopped or restarted leads no more, however young its last word is.
+        // A master that was stopped or restarted no longer leads, however recent its last status
+        // is.
         let is_own = manager.master_node.as_ref().map(NodeName::as_str) == own;
         let is_of_before = |written| crm_runs_since(host).is_none_or(|since| written < since);
         let leads_no_more =
@@ -69,8 +71,8 @@ fn manager(host: &Host, builder: &mut ReadingBuilder, own: Option<&str>) -> Opti
     Some(manager)
 }
 
-/// Since when the node's own cluster resource manager runs; `None`: it does not. It writes its pid file when it starts, and
-/// takes it away when it stops; killed, it leaves it.
+/// Returns when this node's cluster resource manager started, or `None` if it is not running. The
+/// manager writes its pid file on start and removes it on stop, but leaves it when killed.
 pub(crate) fn crm_runs_since(host: &Host) -> Option<Timestamp> {
     const PID: &str = "run/pve-ha-crm.pid";
     let pid = host.read(PID).ok()??.text;
@@ -78,7 +80,7 @@ pub(crate) fn crm_runs_since(host: &Host) -> Option<Timestamp> {
     is_alive.then(|| host.written_at(PID))?
 }
 
-/// The file is there for good once it was used, and mostly empty.
+/// Reads the queued commands. The file stays once it has been used, and is usually empty.
 fn commands(host: &Host, builder: &mut ReadingBuilder) -> Vec<String> {
     let text = builder.found(COMMANDS_WAITING, host.read(COMMANDS_WAITING));
     let lines = text.iter().flat_map(|text| text.text.lines());
@@ -126,7 +128,7 @@ fn lrms(
             if !host.is_captured() {
                 let is_own = own == Some(name.as_str());
                 if is_own && is_before_boot(host, builder, status.timestamp) {
-                    // It has written nothing yet, and holds no watchdog that it held then.
+                    // The LRM has written nothing since boot, and no longer holds its old watchdog.
                     status = LrmStatus::default();
                 } else {
                     status.is_old = is_old(status.timestamp, text.at);
@@ -135,7 +137,7 @@ fn lrms(
             lrms.insert(node, status);
         }
     }
-    // The same text as one of the above, unless the capture holds only the link.
+    // This duplicates a file above, unless the capture holds only the link.
     if lrms.is_empty()
         && let Some(text) = builder.found(LOCAL, host.read(LOCAL))
     {
@@ -195,7 +197,7 @@ mod tests {
     const IDLE: &str = r#"{"mode":"active","state":"wait_for_agent_lock","timestamp":1700000000}"#;
 
     #[test]
-    fn every_node_is_read_from_its_own_directory() {
+    fn reads_each_node_from_its_directory() {
         let ha = known(&[
             ("etc/pve/nodes/pve1/lrm_status", ACTIVE),
             ("etc/pve/nodes/pve2/lrm_status", IDLE),
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_live_node_says_which_managers_have_stopped_writing() {
+    fn live_node_detects_stale_managers() {
         let root = tempfile::tempdir().unwrap();
         let now = jiff::Timestamp::now().as_second();
         for (path, age) in [
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_whose_manager_was_stopped_leads_no_more() {
+    fn stopped_master_no_longer_leads() {
         let root = tempfile::tempdir().unwrap();
         let write = |path: &str, text: &str| {
             let path = root.path().join(path);
@@ -266,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_that_wait_for_the_master_are_read() {
+    fn reads_queued_commands() {
         let ha = known(&[
             ("etc/pve/ha/manager_status", r#"{"master_node":"pve1"}"#),
             ("etc/pve/ha/crm_commands", "migrate vm:100 pve2\n"),
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_captured_link_is_given_to_the_node_itself() {
+    fn captured_link_belongs_to_local_node() {
         for whose in [
             ("etc/pve/.members", "{\"nodename\":\"pve7\",\"version\":1}"),
             ("etc/hostname", "pve7.example.org\n"),
@@ -288,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_is_read_with_the_shutdown_policy() {
+    fn reads_configuration_and_shutdown_policy() {
         let ha = known(&[
             ("etc/pve/ha/resources.cfg", "vm: 100\n\tstate started\n"),
             (
@@ -305,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn an_lrm_in_mode_disarm_is_disarmed_once_the_manager_says_so() {
+    fn lrm_is_disarmed_once_manager_confirms() {
         let lrm = ACTIVE.replace(r#""mode":"active""#, r#""mode":"disarm""#);
         for (state, armed) in [("disarming", Armed::Unknown), ("disarmed", Armed::No)] {
             let manager =
@@ -321,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_not_taken_for_a_node_without_ha() {
+    fn read_error_is_not_absent() {
         assert_eq!(read(&[]), Reading::Absent);
         let broken = read(&[("etc/pve/nodes/pve1/lrm_status", "{\"mode\":")]);
         assert!(matches!(broken, Reading::Failed(_)));

@@ -1,5 +1,5 @@
-//! `/etc/network/interfaces`, the files that it names, and `interfaces.new`, which Proxmox VE puts in its place at
-//! the next boot.
+//! `/etc/network/interfaces`, the files that it includes, and `interfaces.new`, which replaces it
+//! at the next boot of Proxmox VE.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -17,12 +17,13 @@ const CURRENT: &str = "etc/network/interfaces";
 const PENDING: &str = "etc/network/interfaces.new";
 pub(crate) const FILES: &[&str] = &[CURRENT, PENDING, "etc/network/interfaces.d/"];
 
-/// Files elsewhere are not followed: a capture does not hold them, and neither PVE nor SDN writes any.
+/// Includes outside this directory are not followed: a capture does not hold them, and neither PVE
+/// nor SDN writes any.
 const WITHIN: &str = "etc/network/";
-/// How many files one configuration may be made of; that there are more is said.
+/// The maximum number of files in one configuration. More are reported as a problem.
 const MAX_FILES: usize = 200;
 
-/// Absent: this node's network is configured by something else.
+/// Absent if something else configures this node's network.
 pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
     let mut builder = ReadingBuilder::default();
     let current = configuration(host, &mut builder, CURRENT);
@@ -31,7 +32,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
     builder.finish(something.then_some(Interfaces { current, pending }))
 }
 
-/// Every file that the configurations are made of.
+/// Returns all files of the current and the pending configuration.
 pub(crate) fn files(host: &Host) -> Vec<String> {
     let reading = collect(host);
     let Some(Interfaces { current, pending }) = reading.known() else {
@@ -44,7 +45,8 @@ pub(crate) fn files(host: &Host) -> Vec<String> {
         .collect()
 }
 
-/// One file with all that it names, directly or through others. Each file is read once, so that a circle ends.
+/// Reads a file and everything that it includes, recursively. Each file is read once, so cycles
+/// end.
 fn configuration(host: &Host, builder: &mut ReadingBuilder, file: &str) -> Option<Configuration> {
     let first = builder.found(file, host.read(file))?;
     let mut configuration = Configuration::default();
@@ -71,7 +73,7 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder, file: &str) -> Optio
     Some(configuration)
 }
 
-/// A report goes further than the file: a Wi-Fi password in it is nobody's business.
+/// Redacts secrets such as Wi-Fi passwords, because the report leaves the node.
 fn without_secrets<'a>(path: &str, text: &'a str) -> Cow<'a, str> {
     cleaned(path, text).0
 }
@@ -89,12 +91,12 @@ fn add(
             builder.take(&text, read);
         }
         Some(None) => complain(builder, source, "there is no such file"),
-        // An empty part adds nothing, which is no error; and what could not be read has been said.
+        // An empty file is not an error, and read errors are already recorded.
         _ => {}
     }
 }
 
-/// The files that a `source` line names. A pattern may have `*` in its last part.
+/// Returns the files that a `source` line includes. The last path component can contain `*`.
 fn files_of(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> Vec<String> {
     let path = match source.pattern.strip_prefix('/') {
         Some(path) => path.to_owned(),
@@ -125,7 +127,7 @@ fn files_of(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> 
     let pattern = glob::Pattern::new(last);
     let fits = |name: &&String| {
         if source.directory {
-            // As run-parts: neither `x.dpkg-old` nor `x~`.
+            // Like run-parts, skip `x.dpkg-old` and `x~`.
             name.bytes()
                 .all(|sign| sign.is_ascii_alphanumeric() || b"-_".contains(&sign))
         } else {
@@ -142,7 +144,7 @@ fn files_of(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> 
         .collect()
 }
 
-/// Says what is wrong with a `source` line.
+/// Records a problem with a `source` line.
 fn complain(builder: &mut ReadingBuilder, source: &IncludeLine, why: &str) {
     let line = Line {
         number: source.line_number,
@@ -159,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    /// Reads a tree of these files, and gives what is known and what is complained of.
+    /// Reads a tree of these files, and returns the value and the problems.
     #[track_caller]
     fn read(files: &[(&str, &str)]) -> (Interfaces, Vec<Problem>) {
         let root = tempfile::tempdir().unwrap();
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_source_line_names_is_in_force_and_the_rest_is_not() {
+    fn reads_only_included_files() {
         let (found, problems) = read(&[
             ("interfaces", "auto lo\nsource interfaces.d/*.cfg\n"),
             ("interfaces.d/a.cfg", "iface a inet manual\n"),
@@ -197,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pending_file_has_its_own_sources() {
+    fn pending_file_has_its_own_includes() {
         let (found, problems) = read(&[
             (
                 "interfaces",
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_ends_and_paths_elsewhere_are_not_followed() {
+    fn stops_at_cycles_and_outside_paths() {
         let (found, problems) = read(&[
             (
                 "interfaces",
@@ -233,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_cannot_be_read_is_said_and_the_rest_is_kept() {
+    fn reports_unreadable_include_and_keeps_the_rest() {
         let (found, problems) = read(&[
             (
                 "interfaces",
@@ -246,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_the_file_has_no_reading() {
+    fn missing_file_is_absent() {
         let root = tempfile::tempdir().unwrap();
         assert_eq!(
             collect(&Host::captured(root.path()).unwrap()),

@@ -1,4 +1,4 @@
-//! The journal: what `journalctl` answers for this boot.
+//! The journal of this boot, read with `journalctl`.
 
 use facts::journal::Journal;
 use facts::parse::journal;
@@ -7,8 +7,8 @@ use facts::reading::Reading;
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;
 
-/// Only the programs that the model knows: what else the journal holds is nobody's business, least of all in a
-/// support bundle.
+/// Selects only the programs that the model knows. The rest of the journal is private and must stay
+/// out of support bundles.
 const JOURNALCTL: HostCommand = HostCommand {
     path: "/usr/bin/journalctl",
     args: &[
@@ -41,12 +41,12 @@ const JOURNALCTL: HostCommand = HostCommand {
         "-t",
         "systemd-pstore",
     ],
-    // Of what else may have been captured nothing is entries.
+    // Other captured outputs of journalctl hold no entries.
     words: &["json"],
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[JOURNALCTL];
 
-/// Absent: no journalctl here, nothing captured.
+/// Absent if journalctl is not installed or was not captured.
 pub(crate) fn collect(host: &Host) -> Reading<Journal> {
     let mut builder = ReadingBuilder::default();
     let journal = builder.answer(host, &JOURNALCTL, journal::parse);
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_journal_is_asked_for_the_programs_that_the_model_knows() {
+    fn queries_exactly_the_known_programs() {
         let asked: Vec<&str> = JOURNALCTL
             .args
             .windows(2)

@@ -1,8 +1,8 @@
-//! Network interfaces: on a live node as the kernel tells over rtnetlink, in a captured tree as `ip` shows them; and what
-//! only `/sys/class/net` knows: speed, duplex and driver.
+//! Network interfaces, from rtnetlink on a live node and from `ip` in a captured tree. Speed,
+//! duplex and driver come from `/sys/class/net`.
 //!
-//! On a live node no process is run. Only NICs and bonds are asked for speed and duplex: what a veth or a bridge says there
-//! is made up.
+//! On a live node no process is run. Speed and duplex are read only for NICs and bonds: the values
+//! of a veth or a bridge are made up.
 
 use std::collections::HashSet;
 
@@ -23,11 +23,11 @@ pub(crate) const FILES: &[&str] = &[
     "sys/class/net/*/duplex",
     "sys/class/net/*/device/uevent",
 ];
-/// How many interfaces that are missing in the kernel's answer are named.
+/// The maximum number of interfaces to name as missing from the kernel's answer.
 const MAX_MISSING: usize = 10;
 const SOURCE: &str = "rtnetlink";
 
-/// `ip addr` with details knows all that `ip link` knows, and the addresses.
+/// `ip addr` with details shows everything that `ip link` shows, plus the addresses.
 const IP: HostCommand = HostCommand {
     path: "/usr/sbin/ip",
     args: &["-j", "-d", "-s", "addr"],
@@ -35,7 +35,7 @@ const IP: HostCommand = HostCommand {
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[IP];
 
-/// Absent: the output of `ip` was not captured.
+/// Absent if the output of `ip` was not captured.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Link>> {
     let mut builder = ReadingBuilder::default();
     let mut links = listed(host, &mut builder);
@@ -48,7 +48,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Link>> {
     builder.finish(links)
 }
 
-/// The links without what only sysfs knows.
+/// Returns the links without the data from sysfs.
 pub(crate) fn listed(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
     if host.is_captured() {
         captured(host, builder)
@@ -76,15 +76,15 @@ fn captured(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
     builder.answer(host, &IP, ip::parse)
 }
 
-/// Holds the kernel's list against `/sys/class/net`: an interface that is there but not in the list, nor in the next one, is
-/// said to be missing. `false`: `/sys` shows another network namespace than the one that was asked.
+/// Compares the kernel's list with `/sys/class/net`, and reports interfaces that are missing from
+/// two lists in a row. Returns `false` if `/sys` shows a different network namespace.
 fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilder) -> bool {
     let Some(first) = links else {
         return false;
     };
     let in_sysfs = || -> Result<Vec<String>, HostError> {
         let names = host.list(SYSFS)?.unwrap_or_default();
-        // The bonding driver keeps a file among the interfaces.
+        // The bonding driver puts a file among the interfaces.
         Ok(names
             .into_iter()
             .filter(|name| name != "bonding_masters")
@@ -101,7 +101,7 @@ fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilde
     if missing.is_empty() {
         return true;
     }
-    // It may have been made, or renamed, between the two looks.
+    // The interface could have been created or renamed between the two reads.
     let (Ok(again), Ok(named)) = (netlink::links(), in_sysfs()) else {
         return true;
     };
@@ -137,7 +137,7 @@ fn missing_in(named: &[String], links: &[Link]) -> Vec<String> {
     missing.cloned().collect()
 }
 
-/// Adds what only sysfs knows, of NICs and bonds.
+/// Adds the data from sysfs to a NIC or bond.
 fn add_sysfs(host: &Host, link: &mut Link, builder: &mut ReadingBuilder) {
     let is_nic = link.kind.is_none() && link.link_type.as_deref() != Some("loopback");
     if !is_nic && link.kind.as_deref() != Some("bond") {
@@ -186,7 +186,8 @@ impl Sysfs<'_> {
     }
 }
 
-/// The kernel answers so while the interface is down, and where its driver knows no speed; or it has gone meanwhile.
+/// Matches the kernel's errors for an interface that is down, has just been removed, or whose
+/// driver knows no speed.
 fn is_unknown_now(error: &HostError) -> bool {
     const EINVAL: i32 = 22;
     const ENODEV: i32 = 19;
@@ -206,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_captured_tree_gives_the_speed_of_nics_and_bonds_only() {
+    fn reads_speed_only_for_nics_and_bonds() {
         let dir = tempfile::tempdir().unwrap();
         let write = |path: &str, text: &str| {
             let path = dir.path().join(path);
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_of_the_tool_is_a_failure_and_nothing_at_all_is_absent() {
+    fn no_output_is_absent_and_tool_error_fails() {
         let dir = tempfile::tempdir().unwrap();
         let host = Host::captured(dir.path()).unwrap();
         assert_eq!(collect(&host), Reading::Absent);

@@ -18,10 +18,10 @@ const NEIGHBOURS: HostCommand = HostCommand {
 
 pub(crate) const SOCKET: &str = "run/lldpd.socket";
 
-/// Absent: no lldpd runs here. An empty list: it runs and hears nobody.
+/// Absent if lldpd is not running. Empty if it runs and sees no neighbours.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Neighbour>> {
     let mut builder = ReadingBuilder::default();
-    // Without it lldpcli would only be started in vain, again and again.
+    // Without the socket, every run of lldpcli would fail.
     if !host.is_captured() && !host.is_there(SOCKET) {
         return builder.finish(None);
     }
@@ -46,14 +46,14 @@ mod tests {
     }
 
     #[test]
-    fn without_lldpd_there_is_nothing_and_with_it_there_can_be_nobody() {
+    fn distinguishes_no_lldpd_from_no_neighbours() {
         assert_eq!(reading(&[]), Reading::Absent);
         let nobody = reading(&[("lldpcli_-f_json0_show_neighbors", r#"{"lldp":[{}]}"#)]);
         assert_eq!(nobody.known(), Some(&Vec::new()));
     }
 
     #[test]
-    fn an_error_of_the_tool_is_never_an_empty_list() {
+    fn tool_error_is_not_an_empty_list() {
         let said = "2026-01-01T00:00:00 [WARN/control] unable to connect to socket \
                     /run/lldpd.socket: No such file or directory\n";
         let Reading::Failed(error) = reading(&[("lldpcli_-f_json0_show_neighbors_details", said)])

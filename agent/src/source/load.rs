@@ -1,4 +1,5 @@
-//! How busy the node is, as the library sysinfo reads it, and what it does not: for how long processes waited.
+//! The node's load, read with the sysinfo crate, and pressure stall information, which sysinfo
+//! lacks.
 
 use facts::host::{HostLoad, LoadAverage, Memory, Pressure};
 use facts::read_error::ReadError;
@@ -8,7 +9,7 @@ use sysinfo::{MemoryRefreshKind, System};
 
 use crate::host::Host;
 
-/// Absent: a captured tree.
+/// Absent for a captured tree.
 pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     if host.is_captured() {
         return Reading::Absent;
@@ -41,7 +42,7 @@ fn of_this_machine() -> Result<HostLoad, sysinfo::Error> {
             over_5_min: load.five,
             over_15_min: load.fifteen,
         },
-        // Below some sandboxes nothing of it can be seen.
+        // Some sandboxes hide the memory figures.
         memory: Some(memory).filter(|memory| memory.total_bytes > 0),
         pressure: None,
     })
@@ -55,7 +56,7 @@ fn pressure(host: &Host) -> Option<Pressure> {
     })
 }
 
-/// `some avg10=1.62 avg60=1.02 avg300=0.91 total=2075318828` in the first line.
+/// Reads `avg60` from the first line: `some avg10=1.62 avg60=1.02 avg300=0.91 total=2075318828`.
 fn waited(host: &Host, path: &str) -> Option<f64> {
     let text = host.read(path).ok()??.text;
     let (_, behind) = text.lines().next()?.split_once(" avg60=")?;
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_machine_has_memory_and_a_load() {
+    fn reads_local_memory_and_load() {
         let reading = collect(&Host::here());
         let value = reading.known().unwrap();
         let memory = value.memory.as_ref().unwrap();

@@ -12,7 +12,7 @@ const MEMBERS: &str = "etc/pve/.members";
 const HOSTNAME: &str = "etc/hostname";
 pub(crate) const FILES: &[&str] = &[MEMBERS, HOSTNAME];
 
-/// Absent: pmxcfs is not mounted here, or this is no Proxmox VE.
+/// Absent if pmxcfs is not mounted or this is not Proxmox VE.
 pub(crate) fn collect(host: &Host) -> Reading<Members> {
     let mut builder = ReadingBuilder::default();
     let text = builder.found(MEMBERS, host.read(MEMBERS));
@@ -20,9 +20,9 @@ pub(crate) fn collect(host: &Host) -> Reading<Members> {
     builder.finish(members)
 }
 
-/// How the cluster calls this node: by pmxcfs, or as its host name without the domain.
+/// Returns this node's name in the cluster: from pmxcfs, or else the host name without the domain.
 pub(crate) fn own_name(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
-    // The source of the members says what is wrong with their file.
+    // The members source reports problems with this file.
     if let Ok(Some(text)) = host.read(MEMBERS)
         && let Ok(members) = members::parse(&text.text)
         && let Some(name) = members.value.node_name

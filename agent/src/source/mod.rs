@@ -1,5 +1,7 @@
-//! The sources: one file = one thing that a node can tell. Each asks the host for texts, hands them to a parser of
-//! the model, and makes one reading of them. A source that fails or panics never stops the others.
+//! The sources: one module for each thing that the agent reads on a node.
+//!
+//! A source gets texts from the host, passes them to a parser and combines the results into one
+//! reading. A source that fails or panics never stops the others.
 
 mod agent;
 mod bonding;
@@ -37,36 +39,39 @@ use facts::report::{Fact, Family, NodeReport};
 use crate::host::{Host, HostCommand};
 pub(crate) use power::systemd_version;
 
-/// One source: what it tells, how it is asked, and how often by the running agent.
+/// A source: its family, its read function and its schedule in the running agent.
 pub(crate) struct Source {
     pub(crate) family: Family,
-    /// It is asked anew after this time even if nothing woke it.
+    /// The polling interval. Applies even if nothing wakes the source.
     pub(crate) every: Duration,
-    /// If it has not answered by then it has failed, and is not asked again before it comes back.
+    /// A read that takes longer has failed. The next read starts only after it returns.
     pub(crate) deadline: Duration,
-    /// What makes the agent ask it at once.
+    /// The events that trigger an immediate read.
     pub(crate) woken_by: &'static [Wake],
-    /// After a wake it is only asked when nothing woke it for so long.
+    /// After a wake, the read waits until there has been no further wake for this long.
     pub(crate) settle: Duration,
     pub(crate) collect: fn(&Host) -> Fact,
 }
 
-/// Something that happened, after which some sources have something new to tell.
+/// An event after which some sources have new data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Wake {
-    /// The kernel said that a link, an address or a VLAN changed.
+    /// The kernel reported a changed link, address or VLAN.
     Network,
-    /// corosync said something in the journal.
+    /// corosync logged to the journal.
     Corosync,
-    /// The membership, or quorum, is not what it was.
+    /// The membership or quorum changed.
     Membership,
-    /// pmxcfs counted up one of its versions, which nothing but asking it tells (see [`pve_version::changed`]).
+    /// pmxcfs incremented one of its versions. Only polling detects this (see
+    /// [`pve_version::changed`]).
     Pve,
-    /// A guest was made, moved or removed, or its file was written: pmxcfs counts that too, and often.
+    /// A guest was created, moved or removed, or its file was written. pmxcfs counts these frequent
+    /// changes too.
     Guests,
-    /// systemd or logind said in the journal that the node is going down or has come up, or a shutdown is scheduled.
+    /// systemd or logind logged that the node is shutting down or has started, or a shutdown is
+    /// scheduled.
     Power,
-    /// A file changed that decides what will be in force after the next boot.
+    /// A file changed that takes effect at the next boot.
     Boot,
     /// A task of Proxmox VE began or ended.
     Tasks,
@@ -74,7 +79,7 @@ pub(crate) enum Wake {
     Journal,
 }
 
-/// Every source, in the order in which a report is made.
+/// All sources, in report order.
 #[rustfmt::skip]
 pub(crate) const SOURCES: &[Source] = &[
     source(Family::Bonds, |host| Fact::Bonds(bonding::collect(host))).woken_by(&[Wake::Network]),
@@ -125,7 +130,7 @@ impl Source {
         self
     }
 
-    /// Asks once. A source that panics has failed; the others go on.
+    /// Reads the source once. A panic becomes a failed reading.
     pub(crate) fn ask(&self, host: &Host) -> Fact {
         catch_unwind(AssertUnwindSafe(|| (self.collect)(host))).unwrap_or_else(|panic| {
             let said = panic
@@ -139,7 +144,7 @@ impl Source {
     }
 }
 
-/// Asks every source once.
+/// Reads every source once.
 pub(crate) fn report(host: &Host) -> NodeReport {
     let mut report = NodeReport::never_heard();
     for source in SOURCES {
@@ -148,7 +153,7 @@ pub(crate) fn report(host: &Host) -> NodeReport {
     report
 }
 
-/// What `pvecm status` prints, run now: for whoever asks for it in the operator's own format.
+/// Runs `pvecm status` now, for operators who want its familiar format.
 pub(crate) fn pvecm_status(host: &Host) -> Reading<String> {
     corosync::pvecm_status(host)
 }
@@ -157,7 +162,7 @@ pub(crate) fn is_ceph_set_up(host: &Host) -> bool {
     ceph::is_set_up(host)
 }
 
-/// Every command that any source runs: the whole list that the agent may execute, and what a capture keeps.
+/// All commands of all sources. The agent runs no others, and a capture records these.
 pub(crate) const COMMANDS: &[&[HostCommand]] = &[
     links::COMMANDS,
     bridges::COMMANDS,
@@ -188,17 +193,17 @@ pub(crate) const FILES: &[&[&str]] = &[
     boot::FILES,
 ];
 
-/// The files that the network's configuration is made of, those that only its `source` lines name too.
+/// Returns the files of the network configuration, including those that only `source` lines name.
 pub(crate) fn sourced_files(host: &Host) -> Vec<String> {
     interfaces::files(host)
 }
 
-/// The daemons that are asked over their sockets, and what.
+/// Returns the daemon sockets to query, each with its request.
 pub(crate) fn calls(host: &Host) -> Vec<(String, String)> {
     ovs::calls(host)
 }
 
-/// Why a command is not to be asked on this node, although it may be installed.
+/// Returns the reason to skip a command on this node, even if it is installed.
 pub(crate) fn not_asked(host: &Host, command: &HostCommand) -> Option<&'static str> {
     let is_ceph = ceph::COMMANDS.iter().any(|ceph| ceph.path == command.path);
     if is_ceph && !ceph::is_set_up(host) {
@@ -211,7 +216,7 @@ pub(crate) fn not_asked(host: &Host, command: &HostCommand) -> Option<&'static s
     let is_certificate = certificates::COMMANDS
         .iter()
         .any(|one| one.args == command.args);
-    // What cannot be listed is asked, and says itself what is wrong.
+    // If the listing fails, run the command: it reports the error itself.
     let is_there = || certificates::is_there(host, command).unwrap_or(true);
     (is_certificate && !is_there()).then_some("this node has no such certificate")
 }
@@ -231,8 +236,8 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_panics_has_failed() {
-        // What a panic says is not printed in a test run either.
+    fn panicking_source_is_a_failure() {
+        // Keep the panic message out of the test output.
         std::panic::set_hook(Box::new(|_| {}));
         let broken = source(Family::Ovs, |_| panic!("no {}", "bridge"));
         let fact = broken.ask(&Host::here());

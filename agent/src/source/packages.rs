@@ -1,4 +1,4 @@
-//! Versions of the packages that matter, and what dpkg left unfinished: from dpkg's own list of states.
+//! Versions of the relevant packages, and unfinished dpkg operations, from dpkg's status file.
 
 use std::io::{self, BufRead};
 
@@ -14,7 +14,7 @@ use crate::source::reading_builder::ReadingBuilder;
 const STATUS: &str = "var/lib/dpkg/status";
 pub(crate) const FILES: &[&str] = &[STATUS];
 
-/// Absent: no dpkg here, nothing captured.
+/// Absent if dpkg is not installed or its status file was not captured.
 pub(crate) fn collect(host: &Host) -> Reading<Packages> {
     let mut builder = ReadingBuilder::default();
     let packages = installed(host, &mut builder);
@@ -26,8 +26,8 @@ fn installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages> {
     list(&mut opened.lines, opened.at, builder)
 }
 
-/// Reads dpkg's list line by line. If it breaks off, nobody can say that all is well with the packages behind that place:
-/// nothing of it is taken.
+/// Reads the status file line by line. A read error discards the whole result, because the state of
+/// the remaining packages is unknown.
 fn list(lines: &mut impl BufRead, at: Timestamp, builder: &mut ReadingBuilder) -> Option<Packages> {
     let mut reader = DpkgParser::default();
     if let Err(error) = stream(lines, &mut reader) {
@@ -74,14 +74,14 @@ mod tests {
     }
 
     #[test]
-    fn versions_are_dpkgs() {
+    fn reads_versions_from_dpkg() {
         let packages = captured(&[(STATUS, EVERY_STATE)]);
         assert_eq!(packages.unsettled.as_ref().unwrap().len(), 5);
         assert_eq!(packages.versions["corosync"], "3.1.9-pve1");
     }
 
     #[test]
-    fn a_line_without_end_costs_neither_memory_nor_the_packages_behind_it() {
+    fn skips_overlong_line_and_reads_on() {
         let long = "x".repeat(MAX_LINE_BYTES * 3);
         let text = format!(
             "Package: a\nConffiles: {long}\nStatus: install ok unpacked\n\nPackage: b\nStatus: install ok unpacked"
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_breaks_off_does_not_say_that_all_packages_are_settled() {
+    fn read_error_discards_partial_list() {
         struct Broken;
         impl std::io::Read for Broken {
             fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
@@ -108,8 +108,8 @@ mod tests {
     }
 
     #[test]
-    fn the_packages_of_this_machine_are_read() {
-        // Debian is what the tests run on, as the agent does.
+    fn reads_local_packages() {
+        // The tests run on Debian, like the agent.
         let reading = collect(&Host::here());
         let packages = reading.known().unwrap();
         assert!(packages.versions.contains_key("systemd") || packages.unsettled.is_some());

@@ -1,4 +1,5 @@
-//! Is the node running, coming up or going down? From systemd, its list of planned shutdowns, and the kernel.
+//! The node's power state: running, starting or shutting down. Read from systemd, its scheduled
+//! shutdowns and the kernel.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;
 
-/// One call over the bus, and all that systemd says of itself in four lines.
+/// Gets systemd's state in four lines, with one bus call.
 const SHOW: HostCommand = HostCommand {
     path: "/usr/bin/systemctl",
     args: &[
@@ -27,7 +28,7 @@ const SHOW: HostCommand = HostCommand {
     ],
     words: &["show"],
 };
-/// Asked only while there are any: a node that runs has none.
+/// Runs only while jobs are queued. A node in normal operation has none.
 const LIST_JOBS: HostCommand = HostCommand {
     path: "/usr/bin/systemctl",
     args: &["list-jobs", "--no-pager", "--full"],
@@ -38,17 +39,17 @@ pub(crate) const COMMANDS: &[HostCommand] = &[SHOW, LIST_JOBS];
 const SCHEDULED: &str = "run/systemd/shutdown/scheduled";
 const BOOT_ID: &str = "proc/sys/kernel/random/boot_id";
 const UPTIME: &str = "proc/uptime";
-/// In a container the kernel is older than the boot, and the first process is as old.
+/// Gives the boot time in a container, where the kernel started earlier.
 const FIRST_PROCESS: &str = "proc/1/stat";
 pub(crate) const FILES: &[&str] = &[SCHEDULED, BOOT_ID, UPTIME, FIRST_PROCESS];
-/// It is there where systemd is the init (sd_booted(3)); where it is not, systemctl need not be asked.
+/// Exists if systemd is the init system (sd_booted(3)). Otherwise systemctl is not run.
 const SYSTEMD: &str = "run/systemd/system";
 
-/// How far the time of the boot, which is the clock less the uptime, may move without being said: time servers move
-/// the clock a little all the time.
+/// The tolerated drift of the boot time (clock minus uptime). Time servers adjust the clock
+/// slightly all the time.
 const CLOCK_CORRECTION: SignedDuration = SignedDuration::from_secs(60);
 
-/// Absent: a captured tree that holds nothing of it. Without systemd only the boot is known.
+/// Absent for a captured tree without this data. Without systemd, only the boot is known.
 pub(crate) fn collect(host: &Host) -> Reading<Power> {
     let mut builder = ReadingBuilder::default();
     let boot_id = boot_id(host, &mut builder);
@@ -65,12 +66,12 @@ pub(crate) fn collect(host: &Host) -> Reading<Power> {
         booted_at,
         scheduled: scheduled.ok().flatten(),
         systemd,
-        // Only the running agent hears of it (run/shutdown.rs).
+        // Only the running agent receives announcements (run/shutdown.rs).
         announced: None,
     }))
 }
 
-/// As systemd tells it: `257.13-1~deb13u1`.
+/// Returns the version as systemd reports it: `257.13-1~deb13u1`.
 pub(crate) fn systemd_version(host: &Host) -> Option<String> {
     systemd(host, &mut ReadingBuilder::default())?.version
 }
@@ -88,7 +89,8 @@ fn systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
     match &mut systemd {
         Some(systemd) if systemd.queued_jobs == Some(0) => systemd.jobs = Some(Jobs::default()),
         Some(systemd) => systemd.jobs = jobs(host, builder),
-        // A captured tree may hold nothing else. A live systemd that did not answer is not asked again.
+        // A captured tree can hold only the jobs. A live systemd that did not answer is not queried
+        // again.
         None if host.is_captured() => {
             let jobs = jobs(host, builder)?;
             systemd = Some(SystemdState {
@@ -125,7 +127,7 @@ fn boot_id(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
 }
 
 pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Timestamp> {
-    /// What was said before: the same boot is not to have another time in every report.
+    /// The last reported boot time, so that it stays the same across reports.
     static SAID: Mutex<Option<Timestamp>> = Mutex::new(None);
 
     let text = builder.found(UPTIME, host.read(UPTIME))?;
@@ -142,7 +144,7 @@ pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Tim
     Some(steady(&mut said, whole_second))
 }
 
-/// The time that was said before, as long as it is about right.
+/// Returns the last reported time as long as `now` is close to it.
 fn steady(said: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
     match *said {
         Some(before) if now.duration_since(before).abs() <= CLOCK_CORRECTION => before,
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_reboots_says_what_it_waits_for() {
+    fn rebooting_node_reports_its_target() {
         let reading = captured(&[
             ("commands/systemctl_show", "systemctl/lab-257-show-stopping"),
             (
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_shutdown_is_known_without_systemd() {
+    fn reads_scheduled_shutdown_without_systemd() {
         let reading = captured(&[(SCHEDULED, "shutdown/lab-257-reboot")]);
         assert_eq!(
             reading.known().unwrap().state,
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_that_cannot_be_read_is_not_the_lack_of_one() {
+    fn unreadable_schedule_makes_state_unknown() {
         let state = |show: &str| {
             let reading = captured(&[
                 ("commands/systemctl_show", show),
@@ -226,12 +228,12 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_without_any_of_it_has_no_reading() {
+    fn empty_tree_is_absent() {
         assert_eq!(captured(&[]), Reading::Absent);
     }
 
     #[test]
-    fn the_boot_of_this_machine_is_known() {
+    fn reads_local_boot_id_and_time() {
         let reading = collect(&Host::here());
         let power = reading.known().unwrap();
         assert!(power.boot_id.is_some());
@@ -239,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_moved_a_little_does_not_move_the_boot() {
+    fn boot_time_ignores_small_clock_changes() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let mut said = None;
         assert_eq!(steady(&mut said, at(1000)), at(1000));

@@ -1,5 +1,5 @@
-//! What pmxcfs counts, to be asked every few seconds: it is one small read, and nothing else tells that another node
-//! wrote below `/etc/pve`.
+//! The version counters of pmxcfs, polled every few seconds. A poll is one small read, and the only
+//! way to notice that another node wrote below `/etc/pve`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use crate::source::{Wake, ha};
 
 const VERSION: &str = "etc/pve/.version";
 
-/// When the counters were looked at last, and what that found. Shared by its clones: one looks, and others may ask for it.
+/// The time and result of the last counter check. Clones share the state: one task runs the checks,
+/// and others can request one.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterChecks {
     asked: Arc<Notify>,
@@ -25,21 +26,21 @@ pub(crate) struct CounterChecks {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterCheck {
-    /// When it began, on the clock of the boot.
+    /// The start of the check, on the boot-time clock.
     pub(crate) began_ms: u64,
     pub(crate) failed: Option<ReadError>,
-    /// By whom it is waked: the look that saw the last change of it.
+    /// For each kind of wake, the start of the last check that saw a change.
     pub(crate) changed_ms: BTreeMap<Wake, u64>,
 }
 
 impl CounterChecks {
-    /// One that begins from now on.
+    /// Requests a check and waits for one that starts no earlier than now.
     pub(crate) async fn now(&self) -> CounterCheck {
         let asked_ms = boottime_ms();
         let mut last = self.last.subscribe();
         self.asked.notify_one();
         let look = last.wait_for(|look| look.began_ms >= asked_ms).await;
-        // It cannot end: this one holds its other end.
+        // The channel cannot close: `self` holds the sender.
         look.map(|look| look.clone()).unwrap_or_default()
     }
 
@@ -52,28 +53,31 @@ impl CounterChecks {
         });
     }
 
-    /// Somebody wants to know now.
+    /// Waits until somebody requests a check.
     pub(crate) async fn wait_for_request(&self) {
         self.asked.notified().await;
     }
 }
 
-/// The counters as they are now; `None`: this is no Proxmox VE, or pmxcfs answered something else.
+/// Reads the counters. Returns `None` if this is not Proxmox VE or the answer cannot be parsed.
 pub(crate) fn read(host: &Host) -> Result<Option<PveVersion>, HostError> {
     let text = host.read(VERSION)?;
     Ok(text.and_then(|text| Some(pve_version::parse(&text.text).ok()?.value)))
 }
 
-/// The values of one look at the counters.
+/// The values from one counter check.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterValues {
     pub(crate) counters: Option<PveVersion>,
     crm_runs_since: Option<Timestamp>,
 }
 
-/// Reads the counters and says whom to wake because of those that counted up since the last time; `before` is what to
-/// hand in the next time. Nobody is woken the first time. That pmxcfs went away, or came back, wakes all; an error is that it
-/// is still away. That the node's own HA manager stops or starts is looked at, too: it does not write that.
+/// Reads the counters and returns the wakes for those that changed since `before`, which it
+/// updates.
+///
+/// When pmxcfs appears or disappears, all its sources are woken. An error means that it is still
+/// gone. A start or stop of this node's HA manager also causes a wake, because the manager does not
+/// write that to pmxcfs.
 pub(crate) fn changed(
     host: &Host,
     before: &mut CounterValues,
@@ -90,7 +94,8 @@ pub(crate) fn changed(
             .filter_map(wake)
             .collect(),
         (None, None) => BTreeSet::new(),
-        // A first look cannot be told from a coming back; whoever looks first has just asked all sources anyway.
+        // The first check looks like a return of pmxcfs. At that point the caller has just read all
+        // sources anyway.
         (Some(_), None) | (None, Some(_)) => BTreeSet::from([Wake::Pve, Wake::Guests]),
     };
     if before.counters.is_some() && before.crm_runs_since != crm_runs_since {
@@ -103,8 +108,8 @@ pub(crate) fn changed(
     Ok(wakes)
 }
 
-/// Whom a counter wakes. `ha/manager_status` is written every 10 s where HA is in use, with another time inside: its
-/// source reads it at its own pace.
+/// Maps a counter to its wake. `ha/manager_status` has none: with HA in use it gets a new timestamp
+/// every 10 s, so its source polls it instead.
 fn wake(counter: &str) -> Option<Wake> {
     match counter {
         "vmlist" => Some(Wake::Guests),
@@ -119,7 +124,7 @@ fn wake(counter: &str) -> Option<Wake> {
 mod tests {
     use super::*;
 
-    /// What is woken when the first text is followed by the second.
+    /// Checks the wakes caused by a change from `first` to `second`.
     #[track_caller]
     fn check(first: Option<&str>, second: Option<&str>, wakes: &[Wake]) {
         let root = tempfile::tempdir().unwrap();
@@ -141,7 +146,7 @@ mod tests {
     const START: &str = r#"{"starttime":1,"clinfo":1,"vmlist":1,"user.cfg":1,"ha/manager_status":1,"kvstore":{"a":{"b":1}}}"#;
 
     #[test]
-    fn only_counters_that_somebody_waits_for_wake_anybody() {
+    fn only_relevant_counters_cause_wakes() {
         check(Some(START), Some(START), &[]);
         for (from, to, wakes) in [
             (r#""vmlist":1"#, r#""vmlist":2"#, vec![Wake::Guests]),

@@ -1,5 +1,7 @@
-//! What `corosync-quorumtool` says, which is what `pvecm status` prints. It goes other ways than the agent (its own process, its
-//! own connection): a rule holds the two against each other.
+//! The output of `corosync-quorumtool`, which `pvecm status` also prints.
+//!
+//! The tool is independent of the agent, with its own process and connection. A rule compares the
+//! two.
 
 use facts::corosync::Corosync;
 use facts::parse::quorumtool;
@@ -14,8 +16,8 @@ pub(super) const STATUS: HostCommand = HostCommand {
     words: &[],
 };
 
-/// Absent: the tool is not installed, or was not captured. Failed: it could not reach corosync, or its text is no
-/// answer.
+/// Absent if the tool is not installed or was not captured. Failed if it could not reach corosync,
+/// or its output is invalid.
 pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     let mut builder = ReadingBuilder::default();
     let said = builder.answer(host, &STATUS, quorumtool::parse);

@@ -1,4 +1,4 @@
-//! Makes one reading of several texts: what could be read is kept, what could not is said.
+//! Combines several texts into one reading. Readable parts are kept; the rest become problems.
 
 use std::sync::Arc;
 
@@ -9,14 +9,14 @@ use jiff::Timestamp;
 
 use crate::host::{Host, HostCommand, HostError, RawText};
 
-/// There is something, but it could not be read; why is among the problems. Never to be taken for nothing being there.
+/// The data exists but could not be read; the problems say why. Never treat this as absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NotRead;
 
 /// Collects the texts and the problems of one reading.
 #[derive(Debug, Default)]
 pub(crate) struct ReadingBuilder {
-    /// The oldest of the texts: a fact is as old as the oldest thing it stands on.
+    /// The time of the oldest text: a fact is as old as its oldest input.
     at: Option<Timestamp>,
     problems: Vec<Problem>,
     /// The greatest kind among the errors so far. It is used if the whole reading fails.
@@ -24,7 +24,7 @@ pub(crate) struct ReadingBuilder {
 }
 
 impl ReadingBuilder {
-    /// Takes what a parser made of a text; what it could not read is kept as a problem.
+    /// Returns the parsed value of a text, and records unreadable parts as problems.
     pub(crate) fn take<T>(
         &mut self,
         text: &RawText,
@@ -33,7 +33,7 @@ impl ReadingBuilder {
         self.take_from(&text.source, text.at, parsed)
     }
 
-    /// As [`Self::take`], for a text that was read in pieces.
+    /// Like [`Self::take`], for a text that was read in pieces.
     pub(crate) fn take_from<T>(
         &mut self,
         source: &str,
@@ -58,13 +58,14 @@ impl ReadingBuilder {
         }
     }
 
-    /// Takes what was read without any text.
+    /// Accepts a value that was not parsed from a text.
     pub(crate) fn value<T>(&mut self, at: Timestamp, value: T) -> Option<T> {
         let bad_lines = Vec::new();
         self.take_from("", at, Ok(Parsed { value, bad_lines }))
     }
 
-    /// Takes what the host found; an error is kept as a problem.
+    /// Unwraps a result from the host. An error is recorded as a problem and gives the default
+    /// value.
     pub(crate) fn found<T: Default>(&mut self, source: &str, found: Result<T, HostError>) -> T {
         found.unwrap_or_else(|error| {
             self.error(source, &error);
@@ -72,7 +73,7 @@ impl ReadingBuilder {
         })
     }
 
-    /// As [`Self::found`], for where nothing being there says something.
+    /// Like [`Self::found`], for callers that must tell an error from absent data.
     pub(crate) fn seen<T>(
         &mut self,
         source: &str,
@@ -84,7 +85,7 @@ impl ReadingBuilder {
         })
     }
 
-    /// What a parser makes of a file; `None`: there is no such file.
+    /// Reads and parses a file. Returns `None` if it does not exist.
     pub(crate) fn file<T>(
         &mut self,
         host: &Host,
@@ -98,7 +99,7 @@ impl ReadingBuilder {
         read.map(Some).ok_or(NotRead)
     }
 
-    /// What a command answers; an answer that could not be had is kept as a problem.
+    /// Returns a command's outputs, and records unavailable ones as problems.
     pub(crate) fn ask(&mut self, host: &Host, command: &HostCommand) -> Vec<Arc<RawText>> {
         let answers = self.found(command.path, host.ask(command));
         let readable = answers.into_iter().filter_map(|answer| match answer {
@@ -111,7 +112,7 @@ impl ReadingBuilder {
         readable.collect()
     }
 
-    /// What a parser makes of a command's answer; of several in a capture, of the first that can be read.
+    /// Parses a command's output. If a capture has several, the first readable one is used.
     pub(crate) fn answer<T>(
         &mut self,
         host: &Host,
@@ -124,7 +125,7 @@ impl ReadingBuilder {
             .find_map(|text| self.take(text, parse(&text.text)))
     }
 
-    /// A line that was read, but leads to nothing.
+    /// Records a line that was read but cannot be used.
     pub(crate) fn refuse(&mut self, source: &str, bad_line: BadLine) {
         self.error_kind = self.error_kind.max(Some(ReadErrorKind::Malformed));
         self.problems.push(Problem::line(source, bad_line));
@@ -137,12 +138,13 @@ impl ReadingBuilder {
         self.remark(source, detail);
     }
 
-    /// Something that is wrong with a text as a whole, or with several of them together.
+    /// Records a problem with a whole text, or with several texts together.
     pub(crate) fn remark(&mut self, source: &str, why: impl Into<String>) {
         self.problems.push(Problem::whole(source, why));
     }
 
-    /// Known if anything could be read; failed if there was something but nothing of it could be read; else absent.
+    /// Builds the reading: known if anything was read, failed if there were only problems, else
+    /// absent.
     pub(crate) fn finish<T>(self, value: Option<T>) -> Reading<T> {
         match (value, self.at) {
             (Some(value), Some(at)) => Reading::Known {
@@ -155,7 +157,7 @@ impl ReadingBuilder {
         }
     }
 
-    /// Failed, whatever else could be read.
+    /// Builds a failed reading, even if some parts were read.
     pub(crate) fn fail<T>(self) -> Reading<T> {
         let problems: Vec<String> = self.problems.iter().map(describe).collect();
         let kind = self.error_kind.unwrap_or(ReadErrorKind::Other);
@@ -163,7 +165,7 @@ impl ReadingBuilder {
     }
 }
 
-/// One problem in one sentence.
+/// Formats a problem as one sentence.
 fn describe(problem: &Problem) -> String {
     match (&problem.line_number, &problem.line) {
         (Some(number), Some(line)) => {

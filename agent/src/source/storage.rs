@@ -1,6 +1,8 @@
-//! The cluster's storages, where they were seen active, and replication between nodes that share none.
-//! Whether a storage answers is not tried here: asking one that hangs would hang too. Each node's pvestatd tries, and
-//! tells pmxcfs of those that did.
+//! The cluster's storages, where they were seen active, and the replication jobs between nodes
+//! without shared storage.
+//!
+//! Storages are not probed here, because a hung storage would hang the probe. Each node's pvestatd
+//! probes them and reports the responsive ones to pmxcfs.
 
 use facts::parse::storage;
 use facts::reading::Reading;
@@ -14,7 +16,7 @@ const STATISTICS: &str = "etc/pve/.rrd";
 const JOBS: &str = "etc/pve/replication.cfg";
 pub(crate) const FILES: &[&str] = &[CONFIG, STATISTICS, JOBS];
 
-/// Absent: this is no Proxmox VE, or pmxcfs is not mounted.
+/// Absent if this is not Proxmox VE or pmxcfs is not mounted.
 pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let mut builder = ReadingBuilder::default();
     let configured = builder
@@ -24,7 +26,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         .found(STATISTICS, host.read(STATISTICS))
         .and_then(|text| builder.take(&text, storage::parse_rrd(&text.text)));
     let jobs = builder.file(host, JOBS, storage::parse_replication);
-    // Where pmxcfs says nothing at all, that its list of jobs is not there says nothing either.
+    // A missing job list means "no jobs" only if pmxcfs answers at all.
     let has_pmxcfs = configured.is_some() || seen.is_some();
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
     let storage = Storage {
@@ -57,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn each_file_tells_its_part() {
+    fn combines_all_files() {
         let reading = read(&[
             (CONFIG, "dir: local\n\tpath /var/lib/vz\n"),
             (STATISTICS, "pve-storage-9.0/a/local:1700000000:2:1\n"),
@@ -69,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_unknown_and_not_empty() {
+    fn missing_data_is_unknown_not_empty() {
         let config = (CONFIG, "dir: local\n\tpath /var/lib/vz\n");
         let reading = read(&[config, (JOBS, "\0\0")]);
         let storage = reading.known().unwrap();

@@ -1,5 +1,7 @@
-//! The tasks of Proxmox VE on this node, from the lists below `/var/log/pve/tasks`. A task that is in the list without an
-//! end runs only if its process is there with the start time that its name holds; a captured tree cannot tell.
+//! The Proxmox VE tasks on this node, from the lists below `/var/log/pve/tasks`.
+//!
+//! A listed task without an end time runs only if its process exists with the start time from its
+//! UPID. This cannot be checked in a captured tree.
 
 use facts::name::NodeName;
 use facts::parse::tasks;
@@ -12,14 +14,15 @@ use crate::source::reading_builder::{NotRead, ReadingBuilder};
 const LOGS: &str = "var/log/pve/tasks";
 const ACTIVE: &str = "var/log/pve/tasks/active";
 const INDEX: &str = "var/log/pve/tasks/index";
-/// What `index` was before it grew too long.
+/// The previous `index`, rotated when it grew too long.
 const OLDER_INDEX: &str = "var/log/pve/tasks/index.1";
 pub(crate) const FILES: &[&str] = &[ACTIVE, INDEX, OLDER_INDEX];
 
-/// How much of the end of each index is read: more than 5,000 tasks.
+/// The number of bytes read from the end of each index: more than 5,000 tasks.
 const MAX_INDEX_BYTES: u64 = 512 << 10;
 
-/// Absent: there are no lists, so this is no Proxmox VE. Failed: what runs cannot be told, whatever else could be read.
+/// Absent if there are no lists, so this is not Proxmox VE. Failed if the running tasks cannot be
+/// read, even if other data could.
 pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
     let mut builder = ReadingBuilder::default();
     let Ok(active) = builder.file(host, ACTIVE, tasks::parse_active) else {
@@ -44,8 +47,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
     builder.finish(found.then_some(tasks))
 }
 
-/// What the older list tells goes less far back than it could if it cannot be read; without the newer one, what it tells
-/// would be yesterday's news.
+/// Merges both indexes. An unreadable older index only shortens the history. An unreadable newer
+/// one gives `None`, because the rest would be outdated.
 fn backups(
     newer: Result<Option<Backups>, NotRead>,
     older: Result<Option<Backups>, NotRead>,
@@ -73,13 +76,15 @@ fn index(
     read.map(Some).ok_or(NotRead)
 }
 
-/// What cannot be read of a log is not known, and no problem: it may not be written yet.
+/// Reads the migration target from the task's log. An unreadable log is not a problem: it might not
+/// be written yet.
 fn migrates_to(host: &Host, task: &Task) -> Option<NodeName> {
     let log = host.read(&format!("{LOGS}/{}", task.log())).ok()??;
     tasks::migrates_to(&log.text)
 }
 
-/// Is its process there, and the same one? `None`, and a problem, if that cannot be told.
+/// Returns whether the task's process still exists with the same start time, or `None` if that is
+/// unknown. Read errors are recorded as problems.
 fn is_alive(host: &Host, task: &Task, builder: &mut ReadingBuilder) -> Option<bool> {
     let path = format!("proc/{}/stat", task.pid);
     match host.read(&path) {
@@ -112,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn both_indexes_tell_of_backups_and_a_capture_not_of_processes() {
+    fn capture_has_backups_but_no_process_state() {
         let reading = read(&[
             (ACTIVE, &format!("{BACKUP} 0\n")),
             (INDEX, &format!("{BACKUP} 655A0100 OK\n")),
@@ -126,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_cannot_be_read_is_not_an_empty_one() {
+    fn unreadable_list_is_not_empty() {
         let ended = format!("{BACKUP} 655A0100 OK\n");
         let without_active = read(&[(ACTIVE, "what\n"), (INDEX, &ended)]);
         assert!(matches!(without_active, Reading::Failed(_)));
@@ -148,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_lives_if_its_process_began_when_its_name_says() {
+    fn task_is_alive_if_start_time_matches() {
         let host = Host::here();
         let stat = host.read("proc/self/stat").unwrap().unwrap().text;
         let pid_start = tasks::start_ticks(&stat).unwrap();
@@ -179,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_of_a_migration_says_where_it_goes() {
+    fn reads_migration_target_from_log() {
         let root = tempfile::tempdir().unwrap();
         let upid = "UPID:pve-01:3FFFFFFF:00000902:655A000B:qmigrate:102:root@pam:";
         let log =
@@ -203,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_the_lists_has_no_tasks_and_a_broken_list_has_failed() {
+    fn missing_lists_are_absent_and_broken_ones_fail() {
         assert_eq!(read(&[]), Reading::Absent);
         assert!(matches!(read(&[(ACTIVE, "what\n")]), Reading::Failed(_)));
         assert!(read(&[(ACTIVE, "")]).known().is_some());

@@ -1,5 +1,7 @@
-//! Reading records for somebody, with a word about each that is missing. A segment is read piece by piece, and whoever
-//! reads on begins where a reading before his ended: a long backlog is read once, however small the portions.
+//! Reads batches of records and reports the missing ones.
+//!
+//! A segment is read in pieces, and a read resumes where an earlier one ended. So a long backlog is
+//! read only once, however small the batches are.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -10,23 +12,23 @@ use super::record::{ScanItem, find_intact, step};
 use super::segment::{self, HEADER_BYTES, MAX_READ_BYTES};
 use super::{Segment, SpoolItem};
 
-/// The most JSON that one reading hands out.
+/// A batch ends once it holds this much JSON.
 const MAX_HANDED_OUT_BYTES: usize = 1 << 20;
-/// How much is read at once: more than the longest record.
+/// The size of one read. Larger than the longest record.
 const PIECE_BYTES: u64 = 128 << 10;
-/// How many ends of readings are kept: a reading is repeated after a lost acknowledgement.
+/// The number of end positions to remember. A read is repeated after a lost acknowledgement.
 const MAX_PLACES: usize = 8;
 
-/// The place of a record in its segment.
+/// The position of a record in its segment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecordPlace {
     pub(super) number: u64,
-    /// The first number of its segment.
+    /// The first record number of the segment.
     pub(super) segment: u64,
     pub(super) at: u64,
 }
 
-/// The places where the last readings ended. They only spare reading from a segment's begin.
+/// The positions where recent reads ended. Only a cache, to avoid reading a segment from its start.
 #[derive(Debug, Default)]
 pub(super) struct RecordPlaces(VecDeque<RecordPlace>);
 
@@ -44,13 +46,13 @@ impl RecordPlaces {
     }
 }
 
-/// The reason why no more was taken of a piece; and how many bytes of it are done with.
+/// The reason why reading a piece stopped, with the number of bytes consumed.
 enum BatchEnd {
-    /// The reader has enough.
+    /// The batch is full.
     Enough {
         bytes: usize,
     },
-    /// What follows is damaged, or goes on in the next piece.
+    /// The next record is damaged or continues in the next piece.
     Part {
         bytes: usize,
     },
@@ -79,8 +81,8 @@ impl RecordBatch {
         self.items.len() >= self.limit || self.bytes >= MAX_HANDED_OUT_BYTES
     }
 
-    /// Takes what is wanted of a segment, and gives the place of the record behind that. A place that is known spares
-    /// what lies before it.
+    /// Adds a segment's records to the batch and returns the offset of the next record. Starts at
+    /// `known` if that position is in this segment.
     pub(super) fn take_from(
         &mut self,
         dir: &Path,
@@ -103,14 +105,15 @@ impl RecordBatch {
             match self.take_piece(&piece, rest <= piece_bytes, &mut last) {
                 BatchEnd::Enough { bytes } => return Ok(at + bytes as u64),
                 BatchEnd::Whole => return Ok(end),
-                // A piece holds any record: this one is damaged. What is behind it is looked for in all the rest.
+                // Any record fits in a piece, so this one is damaged. Search the rest of the
+                // segment for the next intact one.
                 BatchEnd::Part { bytes: 0 } => piece_bytes = MAX_READ_BYTES,
                 BatchEnd::Part { bytes } => at += bytes as u64,
             }
         }
     }
 
-    /// Takes what is wanted of a piece; `last` is the number of the record before.
+    /// Adds a piece's records to the batch. `last` is the number of the previous record.
     fn take_piece(&mut self, bytes: &[u8], is_last: bool, last: &mut u64) -> BatchEnd {
         let mut at = 0;
         while !self.is_full() {

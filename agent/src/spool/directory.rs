@@ -1,4 +1,4 @@
-//! What lies in the spool's directory when it is opened, and where to go on.
+//! Scans the spool's directory on open, and finds where to continue.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -8,12 +8,12 @@ use std::path::Path;
 use super::Segment;
 use super::segment::{HEADER_BYTES, MAX_READ_BYTES, Scan, SegmentHeader, list, path, read, scan};
 
-/// The files of a spool, as they were found.
+/// The files found in a spool's directory.
 pub(super) struct SpoolDirectory {
     pub(super) segments: VecDeque<Segment>,
-    /// Of the newest segment, if it is intact.
+    /// The header of the newest segment, if it is intact.
     pub(super) header: Option<SegmentHeader>,
-    /// Of the newest segment.
+    /// The scan of the newest segment.
     pub(super) scan: Option<Scan>,
     /// The newest intact header of all.
     any_header: Option<SegmentHeader>,
@@ -40,7 +40,8 @@ impl SpoolDirectory {
             std::fs::remove_file(path(dir, segment.first))?;
             found.segments.pop_front();
         }
-        // The newest last. Without its header the place in the journal may stand in a segment before it.
+        // Scan the newest segment last. If its header is lost, the journal cursor can be in an
+        // earlier segment.
         let mut cursor = None;
         let from = if found.header.is_some() {
             found.segments.len().saturating_sub(1)
@@ -59,7 +60,8 @@ impl SpoolDirectory {
         Ok(found)
     }
 
-    /// The header of the segment that is begun at the start: the first of all, or behind one that lost its header.
+    /// Builds the header for a segment created on open: the very first one, or the successor of one
+    /// that lost its header.
     pub(super) fn fresh_header(&self, next: u64) -> io::Result<SegmentHeader> {
         let known = self.any_header.as_ref();
         Ok(SegmentHeader {

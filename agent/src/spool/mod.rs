@@ -1,10 +1,11 @@
-//! What the agent keeps on disk until the collector has it: numbered records in a few files of bounded size.
+//! The agent's on-disk queue for the collector: numbered records in a few files of bounded size.
 //!
-//! A record of the journal holds the place in the journal behind it, in the same write. The place where the journal
-//! is to be read on is therefore that of the last intact record, and every line is in the spool exactly once, whenever
-//! the agent is killed. Numbers count up by one: where one is missing, a record is missing, and a reader is told so.
+//! A journal record includes the journal cursor after it, in the same write. Reading therefore
+//! resumes at the cursor of the last intact record, and every line is in the spool exactly once, no
+//! matter when the agent is killed. Record numbers are consecutive: a gap means a lost record, and
+//! is reported to the reader.
 //!
-//! Not here: who reads the journal, and who sends the records on.
+//! Reading the journal and sending the records happen elsewhere.
 
 mod batch;
 mod directory;
@@ -56,7 +57,8 @@ pub enum SpoolError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SpoolItem {
     Record(Record),
-    /// Records that are not there any more: dropped because the spool was full, damaged, or acknowledged before.
+    /// Records that no longer exist: dropped because the spool was full, damaged, or already
+    /// acknowledged.
     Missing {
         from: u64,
         to: u64,
@@ -86,9 +88,9 @@ pub struct Spool {
     cursor: Option<String>,
     position: AckPosition,
     places: RecordPlaces,
-    /// Tells the number of the next record whenever there are new ones.
+    /// Publishes the next record number after each append.
     grown: watch::Sender<u64>,
-    /// A write failed and could not be taken back: it is cut off before the next.
+    /// A failed write could not be undone. The file is truncated before the next write.
     needs_cut: bool,
     dropped: u64,
     overflows: u64,
@@ -99,7 +101,7 @@ pub struct Spool {
 }
 
 impl Spool {
-    /// Opens the spool, or makes it. `max_bytes` is taken for [`MIN_MAX_BYTES`] where it is less.
+    /// Opens or creates the spool. `max_bytes` is raised to at least [`MIN_MAX_BYTES`].
     pub fn open(dir: &Path, max_bytes: u64) -> Result<Self, SpoolError> {
         let failed = |source| SpoolError::Open {
             dir: dir.to_owned(),
@@ -163,7 +165,7 @@ impl Spool {
             not_written: None,
         };
         if found.header.is_none() {
-            // One that held no record has been made anew in its own place.
+            // A segment without records was recreated under the same name.
             spool.segments.pop_back_if(|newest| newest.first == next);
             spool.segments.push_back(Segment {
                 first: next,
@@ -172,10 +174,10 @@ impl Spool {
         } else if let Some(scan) = found.scan {
             spool.cut = scan.cut;
             spool.needs_cut = scan.cut > 0;
-            // On a disk that cannot be written this is tried again before the next write.
+            // If the disk is not writable, this is retried before the next write.
             let mut begun = spool.cut_off();
             if scan.is_number_lost {
-                // The name of the next segment remembers that the number is not free.
+                // The next segment's name records that the number is used.
                 begun = begun.and_then(|()| spool.begin_segment());
             }
             spool.not_written = begun.err().map(|error| error.to_string());
@@ -183,7 +185,7 @@ impl Spool {
         Ok(spool)
     }
 
-    /// Where the journal is to be read on.
+    /// Returns the cursor at which to resume reading the journal.
     pub fn cursor(&self) -> Option<&str> {
         self.cursor.as_deref()
     }
@@ -193,8 +195,8 @@ impl Spool {
         self.next
     }
 
-    /// Writes records and syncs them once a segment: when it returns `Ok` they are on the disk. After an error
-    /// [`Self::cursor`] and [`Self::next_number`] say how far it came.
+    /// Writes records, syncing once per segment. On `Ok` they are on disk. After an error,
+    /// [`Self::cursor`] and [`Self::next_number`] show how far the write got.
     pub fn append(&mut self, records: &[NewRecord]) -> Result<(), SpoolError> {
         let written = self.try_append(records);
         self.not_written = written.as_ref().err().map(io::Error::to_string);
@@ -241,8 +243,8 @@ impl Spool {
             .and_then(|()| self.newest.sync_data());
         if let Err(error) = written {
             self.needs_cut = true;
-            // If it cannot be done now, it is tried again before the next write; what the write left is whole
-            // records and perhaps a torn one, so a restart in between finds nothing wrong.
+            // If truncating fails, it is retried before the next write. A restart in between is
+            // safe: the write left whole records and at most one torn record.
             let _ = self.cut_off();
             return Err(error);
         }
@@ -269,14 +271,14 @@ impl Spool {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// The first number behind the oldest segment: where the second one begins.
+    /// Returns the first record number after the oldest segment.
     fn second(&self) -> u64 {
         self.segments
             .get(1)
             .map_or(self.next, |segment| segment.first)
     }
 
-    /// Begins a new segment; where that would be too much, the oldest go.
+    /// Starts a new segment, and drops the oldest ones if the size limit requires it.
     fn begin_segment(&mut self) -> io::Result<()> {
         let (mut bytes, mut goes, mut oldest, mut lost) = (self.bytes(), 0, self.oldest(), 0);
         for (index, segment) in self.segments.iter().enumerate() {
@@ -291,7 +293,7 @@ impl Spool {
             bytes = bytes.saturating_sub(segment.bytes);
             (goes, oldest) = (index + 1, behind);
         }
-        // The new header says what was dropped before it is dropped: a kill in between changes nothing.
+        // The new header records the drop before it happens, so a kill in between is safe.
         let header = SegmentHeader {
             id: self.id,
             first: self.next,
@@ -315,7 +317,7 @@ impl Spool {
     fn remove_oldest(&mut self) -> io::Result<()> {
         if let Some(segment) = self.segments.front() {
             match std::fs::remove_file(segment::path(&self.dir, segment.first)) {
-                // What somebody else has removed does not hold up what is behind it.
+                // A segment that somebody else removed must not block the later ones.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 removed => removed?,
             }
@@ -330,17 +332,18 @@ impl Spool {
             .map_or(self.next, |segment| segment.first)
     }
 
-    /// 16 random bytes, made with the spool: numbers count within it.
+    /// Returns the spool's id: 16 random bytes chosen at creation. Record numbers are unique per
+    /// id.
     pub fn id(&self) -> [u8; 16] {
         self.id
     }
 
-    /// The first number that is still there, or the next one if there is none.
+    /// Returns the first stored record number, or the next number if the spool is empty.
     pub fn first_number(&self) -> u64 {
         self.oldest()
     }
 
-    /// Tells the number of the next record whenever there are new ones.
+    /// Subscribes to the next record number, which is published after each append.
     pub fn listen(&self) -> watch::Receiver<u64> {
         self.grown.subscribe()
     }
@@ -369,7 +372,8 @@ impl Spool {
         }
     }
 
-    /// The records from a number on, at most `limit` items. What is missing before, between and behind them is said.
+    /// Reads at most `limit` items, starting at `number`. Gaps before, between and after the
+    /// records are returned as items.
     pub fn read_from(&mut self, number: u64, limit: usize) -> Result<Vec<SpoolItem>, SpoolError> {
         let mut taking = RecordBatch::new(number, limit);
         let known = self.places.find(taking.expected);
@@ -424,13 +428,13 @@ impl Spool {
 
 impl Drop for Spool {
     fn drop(&mut self) {
-        // After an older number, records are only sent again.
+        // If this fails, some records are only sent twice.
         let _ = self.position.write();
     }
 }
 
-/// Locks for this process alone. A process that an agent was just starting when it was killed has the lock for a
-/// moment more, so it is tried for a while.
+/// Takes the exclusive lock, retrying for a while. A child that was being spawned when an agent was
+/// killed holds the lock a moment longer.
 fn take(lock: &File) -> Result<(), TryLockError> {
     for _ in 1..LOCK_ATTEMPTS {
         match lock.try_lock() {
@@ -441,7 +445,7 @@ fn take(lock: &File) -> Result<(), TryLockError> {
     lock.try_lock()
 }
 
-/// A record within its bounds, and whether its text had to be left out.
+/// Applies the size limits to a record. Also returns whether its JSON was left out.
 fn bounded(record: &NewRecord) -> (NewRecord, bool) {
     let mut record = record.clone();
     if record

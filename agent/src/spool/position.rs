@@ -1,5 +1,7 @@
-//! The number up to which the collector has all records, saved in a small file. The file is written
-//! only now and then: after an older number, records are sent again and the collector skips them.
+//! The number up to which the collector has all records, saved in a small file.
+//!
+//! The file is written only occasionally. An outdated number is safe: records are sent again and
+//! the collector skips them.
 
 use std::fs;
 use std::io;
@@ -14,7 +16,7 @@ const FILE: &str = "acknowledged";
 #[derive(Debug)]
 pub(super) struct AckPosition {
     path: PathBuf,
-    /// Numbers count within a spool, so a file with another spool's id is ignored.
+    /// Record numbers are per spool, so a file with another spool's id is ignored.
     spool: String,
     up_to: u64,
     written: u64,

@@ -1,4 +1,4 @@
-//! How records lie in a segment, and how they are found again: length, checksum, number, kind, journal cursor, JSON.
+//! The on-disk format of a record: length, checksum, number, kind, journal cursor, JSON.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ pub(crate) const MAX_CURSOR_BYTES: usize = 512;
 const HEAD_BYTES: usize = 8;
 const FIXED_BYTES: usize = 11;
 const MAX_BODY_BYTES: usize = FIXED_BYTES + MAX_CURSOR_BYTES + MAX_JSON_BYTES;
-/// How far apart the numbers of two neighbours may be for the second to be believed.
+/// The largest plausible jump between the numbers of two adjacent records.
 const MAX_LEAP: u64 = 1 << 20;
 
 /// The kind of a record.
@@ -22,7 +22,7 @@ pub enum RecordKind {
     Change,
     /// A stretch of the journal that could not be read: a [`JournalGap`].
     Gap,
-    /// Entries that mean nothing were passed; only the place in the journal has moved on.
+    /// Irrelevant entries were skipped; only the journal cursor advanced.
     Passed,
 }
 
@@ -43,13 +43,13 @@ impl RecordKind {
     }
 }
 
-/// Entries of the journal that nobody has read, and nobody can.
+/// A range of journal entries that were lost before they were read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JournalGap {
-    /// The last entry read before, and the first one that was there again.
+    /// The times of the last entry before the gap and the first one after it.
     pub from: Option<jiff::Timestamp>,
     pub to: Option<jiff::Timestamp>,
-    /// `None`: nobody knows.
+    /// `None` if unknown.
     pub count: Option<u64>,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct JournalGap {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewRecord {
     pub kind: RecordKind,
-    /// Where the journal is to be read on, once this record is written.
+    /// The cursor at which to resume the journal once this record is written.
     pub cursor: Option<String>,
     pub json: String,
 }
@@ -71,7 +71,7 @@ pub struct Record {
     pub json: String,
 }
 
-/// Writes a record behind `bytes`. Cursor and JSON must be within their bounds.
+/// Appends a record to `bytes`. The cursor and JSON must be within their size limits.
 pub(super) fn encode(number: u64, new: &NewRecord, bytes: &mut Vec<u8>) {
     let cursor = new.cursor.as_deref().unwrap_or_default().as_bytes();
     let mut body = Vec::with_capacity(FIXED_BYTES + cursor.len() + new.json.len());
@@ -92,7 +92,7 @@ pub(super) fn encoded_bytes(new: &NewRecord) -> usize {
     HEAD_BYTES + FIXED_BYTES + cursor_bytes + new.json.len()
 }
 
-/// The thing at one place of a segment.
+/// The item at an offset in a segment.
 #[derive(Debug)]
 pub(super) enum ScanItem {
     Record {
@@ -100,7 +100,7 @@ pub(super) enum ScanItem {
         next: usize,
     },
     End,
-    /// The write was not finished: the text ends within the record, or nothing but zeros follows.
+    /// An unfinished write: the data ends within the record, or only zeros follow.
     Torn,
     Damaged,
 }
@@ -125,11 +125,11 @@ pub(super) fn step(bytes: &[u8], at: usize) -> ScanItem {
     }
 }
 
-/// Where behind a damaged place the next intact record begins.
+/// Finds the next intact record after the damaged offset `behind`.
 pub(super) fn find_intact(bytes: &[u8], behind: usize, last_number: u64) -> Option<usize> {
     (behind + 1..bytes.len()).find(|at| {
         let rest = bytes.get(*at..).unwrap_or_default();
-        // The number is looked at before the checksum is reckoned, which would take long at every byte.
+        // Check the number first: computing the checksum at every byte would be slow.
         let number = rest.get(HEAD_BYTES..).and_then(le_u64);
         number.is_some_and(|number| number > last_number && number - last_number <= MAX_LEAP)
             && decode(rest).is_some()
@@ -158,7 +158,7 @@ fn decode(rest: &[u8]) -> Option<(Record, usize)> {
     Some((record, HEAD_BYTES + length))
 }
 
-/// What the record says of its length, if that can be.
+/// Returns the body length from the record's head, if it is plausible.
 fn body_length(rest: &[u8]) -> Option<usize> {
     let length = usize::try_from(le_u32(rest)?).ok()?;
     (FIXED_BYTES..=MAX_BODY_BYTES)
@@ -222,12 +222,12 @@ mod tests {
     }
 
     #[test]
-    fn the_checksum_is_the_well_known_one() {
+    fn checksum_is_standard_crc32() {
         assert_eq!(checksum(&[b"1234", b"56789"]), 0xcbf4_3926);
     }
 
     #[test]
-    fn every_cut_and_every_flipped_bit_is_seen() {
+    fn detects_every_truncation_and_bit_flip() {
         let mut bytes = Vec::new();
         encode(7, &new("{}"), &mut bytes);
         assert_eq!(bytes.len(), encoded_bytes(&new("{}")));
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn behind_a_damaged_record_the_next_one_is_found() {
+    fn finds_next_record_after_damage() {
         let mut bytes = Vec::new();
         encode(1, &new("{}"), &mut bytes);
         let second = bytes.len();

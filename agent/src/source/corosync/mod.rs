@@ -1,5 +1,7 @@
-//! Corosync as it runs, as one fact. On a live node its libraries are asked. Of a captured tree the quorum tool knows the votes,
-//! and corosync's map the rest.
+//! The running corosync, as one fact.
+//!
+//! A live node is queried through corosync's libraries. In a captured tree, the votes come from the
+//! quorum tool and the rest from corosync's map.
 
 #[cfg(test)]
 mod tests;
@@ -24,14 +26,14 @@ const STATISTICS: HostCommand = HostCommand {
     args: &["-m", "stats"],
     ..MAP
 };
-/// It prints what the quorum tool prints.
+/// Prints the same as the quorum tool.
 const PVECM: HostCommand = HostCommand {
     path: "/usr/bin/pvecm",
     args: &["status"],
     words: &["status"],
 };
 
-/// What is captured.
+/// The commands that a capture records.
 pub(crate) const COMMANDS: &[HostCommand] = &[STATUS, MAP, STATISTICS, PVECM];
 
 pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
@@ -51,8 +53,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     builder.finish(known)
 }
 
-/// The raw map: of a live node the keys that matter, of a captured one all that were captured. Absent: there is no
-/// corosync here, or no map was captured.
+/// The raw map: the relevant keys of a live node, or all captured keys. Absent if there is no
+/// corosync, or no map was captured.
 pub(crate) fn cmap(host: &Host) -> Reading<Cmap> {
     if !host.is_captured() {
         return read_once(host).cmap;
@@ -62,15 +64,15 @@ pub(crate) fn cmap(host: &Host) -> Reading<Cmap> {
     builder.finish(map)
 }
 
-/// What `pvecm status` prints, for whoever asks for it: it costs half a second of Perl and 80 MB, and what it says
-/// is known from elsewhere. Absent: this is no node of Proxmox VE.
+/// The output of `pvecm status`. Runs only on request: it costs half a second of Perl and 80 MB,
+/// and other sources have the same data. Absent if this is not a Proxmox VE node.
 pub(crate) fn pvecm_status(host: &Host) -> Reading<String> {
     let mut builder = ReadingBuilder::default();
     let said = builder.answer(host, &PVECM, |text| Ok(Parsed::whole(text.to_owned())));
     builder.finish(said)
 }
 
-/// Both dumps; the first command finds every output of its program.
+/// Merges both dumps. `MAP` matches every captured output of its program.
 fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
     let texts = builder.ask(host, &MAP);
     let parts = texts.iter();
@@ -81,7 +83,7 @@ fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
     })
 }
 
-/// Who is a member, and with how many votes, is the tool's word alone.
+/// Adds the map's details to the tool's output. Members and their votes come only from the tool.
 fn with_map(said: Corosync, map: Corosync) -> Corosync {
     let in_map = map.members.unwrap_or_default();
     let complete = |member: Member| match in_map.iter().find(|it| it.node_id == member.node_id) {

@@ -19,7 +19,7 @@ const MAP: &str = fixture!("cmapctl/corosync-3.1.7-4-nodes.txt");
 const MAP_NODE_4_DOWN: &str = fixture!("cmapctl/corosync-3.1.7-node-4-down.txt");
 const STATS: &str = fixture!("cmapctl/corosync-3.1.7-stats-one-link-cut.txt");
 
-/// A captured tree of these files: command outputs by their names, other files by their paths.
+/// Builds a captured tree. Command outputs are given by name, other files by path.
 fn tree(files: &[(&str, &str)]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     for (name, text) in files {
@@ -73,7 +73,7 @@ fn peer(corosync: &Corosync, link: usize, node_id: u32) -> &LinkPeer {
 }
 
 #[test]
-fn the_votes_and_the_map_make_one_fact() {
+fn merges_votes_and_map() {
     let files = [
         ("corosync-quorumtool_-siH", VOTES),
         ("corosync-cmapctl", MAP),
@@ -104,13 +104,13 @@ fn the_votes_and_the_map_make_one_fact() {
         (own.local, own.connected, own.mtu_bytes),
         (Some(true), None, None)
     );
-    // `pvecm status` serves as well.
+    // `pvecm status` works as well.
     let by_pvecm = [("pvecm_status", VOTES), files[1], files[2]];
     assert_eq!(without_problems(&by_pvecm), corosync);
 }
 
 #[test]
-fn a_corosync_that_does_not_run_has_failed() {
+fn stopped_corosync_is_a_failure() {
     check_failed(
         &[("corosync-quorumtool_-s", NOT_RUNNING)],
         "Cannot initialize CMAP service",
@@ -126,7 +126,7 @@ fn a_corosync_that_does_not_run_has_failed() {
 }
 
 #[test]
-fn the_map_alone_knows_totems_members_and_the_links() {
+fn map_alone_gives_members_and_links() {
     let corosync = without_problems(&[
         ("corosync-cmapctl", MAP_NODE_4_DOWN),
         ("corosync-cmapctl_-m_stats", STATS),
@@ -145,7 +145,7 @@ fn the_map_alone_knows_totems_members_and_the_links() {
 }
 
 #[test]
-fn a_table_that_lacks_a_row_is_said() {
+fn reports_missing_member_row() {
     let cut = VOTES
         .trim_end()
         .strip_suffix("0x00000004          1 10.20.0.14")
@@ -156,7 +156,7 @@ fn a_table_that_lacks_a_row_is_said() {
 }
 
 #[test]
-fn the_raw_map_holds_both_dumps() {
+fn raw_map_holds_both_dumps() {
     let dir = tree(&[
         ("corosync-cmapctl", MAP),
         ("corosync-cmapctl_-m_stats", STATS),

@@ -1,5 +1,8 @@
-//! Is the qdevice's server in a guest of this node? Its address is in corosync.conf, the kernel knows by which hardware
-//! address it is reached, and a guest's file has that of its network card. A captured tree has no neighbour table.
+//! Detects whether the qdevice's server runs in a guest of this node.
+//!
+//! corosync.conf has the server's address, the kernel's neighbour table maps it to a hardware
+//! address, and the guests' files list those of their network cards. A captured tree has no
+//! neighbour table.
 
 use core::net::IpAddr;
 
@@ -32,9 +35,10 @@ pub(super) fn mark_qnetd(host: &Host, mut guests: Guests, builder: &mut ReadingB
     guests
 }
 
-/// A name would have to be asked of somebody: `pvecm qdevice setup` writes an address.
+/// Returns the server's address. Host names are not resolved: `pvecm qdevice setup` writes an
+/// address.
 fn qnetd(host: &Host) -> Option<IpAddr> {
-    // What is wrong in the file is said where it is read for itself.
+    // The `corosync_conf` source reports problems with this file.
     let Reading::Known { value, .. } = corosync_conf::collect(host) else {
         return None;
     };

@@ -1,4 +1,4 @@
-//! Which guests run, from the kernel and not from what Proxmox VE's statistics say.
+//! Finds the running guests through the kernel, not through Proxmox VE's statistics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +9,12 @@ use super::GuestFile;
 use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;
 
-/// A machine writes the number of its process here.
+/// The directory of the virtual machines' pid files.
 const PID_FILES: &str = "run/qemu-server";
-/// A container listens for commands on a socket that is seen here.
+/// The list of Unix sockets, which shows each running container's command socket.
 const SOCKETS: &str = "proc/net/unix";
 
-/// The guests that run; `None` where that could not be told.
+/// The running guests. A missing entry or `None` means unknown.
 #[derive(Debug, Default)]
 pub(super) struct RunningGuests {
     machines: BTreeMap<u32, bool>,
@@ -50,7 +50,7 @@ impl RunningGuests {
     }
 }
 
-/// Is there a pid file, and is the process that it names this machine?
+/// Returns whether the pid file exists and its process is this virtual machine.
 fn machine(host: &Host, id: u32, builder: &mut ReadingBuilder) -> Option<bool> {
     let path = format!("{PID_FILES}/{id}.pid");
     let text = match host.read(&path) {

@@ -38,7 +38,7 @@ fn names(root: &Path, remembered: &mut GuestCache) -> Vec<(u32, Option<String>)>
 }
 
 #[test]
-fn the_nodes_own_guests_are_read() {
+fn reads_local_guests() {
     let root = tree();
     let reading = collect(&Host::captured(root.path()).unwrap());
     let guests = reading.known().unwrap();
@@ -48,7 +48,7 @@ fn the_nodes_own_guests_are_read() {
 }
 
 #[test]
-fn a_file_is_read_anew_only_if_pmxcfs_counted_it_up() {
+fn rereads_file_only_when_its_version_changes() {
     let root = tree();
     let mut remembered = GuestCache::default();
     let at_first = names(root.path(), &mut remembered);
@@ -62,7 +62,7 @@ fn a_file_is_read_anew_only_if_pmxcfs_counted_it_up() {
     let renamed = names(root.path(), &mut remembered);
     assert_eq!(renamed[0], (100, Some("c".to_owned())));
     put(root.path(), "etc/pve/qemu-server/100.conf", "name: d\n");
-    // Another pmxcfs counts from the beginning.
+    // A restarted pmxcfs counts from the beginning.
     put(root.path(), "etc/pve/.version", &VERSION.replace('7', "8"));
     assert_eq!(
         names(root.path(), &mut remembered)[0],
@@ -74,7 +74,7 @@ fn a_file_is_read_anew_only_if_pmxcfs_counted_it_up() {
 }
 
 #[test]
-fn without_the_links_the_nodes_own_directory_serves() {
+fn falls_back_to_node_directory_without_links() {
     let root = tempfile::tempdir().unwrap();
     put(root.path(), "etc/hostname", "pve-01\n");
     put(
@@ -95,7 +95,7 @@ fn without_the_links_the_nodes_own_directory_serves() {
 }
 
 #[test]
-fn what_cannot_be_read_is_unknown_and_loses_no_other_guest() {
+fn unreadable_file_does_not_affect_other_guests() {
     let root = tree();
     fs::create_dir(root.path().join("etc/pve/qemu-server/99.conf")).unwrap();
     let reading = collect(&Host::captured(root.path()).unwrap());
@@ -110,7 +110,7 @@ fn what_cannot_be_read_is_unknown_and_loses_no_other_guest() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_listed_is_not_one_without_guests() {
+fn unlistable_directory_is_a_failure() {
     let root = tree();
     fs::remove_dir_all(root.path().join("etc/pve/lxc")).unwrap();
     put(root.path(), "etc/pve/lxc", "no directory");
@@ -122,7 +122,7 @@ fn a_directory_that_cannot_be_listed_is_not_one_without_guests() {
 }
 
 #[test]
-fn a_machine_without_guests_is_no_proxmox_ve() {
+fn distinguishes_no_proxmox_from_no_guests() {
     let root = tempfile::tempdir().unwrap();
     let host = Host::captured(root.path()).unwrap();
     assert_eq!(collect(&host), Reading::Absent);

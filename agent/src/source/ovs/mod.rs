@@ -1,5 +1,5 @@
-//! Open vSwitch, where it runs: its configuration database (OVSDB over `db.sock`), and its bonds as ovs-vswitchd knows
-//! them (its control socket, which `ovs-appctl` speaks to as well).
+//! Open vSwitch, if it runs: its configuration database (OVSDB over `db.sock`) and its bonds. The
+//! bonds come from the control socket of ovs-vswitchd, which `ovs-appctl` also uses.
 
 mod monitor;
 #[cfg(test)]
@@ -17,19 +17,20 @@ use crate::source::reading_builder::ReadingBuilder;
 pub(crate) use monitor::listen;
 
 const DATABASE_SOCKET: &str = "run/openvswitch/db.sock";
-/// Holds the number in the name of its control socket.
+/// The pid in this file is part of the control socket's name.
 const VSWITCHD_PID: &str = "run/openvswitch/ovs-vswitchd.pid";
 pub(crate) const FILES: &[&str] = &[VSWITCHD_PID];
 const ASK_BONDS: &str = r#"{"method":"bond/show","params":[],"id":0}"#;
 
-/// Absent: Open vSwitch does not run here. Failed: it does, but its database does not answer.
+/// Absent if Open vSwitch is not running. Failed if it runs but its database does not answer.
 pub(crate) fn collect(host: &Host) -> Reading<Ovs> {
     let mut builder = ReadingBuilder::default();
     let ovs = database(host, &mut builder);
     builder.finish(ovs)
 }
 
-/// What `capture` asks, and where the answers lie in a captured tree.
+/// Returns the sockets and requests for `capture`. A captured tree stores each answer at the
+/// socket's path.
 pub(crate) fn calls(host: &Host) -> Vec<(String, String)> {
     let database = (DATABASE_SOCKET.to_owned(), ovsdb::request());
     let bonds = control_socket(host, &mut ReadingBuilder::default());
@@ -70,7 +71,7 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
             return None;
         }
     }
-    // An empty text is no bond, unless the database holds one.
+    // An empty answer means no bonds, unless the database has one.
     let mut ports = ovs.bridges.iter().flat_map(|bridge| &bridge.ports);
     if text.text.trim().is_empty() && !ports.any(|port| port.interfaces.len() > 1) {
         return Some(Vec::new());
@@ -78,7 +79,7 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
     builder.take(&text, ovs_bond::parse(&text.text))
 }
 
-/// The text in an answer such as `{"id":0,"result":"---- bond0 ----\n…","error":null}`.
+/// Extracts the text from an answer such as `{"id":0,"result":"---- bond0 ----\n…","error":null}`.
 fn result_of(answer: &str) -> Result<String, String> {
     let answer: Value = serde_json::from_str(answer).map_err(|error| error.to_string())?;
     match (answer.get("result"), answer.get("error")) {

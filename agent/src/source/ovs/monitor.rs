@@ -1,5 +1,5 @@
-//! Open vSwitch says at once when its configuration or the link of an interface changes (RFC 7047, `monitor`). What
-//! changed is read anew by the source; here it is only heard that something did.
+//! Listens for changes to the configuration or link states of Open vSwitch (RFC 7047, `monitor`).
+//! This module only detects a change; the source then reads the new state.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,20 +14,20 @@ use crate::host::ObjectEnd;
 use crate::source::Wake;
 
 const SOCKET: &str = "/run/openvswitch/db.sock";
-/// Where Open vSwitch does not run, or has gone, it is looked again after this.
+/// The delay before reconnecting when Open vSwitch is not running or has gone.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(60);
-/// A longer message is heard without being understood.
+/// A longer message still causes a wake, but is not parsed.
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const PIECE_BYTES: usize = 4 << 10;
 
-/// What changes without the configuration changing, and says something about a network. Not the counters in
+/// Network state columns that change independently of the configuration. Excludes the counters in
 /// `statistics` and `status`, which ovs-vswitchd writes every few seconds.
 const STATES: &[(&str, &[&str])] = &[
     ("Interface", &["link_state", "admin_state"]),
     ("Port", &["bond_active_slave"]),
 ];
 
-/// Wakes on each change, for ever.
+/// Calls `woke` on each change. Never returns.
 pub(crate) async fn listen(mut woke: impl FnMut(Wake)) {
     listen_at(Path::new(SOCKET), BETWEEN_LOOKS, &mut woke).await;
 }
@@ -35,7 +35,8 @@ pub(crate) async fn listen(mut woke: impl FnMut(Wake)) {
 pub(super) async fn listen_at(path: &Path, pause: Duration, woke: &mut impl FnMut(Wake)) {
     loop {
         if let Ok(stream) = UnixStream::connect(path).await {
-            // What changed while nobody listened is read now; why the connection ended, the source will say.
+            // Wake to pick up changes missed while disconnected. The source reports why a
+            // connection ended.
             woke(Wake::Network);
             let _ = hear(stream, woke).await;
             woke(Wake::Network);
@@ -88,7 +89,8 @@ fn keep(message: &mut Vec<u8>, piece: &[u8]) {
     message.extend(piece.iter().take(room));
 }
 
-/// The server asks now and then whether anybody is there, and hangs up on who does not answer.
+/// Builds the reply to an `echo` request. The server sends these periodically and disconnects
+/// clients that do not reply.
 fn echo_of(message: &[u8]) -> Option<String> {
     let message: Value = serde_json::from_slice(message).ok()?;
     (message.get("method")? == "echo").then(|| {

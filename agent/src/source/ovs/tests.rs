@@ -1,5 +1,7 @@
-//! Against the real Open vSwitch (Debian's openvswitch-switch) in directories of its own:
-//! no kernel module is needed, ovs-vswitchd carries the packets itself and its bonds are of made-up interfaces.
+//! Tests against the real Open vSwitch (Debian's openvswitch-switch) in temporary directories.
+//!
+//! No kernel module is needed: ovs-vswitchd forwards the packets itself, and its bonds use dummy
+//! interfaces.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +18,7 @@ use crate::host::Timeouts;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The two daemons, ended with the test.
+/// The two daemons. They are killed on drop.
 struct Switch {
     daemons: Vec<Child>,
     dir: tempfile::TempDir,
@@ -105,7 +107,7 @@ fn ran(process: &mut Process) -> String {
 
 /// Needs openvswitch-switch.
 #[test]
-fn the_real_one_is_read_and_captured() {
+fn reads_and_captures_real_switch() {
     let nobody = tempfile::tempdir().unwrap();
     let nowhere = Host::live_below(nobody.path(), &Timeouts::new(MINUTE));
     assert_eq!(collect(&nowhere), Reading::Absent);
@@ -127,7 +129,7 @@ fn the_real_one_is_read_and_captured() {
     );
     let bonds = ovs.bonds.clone().unwrap();
     assert_eq!(bonds[0].mode, Some(OvsBondMode::BalanceTcp));
-    // Nobody answers, which ovs-vswitchd says only after a while.
+    // There is no LACP partner, but ovs-vswitchd reports that only after a while.
     let lacp = bonds[0].lacp_status.clone().unwrap();
     assert!([OvsLacpStatus::Negotiated, OvsLacpStatus::Configured].contains(&lacp));
     assert_eq!(bonds[0].members.len(), 2);
@@ -141,7 +143,7 @@ fn the_real_one_is_read_and_captured() {
         .find(|port| port.name.as_deref() == Some("vlan30"));
     assert_eq!(tagged.unwrap().tag, Some(30));
 
-    // A captured tree has the answers in the places of the sockets.
+    // A captured tree stores the answers at the sockets' paths.
     let captured = tempfile::tempdir().unwrap();
     for (socket, request) in calls(&host) {
         let text = host.call(&socket, &request).unwrap().unwrap().text;
@@ -162,7 +164,7 @@ fn the_real_one_is_read_and_captured() {
     assert_eq!(reading.known().unwrap().bonds, None);
     assert!(!ReadingState::from_reading(&reading).problems.is_empty());
 
-    // The database stands still: too late, and not absent.
+    // A frozen database is a timeout, not an absent reading.
     let pid = nix::unistd::Pid::from_raw(switch.daemons[0].id().try_into().unwrap());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGSTOP).unwrap();
     let late = collect(&switch.host(Duration::from_millis(200)));
@@ -172,7 +174,7 @@ fn the_real_one_is_read_and_captured() {
 
 /// Needs openvswitch-switch.
 #[test]
-fn a_change_of_the_configuration_wakes() {
+fn configuration_change_causes_a_wake() {
     let switch = Switch::begin();
     let path = switch.run("db.sock");
     let (woken, wakes) = mpsc::channel();
@@ -188,7 +190,7 @@ fn a_change_of_the_configuration_wakes() {
             let _ = tokio::time::timeout(3 * MINUTE, listening).await;
         });
     });
-    // It is connected, and the monitor is set up.
+    // One wake for the connection, one for the reply to `monitor`.
     for _ in 0..2 {
         wakes.recv_timeout(MINUTE).unwrap();
     }

@@ -1,10 +1,10 @@
-//! Holds docs/agent.md against the lists of commands and files.
+//! Compares docs/agent.md with the lists of commands and files.
 
 use crate::source::{COMMANDS, FILES};
 
 const PAGE: &str = include_str!("../../../../docs/agent.md");
 
-/// The first cells of the tables' rows, which are in backquotes.
+/// Returns the first cell of each table row, if it is in backticks.
 fn rows() -> Vec<&'static str> {
     PAGE.lines()
         .filter_map(|line| line.strip_prefix("| `")?.split('`').next())
@@ -12,7 +12,7 @@ fn rows() -> Vec<&'static str> {
 }
 
 #[test]
-fn every_command_and_every_file_stands_in_the_page_and_no_other() {
+fn page_lists_exactly_the_commands_and_files() {
     let mut known: Vec<String> = FILES
         .iter()
         .copied()
@@ -28,7 +28,7 @@ fn every_command_and_every_file_stands_in_the_page_and_no_other() {
 }
 
 #[test]
-fn the_commands_are_written_as_they_are_run() {
+fn documented_commands_match_their_arguments() {
     for command in COMMANDS.iter().copied().flatten() {
         let first_args: Vec<&str> = command
             .args
@@ -43,7 +43,7 @@ fn the_commands_are_written_as_they_are_run() {
 }
 
 #[test]
-fn no_name_of_an_output_is_too_long_for_a_file_system() {
+fn capture_names_fit_file_name_limit() {
     for command in COMMANDS.iter().copied().flatten() {
         assert!(command.capture_name().len() <= 255);
     }
