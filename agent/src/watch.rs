@@ -1,4 +1,5 @@
-//! `quorate-agent watch`: each change as it happens, for a person who works on the node, or for a program.
+//! `quorate-agent watch`: prints each change as it happens, for a person on the node or for a
+//! program.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -51,11 +52,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         }
     };
     let ended = runtime.block_on(watch(&config, Printer::new(args.json)));
-    // A source that hangs must not keep it from ending.
+    // A hung source must not block the exit.
     runtime.shutdown_background();
     match ended {
         Ok(()) => ExitCode::SUCCESS,
-        // A reader that has enough (`| head`) is no failure.
+        // A reader that closes the pipe (`| head`) is not a failure.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => {
             complain_of_output(&error);
@@ -65,9 +66,9 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
-    // The directory it was started in may lie on a file system that hangs, or is to be unmounted.
+    // The initial directory could be on a file system that hangs or needs to be unmounted.
     std::env::set_current_dir("/")?;
-    // From now on: what the journal said before is history, and `snapshot` shows it.
+    // Start now: `snapshot` shows the earlier journal entries.
     let mut eyes = SourceSet::open(SourceSetOptions {
         timeouts: Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT),
         disabled: config.sources_disabled.clone(),
@@ -92,10 +93,10 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
     Ok(())
 }
 
-/// How many problems of one family are said at the start; `snapshot` shows them all.
+/// The maximum number of problems per family to print at the start. `snapshot` shows them all.
 const MAX_PROBLEMS: usize = 3;
 
-/// The first lines: what is watched, what is not here, and what cannot be read and why.
+/// Builds the first lines: the watched families, the absent ones, and the failed ones with reasons.
 fn ready(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
     let (mut seen, mut absent, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for (family, standing) in report.standings() {
@@ -133,25 +134,26 @@ fn list(names: &[&str]) -> String {
     }
 }
 
-/// Writes lines where they are wanted.
+/// Prints changes to standard output, as text or JSON.
 struct Printer {
     out: anstream::AutoStream<io::Stdout>,
     json: bool,
     zone: TimeZone,
 }
 
-/// A line for a program.
+/// One line of JSON output.
 #[derive(Serialize)]
 struct ChangeLine<'a> {
     at: jiff::Timestamp,
     #[serde(flatten)]
     change: &'a Change,
-    /// From the kernel's or corosync's word to this line; `null` where nobody gave word and it was found by looking.
+    /// The delay from the kernel's or corosync's notification to this line. `null` if the change
+    /// was found by polling.
     after_ms: Option<f64>,
 }
 
 const DIM: Style = Style::new().dimmed();
-/// As wide as the longest common name of a family.
+/// The length of the longest common family name.
 const FAMILY_WIDTH: usize = 9;
 
 impl Printer {

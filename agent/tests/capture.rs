@@ -1,4 +1,4 @@
-//! A capture, and what a snapshot makes of it.
+//! Tests `capture`, and `snapshot` on its result.
 #![expect(
     clippy::unwrap_used,
     reason = "helpers of tests may stop at once, as tests do"
@@ -24,13 +24,15 @@ fn path(dir: &Path) -> &str {
     dir.to_str().unwrap()
 }
 
-/// What changes between two looks, and what a tree cannot hold: how full a file system is, what a directory lacks.
+/// Keys that change between two reads, or that a tree cannot hold, such as disk usage or a file's
+/// absence.
 const NOT_COMPARED: &[&str] = &[
     "at",
     "statistics",
     "valid",
     "preferred",
-    // What the kernel tells of a live node, and an older iproute2 or a capture does not: netlink.rs compares all of it.
+    // The kernel reports these on a live node, but an older iproute2 or a capture does not.
+    // netlink.rs compares them.
     "protocol",
     "allmulti",
     "seen",
@@ -41,10 +43,10 @@ const NOT_COMPARED: &[&str] = &[
     "used_percent",
     "used_inodes_percent",
 ];
-/// The journal grows between the two, and log files are read in a capture only; the others are measured anew.
+/// Families that differ between two reads: the journal grows, and the time is measured again.
 const NEVER_THE_SAME: &[&str] = &["journal", "time"];
 
-/// The values of a report that are compared.
+/// Returns the report without the keys in `NOT_COMPARED`.
 fn facts(report: &Value) -> Value {
     match report {
         Value::Object(object) => object
@@ -58,7 +60,7 @@ fn facts(report: &Value) -> Value {
 }
 
 #[test]
-fn a_captured_node_says_what_the_live_one_says() {
+fn captured_report_matches_live_report() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("node");
     let captured = agent(&["capture", "--out", path(&out)]);
@@ -73,11 +75,11 @@ fn a_captured_node_says_what_the_live_one_says() {
     let live: Value = serde_json::from_slice(&live.stdout).unwrap();
     let from_tree: Value = serde_json::from_slice(&from_tree.stdout).unwrap();
     for (family, reading) in live.as_object().unwrap() {
-        // What the agent says of itself is another one's in a tree, and how busy the node is stands in none.
+        // A captured tree has no data about this agent or the node's load.
         if ["agent", "host"].contains(&family.as_str()) {
             continue;
         }
-        // A tool's error holds a time.
+        // A tool's error message can contain a time.
         if !NEVER_THE_SAME.contains(&family.as_str()) && !reading["failed"].is_object() {
             assert_eq!(facts(reading), facts(&from_tree[family]), "{family}");
         }
@@ -90,7 +92,7 @@ fn a_captured_node_says_what_the_live_one_says() {
 }
 
 #[test]
-fn a_capture_is_for_its_owner_alone_and_says_what_it_holds() {
+fn capture_is_private_and_lists_its_contents() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("a/b");
     assert_eq!(
@@ -114,7 +116,7 @@ fn a_capture_is_for_its_owner_alone_and_says_what_it_holds() {
 }
 
 #[test]
-fn a_directory_into_which_others_may_write_is_refused_and_left_as_it_is() {
+fn refuses_directory_writable_by_others() {
     let dir = tempfile::tempdir().unwrap();
     let open_to_all = fs::Permissions::from_mode(0o777);
     fs::set_permissions(dir.path(), open_to_all).unwrap();

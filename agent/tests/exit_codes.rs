@@ -1,4 +1,5 @@
-//! The program as a user or a script meets it: a test for each row of the exit codes' table in docs/agent.md.
+//! Tests the program as a user or script runs it: one test for each row of the exit code table in
+//! docs/agent.md.
 #![expect(
     clippy::unwrap_used,
     reason = "helpers of tests may stop at once, as tests do"
@@ -57,7 +58,7 @@ fn path(dir: &Path) -> &str {
 }
 
 #[test]
-fn a_report_in_which_something_is_known_is_an_answer() {
+fn report_with_known_facts_exits_0() {
     let dir = one_bond();
     let json = check(&["snapshot", "--root", path(dir.path()), "--json"], 0);
     let text = String::from_utf8(json.stdout).unwrap();
@@ -72,7 +73,7 @@ fn a_report_in_which_something_is_known_is_an_answer() {
 }
 
 #[test]
-fn where_everything_failed_the_report_is_printed_and_is_no_answer() {
+fn fully_failed_report_is_printed_and_exits_3() {
     let dir = tree(&[(
         "commands/corosync-quorumtool_-s",
         "Cannot initialize QUORUM service\n",
@@ -85,7 +86,7 @@ fn where_everything_failed_the_report_is_printed_and_is_no_answer() {
 }
 
 #[test]
-fn a_root_that_is_no_tree_is_refused_with_what_to_do() {
+fn invalid_root_is_refused_with_advice() {
     let dir = one_bond();
     let missing = dir.path().join("no-such");
     let file = dir.path().join("proc/net/bonding/bond0");
@@ -115,7 +116,7 @@ fn a_root_that_is_no_tree_is_refused_with_what_to_do() {
 }
 
 #[test]
-fn wrong_usage_has_a_code_of_its_own() {
+fn usage_error_exits_64() {
     check(&[], 64);
     check(&["snapshto"], 64);
     check(&["snapshot", "--rot", "/"], 64);
@@ -124,7 +125,7 @@ fn wrong_usage_has_a_code_of_its_own() {
 }
 
 #[test]
-fn joining_fails_before_anything_is_done_where_it_was_asked_for_wrongly() {
+fn join_rejects_invalid_arguments() {
     let root = tempfile::tempdir().unwrap();
     let root = path(root.path());
     check(&["join"], 64);
@@ -143,7 +144,7 @@ fn joining_fails_before_anything_is_done_where_it_was_asked_for_wrongly() {
 }
 
 #[test]
-fn where_there_is_nothing_to_join_or_leave_it_is_so_already() {
+fn nothing_to_join_or_leave_exits_0() {
     let root = tempfile::tempdir().unwrap();
     let found = check(&["join", "--found", "--root", path(root.path())], 0);
     assert_eq!((found.stdout.len(), found.stderr.len()), (0, 0));
@@ -157,7 +158,7 @@ fn where_there_is_nothing_to_join_or_leave_it_is_so_already() {
 }
 
 #[test]
-fn guarding_reboots_is_off_until_it_is_enabled_and_refused_where_it_would_bind_nobody() {
+fn reboot_guard_defaults_off_and_needs_systemd() {
     let root = tempfile::tempdir().unwrap();
     let root = path(root.path());
     check(&["guard-reboot"], 64);
@@ -170,7 +171,7 @@ fn guarding_reboots_is_off_until_it_is_enabled_and_refused_where_it_would_bind_n
     let off = said("status");
     expect!["The reboot guard is off."].assert_eq(off.trim_end());
     expect!["The reboot guard is already off."].assert_eq(said("disable").trim_end());
-    // Nothing below this root says that it is systemd's.
+    // This root has no sign of systemd.
     check_refusal(
         &["guard-reboot", "enable", "--root", root],
         &expect![
@@ -200,7 +201,7 @@ fn help_and_version_exit_0() {
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_reason_to_complain() {
+fn closed_pipe_prints_no_error() {
     let dir = one_bond();
     for flags in [vec![], vec!["--json"]] {
         let mut args = vec!["snapshot", "--root", path(dir.path())];
@@ -224,7 +225,7 @@ fn a_reader_that_goes_away_is_no_reason_to_complain() {
 }
 
 #[test]
-fn an_answer_that_could_not_be_written_is_none() {
+fn output_error_exits_3() {
     let dir = one_bond();
     for flag in ["--json", "--root"] {
         let args = match flag {
@@ -244,7 +245,7 @@ fn an_answer_that_could_not_be_written_is_none() {
 }
 
 #[test]
-fn no_file_of_a_tree_can_hang_or_break_the_program() {
+fn malformed_tree_causes_no_hang_or_crash() {
     let dir = one_bond();
     let commands = dir.path().join("commands");
     fs::create_dir_all(commands.join("ip_addr")).unwrap();

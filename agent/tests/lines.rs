@@ -1,4 +1,4 @@
-//! What `snapshot` prints for a person, of trees captured in the lab machine.
+//! Tests the text output of `snapshot` on trees captured in the lab machine.
 #![expect(
     clippy::unwrap_used,
     reason = "helpers of tests may stop at once, as tests do"
@@ -24,7 +24,7 @@ fn check(tree: &str, lines: &[&str]) {
 }
 
 #[test]
-fn a_node_is_seen_with_its_bond_its_votes_and_its_vlans() {
+fn shows_bond_votes_and_vlans() {
     check(
         "lab-pve-01-healthy",
         &[
@@ -39,7 +39,7 @@ fn a_node_is_seen_with_its_bond_its_votes_and_its_vlans() {
 }
 
 #[test]
-fn a_port_that_is_down_and_a_lost_quorum_are_seen() {
+fn shows_port_down_and_lost_quorum() {
     check(
         "lab-pve-01-one-port-down",
         &[

@@ -1,8 +1,10 @@
-//! The kernel's own answers against those of `ip` and `bridge`: in a network namespace of its own, with every kind of
-//! interface that this kernel can make, `snapshot` asks over netlink, and `snapshot --root` parses what `capture` recorded
-//! there a moment before. Both must say the same.
+//! Compares the kernel's netlink answers with the output of `ip` and `bridge`.
 //!
-//! Needs iproute2 and util-linux, and root.
+//! A private network namespace gets every kind of interface that this kernel supports. There,
+//! `snapshot` queries netlink, and `snapshot --root` parses a capture made just before. Both must
+//! agree.
+//!
+//! Needs iproute2, util-linux and root.
 #![expect(
     clippy::unwrap_used,
     reason = "helpers of tests may stop at once, as tests do"
@@ -13,7 +15,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// What to make; a kind that this kernel does not have is left out. `$P` is a process in another namespace.
+/// The setup script. Kinds that this kernel lacks are skipped. `$P` is a process in another
+/// namespace.
 const SETUP: &str = r#"
 mount -t sysfs sysfs /sys
 ip link set lo up
@@ -85,14 +88,14 @@ bridge vlan add dev vmbr1 vid 30 self
 sleep 3
 "#;
 
-/// Kinds that every Linux with bridges has.
+/// The interfaces that every Linux kernel with bridge support can create.
 const AT_LEAST: &[&str] = &["lo", "eno1", "eno1p", "eno3", "vmbr0", "vmbr1"];
 
 mod as_root {
     use super::*;
 
     #[test]
-    fn netlink_and_the_outputs_of_ip_and_bridge_say_the_same() {
+    fn netlink_matches_ip_and_bridge() {
         let dir = tempfile::tempdir().unwrap();
         let (live, captured) = both(dir.path());
         let mut said = String::new();
@@ -113,7 +116,7 @@ mod as_root {
     }
 
     #[test]
-    fn without_any_capability_the_same_is_seen_of_links() {
+    fn reading_links_needs_no_capability() {
         let dir = tempfile::tempdir().unwrap();
         let own = env!("CARGO_BIN_EXE_quorate-agent");
         let bare = format!(
@@ -130,7 +133,7 @@ mod as_root {
         let mut said = String::new();
         for family in ["links", "bridges"] {
             assert!(bare[family]["problems"].is_null(), "{}", bare[family]);
-            // The later one first: counters have grown.
+            // Pass the later reading first: its counters have grown.
             let (bare, full) = (&bare[family]["known"], &full[family]["known"]);
             compare(family, bare, full, &mut said);
         }
@@ -138,11 +141,11 @@ mod as_root {
     }
 }
 
-/// Runs a script behind the setup, in namespaces that go with it.
+/// Runs a script after the setup, in namespaces that end with it.
 fn in_namespace(script: &str) {
     let mut unshare = Command::new("unshare");
     unshare.args(["--net", "--mount", "--fork", "--kill-child"]);
-    // What this kernel cannot make is said on standard error, and is no failure.
+    // Unsupported kinds print to standard error, which is not a failure.
     let script = format!(
         "unshare --net sleep 600 & P=$!\nsleep 0.2\n{SETUP}\n{script}\nend=$?\nkill $P\nexit $end"
     );
@@ -151,7 +154,7 @@ fn in_namespace(script: &str) {
     assert!(done.status.success(), "{errors}");
 }
 
-/// What the node says itself, and what its capture says.
+/// Returns the live report and the report from a capture.
 fn both(dir: &std::path::Path) -> (Value, Value) {
     let own = env!("CARGO_BIN_EXE_quorate-agent");
     let dir = dir.display();
@@ -169,8 +172,8 @@ fn both(dir: &std::path::Path) -> (Value, Value) {
     (read(&live), read(&captured))
 }
 
-/// Writes down where what netlink says is not what the text says, which is of a moment before. Where the text is silent netlink may tell more, but
-/// only of what is named above. Counters may have grown.
+/// Appends to `said` each difference between the netlink value and the slightly older text value.
+/// Counters can have grown, and the text can lack `seen` and statistics.
 fn compare(path: &str, live: &Value, text: &Value, said: &mut String) {
     let key = path.rsplit('.').next().unwrap_or(path);
     match (live, text) {

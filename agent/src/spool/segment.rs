@@ -1,5 +1,7 @@
-//! One file of the spool: a header, then records. The header holds what must survive when all records before it are
-//! gone: the spool's id and the place in the journal.
+//! One file of the spool: a header, then records.
+//!
+//! The header holds the data that must survive when all earlier records are gone: the spool's id
+//! and the journal cursor.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
@@ -9,7 +11,7 @@ use std::path::{Path, PathBuf};
 use super::record::{MAX_CURSOR_BYTES, ScanItem, checksum, find_intact, le_u32, le_u64, step};
 
 pub(super) const HEADER_BYTES: usize = 1024;
-/// A segment is never longer than this, whatever its length says: it is read into memory.
+/// The most bytes read from a segment, whatever its file size, because it is read into memory.
 pub(super) const MAX_READ_BYTES: u64 = 64 << 20;
 const MAGIC: &[u8; 8] = b"QUORSPL1";
 const SUFFIX: &str = ".segment";
@@ -21,11 +23,11 @@ pub(super) struct SegmentHeader {
     pub(super) id: [u8; 16],
     /// The number of its first record.
     pub(super) first: u64,
-    /// The oldest record that was to be kept when the segment was made: older segments are to go.
+    /// The oldest record to keep when this segment was created. Older segments must be removed.
     pub(super) oldest: u64,
     pub(super) dropped: u64,
     pub(super) overflows: u64,
-    /// Of the last journal record before this segment.
+    /// The cursor of the last journal record before this segment.
     pub(super) cursor: Option<String>,
 }
 
@@ -72,7 +74,8 @@ pub(super) fn path(dir: &Path, first: u64) -> PathBuf {
     dir.join(format!("{first:020}{SUFFIX}"))
 }
 
-/// The first numbers of all segments of a directory, in order. What a kill left half made is removed.
+/// Returns the first record number of each segment, in order. Removes half-written files left by a
+/// kill.
 pub(super) fn list(dir: &Path) -> io::Result<Vec<u64>> {
     let mut firsts = Vec::new();
     for entry in std::fs::read_dir(dir)? {
@@ -88,7 +91,7 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<u64>> {
     Ok(firsts)
 }
 
-/// Makes a segment that is either whole or not there: written beside its place, synced, and moved there.
+/// Creates a segment atomically: writes a temporary file, syncs it and renames it.
 pub(super) fn create(dir: &Path, header: &SegmentHeader) -> io::Result<File> {
     let place = path(dir, header.first);
     let beside = place.with_extension("new");
@@ -105,7 +108,7 @@ pub(super) fn create(dir: &Path, header: &SegmentHeader) -> io::Result<File> {
         .and_then(|()| std::fs::rename(&beside, &place))
         .and_then(|()| File::open(dir)?.sync_all());
     if made.is_err() {
-        // What cannot be removed now is removed at the next start.
+        // If this fails, the file is removed at the next start.
         let _ = std::fs::remove_file(&beside);
     }
     made.map(|()| file)
@@ -118,17 +121,17 @@ pub(super) fn read(dir: &Path, first: u64, max_bytes: u64) -> io::Result<Vec<u8>
     Ok(bytes)
 }
 
-/// The content of the newest segment, as it was found.
+/// The result of scanning the newest segment.
 #[derive(Debug)]
 pub(super) struct Scan {
     /// The number of the next record.
     pub(super) next: u64,
-    /// Where it is to be written.
+    /// The offset at which to write the next record.
     pub(super) end: usize,
     pub(super) cursor: Option<String>,
     pub(super) damaged: u64,
     pub(super) cut: u64,
-    /// A number was passed over at the end.
+    /// A record number was skipped at the end.
     pub(super) is_number_lost: bool,
 }
 
@@ -160,7 +163,7 @@ pub(super) fn scan(bytes: &[u8], first: u64, cursor: Option<String>) -> Scan {
         }
     }
     if matches!(step(bytes, scan.end), ScanItem::Damaged) {
-        // It may have been whole once and somebody may have it: its number is not given to another record.
+        // The record could have been intact once and already sent, so its number is not reused.
         scan.damaged += 1;
         scan.next = scan.next.saturating_add(1);
         scan.is_number_lost = true;
@@ -174,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_is_read_as_it_was_written_or_not_at_all() {
+    fn header_round_trips_and_detects_damage() {
         let header = SegmentHeader {
             id: [7; 16],
             first: 3,

@@ -1,4 +1,4 @@
-//! What a kill, a power cut, a bad disk, a full disk and a full spool leave.
+//! Tests the spool after a kill, a power cut, disk damage, a full disk and an overflow.
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ fn open(dir: &Path) -> Spool {
     Spool::open(dir, MIN_MAX_BYTES).unwrap()
 }
 
-/// The numbers of all records, or of a gap `(from, to)`.
+/// Reads all items as ranges of numbers: `(n, n)` for a record, `(from, to)` for a gap.
 fn read(spool: &mut Spool) -> Vec<(u64, u64)> {
     let (mut read, mut from) = (Vec::new(), 1);
     loop {
@@ -97,7 +97,7 @@ fn a_second_agent_is_refused() {
 }
 
 #[test]
-fn a_torn_tail_is_cut_off_and_said_wherever_it_was_torn() {
+fn torn_tail_is_truncated_and_counted() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).append(&lines(1..=2)).unwrap();
     let path = newest_file(dir.path());
@@ -112,7 +112,7 @@ fn a_torn_tail_is_cut_off_and_said_wherever_it_was_torn() {
         spool.append(&lines(3..=3)).unwrap();
         assert_eq!(read(&mut spool), whole(1..=3));
     }
-    // What a power cut leaves: a length without its bytes.
+    // A power cut can extend the file without writing its data.
     let mut zeros = two.clone();
     zeros.resize(two.len() + 4096, 0);
     std::fs::write(&path, zeros).unwrap();
@@ -121,7 +121,7 @@ fn a_torn_tail_is_cut_off_and_said_wherever_it_was_torn() {
 }
 
 #[test]
-fn a_damaged_record_in_the_middle_loses_itself_alone_and_is_a_gap() {
+fn damaged_record_becomes_a_gap_of_one() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).append(&lines(1..=9)).unwrap();
     let path = newest_file(dir.path());
@@ -145,7 +145,7 @@ fn a_damaged_record_in_the_middle_loses_itself_alone_and_is_a_gap() {
 }
 
 #[test]
-fn a_damaged_last_record_does_not_give_its_number_away() {
+fn number_of_damaged_last_record_is_not_reused() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).append(&lines(1..=3)).unwrap();
     let path = newest_file(dir.path());
@@ -166,7 +166,7 @@ fn a_damaged_last_record_does_not_give_its_number_away() {
 }
 
 #[test]
-fn a_damaged_header_costs_no_record_and_not_the_place_in_the_journal() {
+fn damaged_header_keeps_records_and_cursor() {
     for records in [0, 3] {
         let dir = tempfile::tempdir().unwrap();
         let mut spool = open(dir.path());
@@ -192,7 +192,7 @@ fn a_damaged_header_costs_no_record_and_not_the_place_in_the_journal() {
 }
 
 #[test]
-fn a_segment_that_somebody_removed_does_not_keep_the_spool_from_staying_within_its_bound() {
+fn size_limit_holds_after_segment_is_removed() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     spool.append(&lines(1..=700)).unwrap();
@@ -201,7 +201,8 @@ fn a_segment_that_somebody_removed_does_not_keep_the_spool_from_staying_within_i
     overflow(&mut spool);
 }
 
-/// Writes more than fits: the spool stays within its bound, on the disk too, and counts what it drops once.
+/// Writes more than fits. Checks that the spool stays within its limit, on disk too, and counts
+/// each dropped record once.
 fn overflow(spool: &mut Spool) {
     for _ in 0..50 {
         let next = spool.next_number();
@@ -215,7 +216,7 @@ fn overflow(spool: &mut Spool) {
 }
 
 #[test]
-fn an_overflow_leaves_a_gap_that_is_read_first() {
+fn overflow_leaves_a_leading_gap() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     for batch in 0..60 {
@@ -243,7 +244,7 @@ fn an_overflow_leaves_a_gap_that_is_read_first() {
 }
 
 #[test]
-fn a_kill_while_the_oldest_is_dropped_changes_nothing() {
+fn kill_while_dropping_a_segment_is_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     spool.append(&lines(1..=200)).unwrap();
@@ -257,7 +258,7 @@ fn a_kill_while_the_oldest_is_dropped_changes_nothing() {
 }
 
 #[test]
-fn what_is_acknowledged_is_freed_and_the_place_in_the_journal_stays() {
+fn acknowledging_frees_segments_and_keeps_cursor() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     spool.append(&lines(1..=1500)).unwrap();
@@ -287,7 +288,7 @@ fn what_is_acknowledged_is_freed_and_the_place_in_the_journal_stays() {
 }
 
 #[test]
-fn a_text_that_is_too_long_is_left_out_and_its_place_kept() {
+fn oversized_json_is_replaced_by_a_placeholder() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = open(dir.path());
     let long = NewRecord {
@@ -305,14 +306,14 @@ fn a_text_that_is_too_long_is_left_out_and_its_place_kept() {
 mod as_root {
     use super::*;
 
-    /// A small file system is mounted in a mount namespace of its own.
+    /// Mounts a small file system in a private mount namespace.
     #[test]
-    fn a_full_disk_is_said_and_loses_nothing_that_was_written() {
+    fn full_disk_is_reported_without_data_loss() {
         use nix::mount::{MntFlags, MsFlags, mount, umount2};
         const NONE: Option<&str> = None;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().to_owned();
-        // Namespaces belong to a thread: the mount is seen by nobody else.
+        // Namespaces are per thread, so no other thread sees the mount.
         let test = std::thread::spawn(move || {
             nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).unwrap();
             mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE).unwrap();
@@ -373,7 +374,7 @@ fn acknowledged_position_survives_a_restart() {
     assert_eq!(open(dir.path()).acknowledged(), 600);
 }
 
-/// What this thread has read from files so far.
+/// Returns the number of bytes that this thread has read so far.
 fn bytes_read() -> u64 {
     let io = std::fs::read_to_string("/proc/thread-self/io").unwrap();
     let count = io.lines().find_map(|line| line.strip_prefix("rchar: "));
@@ -381,7 +382,7 @@ fn bytes_read() -> u64 {
 }
 
 #[test]
-fn a_long_backlog_is_read_about_once_by_each_who_catches_up_however_small_the_portions() {
+fn each_reader_reads_the_backlog_about_once() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = Spool::open(dir.path(), 16 * MIN_MAX_BYTES).unwrap();
     spool.append(&lines(1..=5000)).unwrap();
@@ -394,7 +395,7 @@ fn a_long_backlog_is_read_about_once_by_each_who_catches_up_however_small_the_po
     }
     let times = (bytes_read() - before) / spool.bytes();
     assert!((2..6).contains(&times), "{times} times");
-    // What comes then is read from there, too.
+    // New records are also read from the remembered position.
     spool.append(&lines(5001..=5001)).unwrap();
     let before = bytes_read();
     assert_eq!(spool.read_from(5001, 256).unwrap().len(), 1);
@@ -402,7 +403,7 @@ fn a_long_backlog_is_read_about_once_by_each_who_catches_up_however_small_the_po
 }
 
 #[test]
-fn damage_costs_nobody_more_wherever_he_reads_on() {
+fn damage_loses_same_records_for_any_batch_size() {
     let dir = tempfile::tempdir().unwrap();
     let mut spool = Spool::open(dir.path(), 16 * MIN_MAX_BYTES).unwrap();
     spool.append(&lines(1..=2000)).unwrap();

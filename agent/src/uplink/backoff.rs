@@ -1,22 +1,23 @@
-//! How long to wait before a collector is tried again.
+//! The delay before reconnecting to a collector.
 
 use std::time::Duration;
 
 const FIRST: Duration = Duration::from_millis(100);
-/// A collector that is back knows nothing of a node for so long.
+/// The longest delay. A collector that is back has no data from a node for up to this long.
 const LONGEST: Duration = Duration::from_secs(8);
-/// A stream that lived for so long was a good one: the next pause is a short one again.
+/// A stream that lasted this long resets the backoff.
 const GOOD: Duration = Duration::from_secs(10);
 
-/// Of one collector.
+/// The backoff state for one collector.
 #[derive(Debug, Default)]
 pub(super) struct Backoff {
     failures: u32,
 }
 
 impl Backoff {
-    /// The pause after a stream that lived so long since Welcome, if it came so far. `random` spreads the agents of a
-    /// cluster over half of the pause: they all lost their collector at the same moment.
+    /// Returns the next delay. `lived` is how long the stream lasted after `Welcome`, if it got
+    /// that far. `random` spreads a cluster's agents over half of the delay, because they all lose
+    /// their collector at the same moment.
     pub(super) fn pause(&mut self, lived: Option<Duration>, random: u32) -> Duration {
         if lived.is_some_and(|lived| lived >= GOOD) {
             self.failures = 0;
@@ -33,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_eight_seconds_and_are_short_again_after_a_good_stream() {
+    fn grows_to_eight_seconds_and_resets() {
         let mut backoff = Backoff::default();
         let pauses: Vec<u128> = (0..11)
             .map(|_| backoff.pause(None, u32::MAX).as_millis())

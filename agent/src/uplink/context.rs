@@ -27,7 +27,7 @@ use crate::spool::{SpoolError, SpoolItem};
 pub(crate) struct UplinkStatus {
     /// Also true if the enrolment cannot be read.
     pub(crate) is_enrolled: bool,
-    /// The address that answers; `null`: not connected.
+    /// The connected address, or `null` if not connected.
     pub(crate) connected_to: Option<String>,
     pub(crate) since: Option<Timestamp>,
     pub(crate) last_error: Option<String>,
@@ -35,25 +35,25 @@ pub(crate) struct UplinkStatus {
     /// The collector has all events up to this number on its disk.
     pub(crate) acknowledged: u64,
     pub(crate) events_dropped: u64,
-    /// It does not accept this node's certificate.
+    /// The collector rejected this node's certificate.
     #[serde(skip)]
     is_refused: bool,
-    /// What was posted on the board up to this count has gone into the connection.
+    /// The count of `LatestFacts` up to which all facts were handed to the connection.
     #[serde(skip)]
     handed: u64,
 }
 
-/// Shared by its clones.
+/// The uplink's shared state. Clones refer to the same state.
 #[derive(Debug, Clone)]
 pub(super) struct UplinkContext {
     pub(super) latest_facts: LatestFacts,
-    /// Nothing where nothing can be kept.
+    /// `None` if events cannot be stored.
     pub(super) spool: Option<SharedSpool>,
     pub(super) prober: Prober,
-    /// The enrolment may have changed: its files are to be looked at now.
+    /// Notified when the enrolment could have changed and its files should be reread.
     pub(super) look_again: Arc<Notify>,
     pub(super) status: Arc<Mutex<UplinkStatus>>,
-    /// Tells whenever the collector was handed something, or is not connected any more.
+    /// Signals each hand-over to the collector, and each disconnect.
     handed: watch::Sender<()>,
     root: PathBuf,
     timeouts: Timeouts,
@@ -86,7 +86,7 @@ impl UplinkContext {
         }
     }
 
-    /// This node, with the lanes that it shares with all sources.
+    /// Returns this node's `Host`, which shares its lanes with all sources.
     pub(super) fn host(&self) -> Host {
         Host::live_below(&self.root, &self.timeouts)
     }
@@ -124,13 +124,13 @@ impl UplinkContext {
         hello
     }
 
-    /// Tells the number of the spool's next record.
+    /// Subscribes to the spool's next record number.
     pub(super) fn spool_growth(&self) -> watch::Receiver<u64> {
         match &self.spool {
-            // Held for a moment by whoever writes; once a stream.
+            // Blocking is acceptable: writers hold the lock briefly, and this runs once per stream.
             Some(spool) => {
                 let mut growth = locked(spool).listen();
-                // What was written since Hello counts as news.
+                // Records written since `Hello` must count as a change.
                 growth.mark_changed();
                 growth
             }
@@ -150,12 +150,12 @@ impl UplinkContext {
                 return Ok(Vec::new());
             };
             let read = spawn_blocking(move || locked(&spool).read_from(from, MAX_BATCH_EVENTS));
-            // Only a panic ends it without an answer.
+            // The task fails only if it panics.
             read.await.unwrap_or_else(|_| Ok(Vec::new()))
         })
     }
 
-    /// The collector has all events up to this number: the spool can free them.
+    /// Records that the collector has all events up to this number, so the spool can free them.
     pub(super) fn acknowledge(&self, up_to: u64) {
         locked(&self.status).acknowledged = up_to;
         let (Some(spool), shared) = (self.spool.clone(), self.clone()) else {
@@ -235,14 +235,15 @@ impl UplinkContext {
     }
 }
 
-/// Without random numbers there would be no TLS either.
+/// Ignores errors: without random numbers, TLS would not work either.
 fn random_bytes() -> [u8; 16] {
     let mut bytes = [0; 16];
     let _ = SystemRandom::new().fill(&mut bytes);
     bytes
 }
 
-/// A thread that panicked while it held the lock left nothing half done that matters.
+/// Locks a mutex and ignores poisoning: a panicking thread leaves no inconsistent state that
+/// matters.
 pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,6 @@
-//! What of the facts a collector has been told, and what it is to be told next. A family that changes ten times while
-//! nothing can be sent goes out once, as it is then.
+//! Tracks which facts a collector has received, and selects what to send next.
+//!
+//! A family that changes ten times while nothing can be sent goes out once, in its latest state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,15 +13,17 @@ use prost::Message as _;
 use proto::fact::{ReadFact, family_to_wire};
 use proto::v1;
 
-/// Measures go together, at most this often.
+/// Measurements are sent together, at most this often.
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
 pub(super) const QUARTER_HOUR: Duration = Duration::from_secs(900);
-/// A larger fact is not sent; that it is too large is. The links of a node with 500 guests take 1.2 MiB.
+/// A larger fact is replaced by a "too large" error. The links of a node with 500 guests take 1.2
+/// MiB.
 pub(super) const MAX_FACT_BYTES: usize = 3 << 20;
-/// With so much of facts in it a message is full; the others go in the next. A collector takes no message of 5 MiB.
+/// A message is full at this many bytes of facts; the rest go in the next one. A collector rejects
+/// a message of 5 MiB.
 pub(super) const MAX_FACTS_BYTES: usize = 1 << 20;
 
-/// All families, for one collector.
+/// The send state of all families, for one collector.
 #[derive(Debug, Default)]
 pub(super) struct DeltaEncoder {
     families: BTreeMap<Family, LastSent>,
@@ -31,9 +34,9 @@ pub(super) struct DeltaEncoder {
 #[derive(Debug)]
 struct LastSent {
     latest: Arc<ReadFact>,
-    /// As it was sent last.
+    /// The fact as it was last sent.
     told: Option<Arc<ReadFact>>,
-    /// How long the latest may wait, if it says anything new.
+    /// How long `latest` can wait, or `None` if it has nothing new.
     due: Option<SendDelay>,
 }
 
@@ -48,7 +51,7 @@ impl DeltaEncoder {
         self.families.insert(family, LastSent { latest, told, due });
     }
 
-    /// Everything, as the collector is to know it from here on. What does not fit goes as a change behind it.
+    /// Returns all facts for a full report. Facts that do not fit follow as changes.
     pub(super) fn report(&mut self, now: Duration) -> Vec<v1::Fact> {
         for slot in self.families.values_mut() {
             slot.due = Some(SendDelay::AtOnce);
@@ -58,7 +61,8 @@ impl DeltaEncoder {
         self.changes(now)
     }
 
-    /// What changed; nothing if all that was read is known there, or may wait.
+    /// Returns the changed facts that are due. Empty if the collector is up to date or all changes
+    /// can wait.
     pub(super) fn changes(&mut self, now: Duration) -> Vec<v1::Fact> {
         let due = self.due(now);
         let (mut facts, mut bytes) = (Vec::new(), 0);
@@ -68,7 +72,7 @@ impl DeltaEncoder {
             .filter(|slot| slot.is_wanted(due))
         {
             if bytes >= MAX_FACTS_BYTES {
-                // The others stay as they are, and so does what is due.
+                // The remaining facts stay pending, and the deadlines do not move.
                 return facts;
             }
             let fact = slot.next_delta();
@@ -89,14 +93,14 @@ impl DeltaEncoder {
         self.families.values().any(|slot| slot.is_wanted(due))
     }
 
-    /// Whether more than measures changed.
+    /// Returns whether anything other than measurements changed.
     pub(super) fn has_news(&self) -> bool {
         self.families
             .values()
             .any(|slot| slot.is_wanted(SendDelay::AtOnce))
     }
 
-    /// When the next measures are due, if any wait.
+    /// Returns when the next measurements are due, if any are waiting.
     pub(super) fn wakes_at(&self) -> Option<Duration> {
         let waits = |due| self.families.values().any(|slot| slot.is_wanted(due));
         let minute = waits(SendDelay::Minute).then_some(self.minute_at);
@@ -104,7 +108,7 @@ impl DeltaEncoder {
         [minute, quarter_hour].into_iter().flatten().min()
     }
 
-    /// Every family that was read, and how many whole seconds ago, rounded up.
+    /// Returns all families that were read, and their ages in seconds, rounded up.
     pub(super) fn ages(&self, boottime_ms: u64) -> (Vec<i32>, Vec<u32>) {
         let age = |slot: &LastSent| {
             let ms = boottime_ms.saturating_sub(slot.latest.read_at_boottime_ms);

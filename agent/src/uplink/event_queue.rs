@@ -1,4 +1,5 @@
-//! The events on their way to one collector: which it has, which are in flight, which are to be read from the spool.
+//! Tracks the events for one collector: acknowledged, in flight, or still to be read from the
+//! spool.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,13 +8,13 @@ use proto::v1;
 
 use crate::spool::{RecordKind, SpoolItem};
 
-/// How much one message holds of events.
+/// The limits for the events in one message.
 pub(super) const MAX_BATCH_EVENTS: usize = 256;
 pub(super) const MAX_BATCH_BYTES: usize = 128 << 10;
-/// How much may be in flight without the collector having said that it has it.
+/// The limits for unacknowledged events in flight.
 pub(super) const MAX_IN_FLIGHT_EVENTS: u64 = 2048;
 pub(super) const MAX_IN_FLIGHT_BYTES: usize = 1 << 20;
-/// A spool that cannot be read is tried again after this time.
+/// The delay before retrying a failed spool read.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -21,9 +22,9 @@ pub(super) struct EventQueue {
     pub(super) spool_id: Vec<u8>,
     /// The number that the spool's next record gets.
     pub(super) next: u64,
-    /// The collector has all up to this one.
+    /// The collector has stored all events up to this number.
     kept: u64,
-    /// Read from the spool up to this one, and sent up to that one.
+    /// The last number read from the spool. `sent` is the last number sent.
     read: u64,
     sent: u64,
     waiting: VecDeque<v1::Event>,
@@ -31,8 +32,8 @@ pub(super) struct EventQueue {
     flying: VecDeque<(u64, usize)>,
     is_being_read: bool,
     not_before: Duration,
-    /// Records that this collector never gets, because they are not there any more. What went before it was here does
-    /// not count.
+    /// The number of records that are gone and will never reach this collector. Records dropped
+    /// before it received any do not count.
     pub(super) missing: u64,
 }
 
@@ -52,7 +53,7 @@ impl EventQueue {
         }
     }
 
-    /// The collector begins behind this number; `false` if the spool has never come that far.
+    /// Resumes after the number `kept`. Returns `false` if the spool never reached it.
     pub(super) fn begin(&mut self, kept: u64) -> bool {
         (self.kept, self.read, self.sent) = (kept, kept, kept);
         kept < self.next
@@ -62,8 +63,10 @@ impl EventQueue {
         self.kept
     }
 
-    /// All up to this number are kept; `false` if there never was such a number. What the stream before this one sent
-    /// may become kept only now, so it may be more than this one has sent.
+    /// Acknowledges all events up to `up_to`. Returns `false` if that number does not exist.
+    ///
+    /// The number can exceed what this stream has sent, because events from the previous stream can
+    /// be stored late.
     pub(super) fn keeps(&mut self, up_to: u64) -> bool {
         if up_to >= self.next {
             return false;
@@ -84,8 +87,8 @@ impl EventQueue {
         true
     }
 
-    /// From which number on the spool is to be read now; at most [`MAX_BATCH_EVENTS`] of it. Whoever asks reads it, and
-    /// says what he found.
+    /// Returns the number from which to read the spool now, at most [`MAX_BATCH_EVENTS`] items. The
+    /// caller must read them and report the result.
     pub(super) fn wants(&mut self, now: Duration) -> Option<u64> {
         let is_wanted = !self.is_being_read
             && self.waiting.is_empty()
@@ -96,7 +99,7 @@ impl EventQueue {
         is_wanted.then_some(self.read + 1)
     }
 
-    /// When a spool that could not be read is tried again.
+    /// Returns when to retry a failed spool read.
     pub(super) fn wakes_at(&self) -> Option<Duration> {
         let is_wanted = !self.is_being_read
             && self.waiting.is_empty()
@@ -115,7 +118,8 @@ impl EventQueue {
         self.not_before = Duration::ZERO;
         for item in items {
             let (event, last) = event(item);
-            // A gap that is longer than the read before it was begins where that ended.
+            // Accept only the next number. Even a gap that extends past the previous read starts
+            // where that read ended.
             if event.number == self.read + 1 {
                 if let Some(v1::event::Event::Missing(missing)) = &event.event
                     && self.read > 0
@@ -193,7 +197,7 @@ fn last(event: &v1::Event) -> u64 {
 
 fn size(event: &v1::Event) -> usize {
     use v1::event::Event::{ChangeJson, JournalGapJson, JournalJson};
-    /// The number, and what frames it.
+    /// The size of an event's number and framing.
     const FRAME_BYTES: usize = 16;
     match &event.event {
         Some(JournalJson(json) | ChangeJson(json) | JournalGapJson(json)) => {

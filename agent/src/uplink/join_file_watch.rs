@@ -1,6 +1,8 @@
-//! When the cluster's join file is seen to (`identity/join_file.rs`): when the nodelist has changed, and now and then. The node with
-//! the lowest id does it at once, and the next ones after a while: the lowest may be the one that has no agent yet. A corosync.conf that
-//! is not to be relied on changes nothing.
+//! Decides when to check the cluster's join file (`identity/join_file.rs`): after a change of the
+//! nodelist, and periodically.
+//!
+//! The node with the lowest id checks at once. The others follow after a delay, because the lowest
+//! node might have no agent yet. An unreliable corosync.conf triggers nothing.
 
 use std::time::Duration;
 
@@ -13,12 +15,13 @@ use tokio::time::Instant;
 use crate::identity::join_file::nodes_before;
 use crate::latest_facts::LatestFacts;
 
-/// Where there is nothing to do, only the file is read. What failed is tried again then.
+/// The interval between checks, and between retries. If nothing is due, a check only reads the
+/// file.
 const EVERY: Duration = Duration::from_secs(1800);
-/// Each node leaves the one before it so much time.
+/// The delay between one node's check and the next node's.
 const HEAD_START: Duration = Duration::from_secs(60);
 
-/// The join file, as one stream sees to it.
+/// The schedule of join file checks for one stream.
 #[derive(Debug, Default)]
 pub(super) struct JoinFileWatch {
     nodelist: Vec<NodeName>,
@@ -26,7 +29,7 @@ pub(super) struct JoinFileWatch {
 }
 
 impl JoinFileWatch {
-    /// What corosync says and all names of corosync.conf, if it is time to see to the file.
+    /// Returns corosync's state and all node names from corosync.conf if a check is due.
     pub(super) fn due(
         &mut self,
         latest_facts: &LatestFacts,
@@ -49,7 +52,8 @@ impl JoinFileWatch {
     }
 }
 
-/// A name that stands in a line that cannot be read would be missing, and shut its node out.
+/// Returns the node names, unless corosync.conf has problems: a name in an unreadable line would be
+/// missing, which would lock its node out.
 fn names(latest_facts: &LatestFacts) -> Option<Vec<NodeName>> {
     let conf = latest_facts.newest(Family::CorosyncConf)?;
     let Fact::CorosyncConf(Reading::Known {

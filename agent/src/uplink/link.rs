@@ -1,5 +1,8 @@
-//! The link to the collector: dials, drives a [`Session`] over `Fleet.Stream` for as long as it lives, and tries again.
-//! Messages wait nowhere: the transport takes one at a time, and the next is only made when it has room.
+//! The link to the collector: dials, drives a [`Session`] over `Fleet.Stream` until it ends, and
+//! reconnects.
+//!
+//! Messages are not queued. The transport accepts one at a time, and the next is built only when it
+//! has room.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,11 +34,11 @@ use crate::identity::join_file::renew_join_file;
 use crate::identity::renewal::{Renewal, renew};
 use crate::spool::{SpoolError, SpoolItem};
 
-/// Until the collector takes the stream.
+/// The time that the collector has to accept the stream.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// How often it is looked whether the certificate or the join file is to be renewed.
+/// The interval between checks for a due renewal of the certificate or the join file.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(60);
-/// A reading of the spool may find a segment to go through: not more often than this.
+/// The minimum time between spool reads, because one read can scan a whole segment.
 const BETWEEN_READS: Duration = Duration::from_millis(50);
 const MAX_ANSWERS: usize = 16;
 
@@ -60,19 +63,20 @@ pub(super) enum StreamEnd {
     Silent(Duration),
     #[error(transparent)]
     Nonsense(#[from] ProtocolError),
-    /// There is a new certificate, or a new address: a new stream is opened at once.
+    /// The certificate or an address changed. A new stream is opened at once.
     #[error("the enrolment changed")]
     Changed,
 }
 
 impl StreamEnd {
-    /// What is said of a status: that of a connection that broke was sent by nobody.
+    /// Wraps a status with `said`, unless it comes from a broken connection and not from the
+    /// collector.
     fn by(status: Status, said: fn(Status) -> Self) -> Self {
         BrokenOff::from_status(&status).map_or_else(|| said(status), Self::Connection)
     }
 }
 
-/// The connection to the collector, until the task is ended.
+/// The connection to the collector. Reconnects until its task is aborted.
 pub(super) struct CollectorLink {
     pub(super) shared: UplinkContext,
     pub(super) enrolled: watch::Receiver<Arc<NodeEnrolment>>,
@@ -84,7 +88,7 @@ pub(super) struct CollectorLink {
 impl CollectorLink {
     pub(super) async fn keep_up(mut self) {
         let mut backoff = Backoff::default();
-        // A way that broke is tried again after the others.
+        // An address whose connection broke is tried last.
         let mut broken = None;
         loop {
             let mut ways = AddressQueue::new(
@@ -123,13 +127,14 @@ impl CollectorLink {
             let pause = backoff.pause(lived, self.shared.random());
             tokio::select! {
                 () = sleep(pause) => {}
-                // Whoever changed the enrolment waits for it.
+                // Reconnect at once: whoever changed the enrolment is waiting.
                 _ = self.enrolled.changed() => {}
             }
         }
     }
 
-    /// One stream, from dialling to its end; and when it was welcomed, if it was.
+    /// Runs one stream from dialling to its end. Also returns the time of `Welcome`, if there was
+    /// one.
     async fn once(&mut self, address: &str) -> (StreamEnd, Option<Instant>) {
         let mut welcomed = None;
         let ended = match self.opened(address).await {
@@ -156,7 +161,7 @@ impl CollectorLink {
         session.missed_before(self.missed);
         let (outgoing, messages) = mpsc::channel(1);
         if let Some(hello) = session.next(now) {
-            // There is room for it, and it is what the collector waits for.
+            // The channel is empty, and the collector waits for `Hello`.
             let _ = outgoing.try_send(hello);
         }
         let mut client = FleetClient::new(channel.clone());
@@ -178,7 +183,7 @@ impl CollectorLink {
         })
     }
 
-    /// Until it ends.
+    /// Drives the stream until it ends.
     async fn drive(&mut self, open: &mut CollectorStream, address: &str) -> StreamEnd {
         let mut latest_facts = self.shared.latest_facts.listen();
         let mut spool = self.shared.spool_growth();
@@ -199,11 +204,12 @@ impl CollectorLink {
                         let now = open.now();
                         match open.session.next(now) {
                             Some(message) => permit.send(message),
-                            // There is room again: what was sent before has been taken.
+                            // The channel has room again, so the transport took all earlier
+                            // messages.
                             None => self.handed(open),
                         }
                     }
-                    // What the collector said last says why.
+                    // The collector's last message gives the reason.
                     Err(_) => return last_word(&mut open.incoming).await,
                 },
                 said = open.incoming.message() => {
@@ -240,7 +246,8 @@ impl CollectorLink {
         self.shared.note_handed(open.handed);
     }
 
-    /// Reads the spool, and renews the certificate and the join file, if it is time for it.
+    /// Starts due background work: reading the spool, and renewing the certificate and the join
+    /// file.
     fn begin_beside(
         &self,
         open: &mut CollectorStream,
@@ -281,7 +288,7 @@ impl CollectorLink {
             let (host, now) = (shared.host(), Timestamp::now());
             let for_ca = Arc::clone(&enrolled);
             let ca = spawn_blocking(move || for_ca.ca_of(&shown)).await;
-            // What is not known is no reason to renew.
+            // An unknown CA is not a reason to renew.
             let ca = ca.ok().and_then(Result::ok).flatten();
             let of = (&corosync, nodelist.as_slice());
             let renewed = renew_join_file(host, channel, &enrolled, of, ca, now).await;
@@ -310,7 +317,7 @@ impl CollectorLink {
                         }
                         _ => prober.answer(probe).await,
                     };
-                    // The stream that asked may be gone.
+                    // The stream that asked can be gone by now.
                     let _ = answer.send(found).await;
                 });
             }
@@ -333,7 +340,7 @@ impl CollectorLink {
         }
     }
 
-    /// What the collector said is kept in threads that may wait for the disk.
+    /// Applies an effect. Disk writes run on blocking threads.
     fn effect(&self, open: &mut CollectorStream, effect: Effect, address: &str) {
         let enrolled = Arc::clone(&open.enrolled);
         let shared = self.shared.clone();
@@ -367,13 +374,13 @@ impl CollectorLink {
 
 type Reading = JoinHandle<Result<Vec<SpoolItem>, SpoolError>>;
 
-/// The work beside the stream; it ends with the stream.
+/// The stream's background work, which ends with the stream.
 pub(super) struct BackgroundTasks {
     reading: Option<Reading>,
     last_read: Instant,
-    /// When the certificate is looked at next.
+    /// The time of the next certificate check.
     pub(super) look: Instant,
-    /// Answers to probes, and the care for the join file.
+    /// Tasks that answer probes or renew the join file.
     tasks: JoinSet<()>,
     invited: JoinFileWatch,
     answer: mpsc::Sender<v1::ProbeAnswer>,
@@ -396,7 +403,7 @@ impl BackgroundTasks {
     }
 }
 
-/// One stream, open.
+/// An open stream.
 pub(super) struct CollectorStream {
     pub(super) session: Session,
     since: Instant,
@@ -407,9 +414,9 @@ pub(super) struct CollectorStream {
     pub(super) shown: PeerCertificates,
     pub(super) enrolled: Arc<NodeEnrolment>,
     welcomed: Option<Instant>,
-    /// The board was read up to this count.
+    /// The count up to which `LatestFacts` was read.
     seen: u64,
-    /// And all that is to be told of it was taken up to this one.
+    /// The count up to which the transport has taken all due facts.
     handed: u64,
 }
 
@@ -418,7 +425,7 @@ impl CollectorStream {
         ClockReading::read(self.since)
     }
 
-    /// Whether it is still to be said that all was handed over.
+    /// Returns whether a completed hand-over still has to be reported.
     fn owes_a_word(&self) -> bool {
         self.welcomed.is_some() && self.handed < self.seen
     }
@@ -434,7 +441,7 @@ impl CollectorStream {
     }
 }
 
-/// Where nothing is read, nothing is ever found.
+/// Waits for the spool read. Never completes if there is none.
 async fn finished(reading: &mut Option<Reading>) -> Option<Vec<SpoolItem>> {
     match reading {
         Some(reading) => reading.await.ok()?.ok(),
@@ -452,7 +459,7 @@ async fn last_word(incoming: &mut Streaming<v1::CollectorMessage>) -> StreamEnd 
     }
 }
 
-/// The messages to be sent, as tonic takes them.
+/// The outgoing messages, as a stream for tonic.
 struct Messages(mpsc::Receiver<v1::AgentMessage>);
 
 impl Stream for Messages {

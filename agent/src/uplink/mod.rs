@@ -30,12 +30,12 @@ pub use session::{Effect, MAX_PROBES, ProtocolError, Session};
 #[derive(Debug)]
 pub(crate) struct UplinkOptions {
     pub(crate) state_dir: PathBuf,
-    /// The node's own files lie below it: `/`.
+    /// The root of the node's files, normally `/`.
     pub(crate) root: PathBuf,
     pub(crate) timeouts: Timeouts,
     pub(crate) latest_facts: LatestFacts,
     pub(crate) looks: CounterChecks,
-    /// Nothing where nothing can be kept.
+    /// `None` if events cannot be stored.
     pub(crate) spool: Option<SharedSpool>,
 }
 

@@ -1,5 +1,7 @@
-//! Who watches the watcher: where no collector is reached for two minutes, one node of the cluster mails to root. On Proxmox VE
-//! that goes on to whoever Datacenter → Notifications names, and needs no collector.
+//! Monitors the collector: if none is reachable for two minutes, one node of the cluster sends a
+//! mail to root.
+//!
+//! Proxmox VE forwards that mail to the targets in Datacenter → Notifications, without a collector.
 
 use std::io;
 use std::time::Duration;
@@ -16,15 +18,15 @@ use super::context::{UplinkContext, locked};
 use super::outage_votes::{vote, withdraw};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// A collector that is updated or moves is back by then.
+/// Long enough for a collector to be updated or moved.
 const GONE_AFTER: Duration = Duration::from_secs(120);
-/// Earlier, so that all have voted by then.
+/// Shorter than `GONE_AFTER`, so that all nodes have voted by then.
 const VOTES_AFTER: Duration = Duration::from_secs(60);
-/// Where the machine's own mail server listens.
+/// The address of the local mail server.
 const MAIL: &str = "127.0.0.1:25";
 const MAIL_WITHIN: Duration = Duration::from_secs(30);
 
-/// Looks for as long as the agent runs.
+/// Checks the connection for as long as the agent runs.
 pub(super) async fn watch(shared: UplinkContext) {
     let (mut reached, mut reached_at) = (Instant::now(), Timestamp::now());
     let (mut collector, mut is_told) = (None, false);
@@ -67,7 +69,7 @@ pub(super) async fn watch(shared: UplinkContext) {
     }
 }
 
-/// Empty where corosync does not answer.
+/// Returns corosync's latest state, or an empty one if corosync does not answer.
 fn corosync(shared: &UplinkContext) -> Corosync {
     match shared
         .latest_facts
@@ -105,7 +107,7 @@ fn mail_text(collector: Option<&str>, since: &str, corosync: &Corosync) -> Strin
     )
 }
 
-/// What cannot be sent is in the log, and so is what was.
+/// Sends a mail to root, and logs both success and failure.
 async fn mail(subject: &str, text: &str) {
     let sent = timeout(MAIL_WITHIN, send(MAIL, subject, text)).await;
     let sent = sent.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
@@ -115,7 +117,7 @@ async fn mail(subject: &str, text: &str) {
     }
 }
 
-/// SMTP (RFC 5321), as far as the machine's own server needs it.
+/// A minimal SMTP client (RFC 5321), enough for the local server.
 async fn send(server: &str, subject: &str, text: &str) -> io::Result<()> {
     let mut server = BufReader::new(TcpStream::connect(server).await?);
     let letter = format!(
@@ -137,7 +139,8 @@ async fn send(server: &str, subject: &str, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// A reply is one line or several; a hyphen behind the code says that more follow.
+/// Reads a positive reply of one or more lines. A hyphen after the code means that more lines
+/// follow.
 async fn expect(server: &mut BufReader<TcpStream>) -> io::Result<()> {
     loop {
         let mut line = String::new();
@@ -161,7 +164,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_mail_server_takes_the_mail_and_one_that_refuses_is_said() {
+    async fn sends_mail_and_reports_refusal() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let serve = |refuses: bool| {
@@ -213,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mail_says_what_is_safe_meanwhile() {
+    fn mail_describes_cluster_state_and_advice() {
         let qdevice = facts::corosync::Qdevice {
             votes: Some(0),
             votes_if_cast: Some(1),

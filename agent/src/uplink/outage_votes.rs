@@ -1,15 +1,18 @@
-//! How agents agree that the collector is gone, without it: each one that has lost it keeps a file in /etc/pve.
-//! When more than half of the members have one, the lowest id among them speaks.
+//! Lets the agents agree that the collector is gone.
+//!
+//! Each agent that has lost it maintains a file in `/etc/pve`. When more than half of the members
+//! have one, the lowest id among them sends the mail.
 
 use facts::corosync::Corosync;
 use jiff::Timestamp;
 
 use crate::host::{Edit, Host};
 
-/// An older file is that of an agent that has died. Clocks may differ a little.
+/// An older file is from a dead agent. Allows for small clock differences.
 const COUNTS_FOR_S: u64 = 90;
 
-/// Says that this node has lost the collector, and whether it is the one to tell people. Blocks.
+/// Records that this node has lost the collector, and returns whether it should send the mail.
+/// Blocks.
 pub(super) fn vote(host: &Host, corosync: &Corosync, has_told: bool, now: Timestamp) -> bool {
     let Some(own) = own_id(corosync) else {
         return true;
@@ -26,7 +29,7 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_told: bool, now: Timest
         .edit(&path(own), move |_| (Edit::Write(text.into_bytes()), ()))
         .is_err()
     {
-        // Without quorum or without Proxmox VE: all know the lowest id without a word.
+        // No quorum or no Proxmox VE: fall back to the lowest id, which all nodes know.
         return members.iter().min() == Some(&own);
     }
     let vote_of = |id: &u32| {
@@ -39,10 +42,10 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_told: bool, now: Timest
     votes.len() * 2 > members.len() && votes.iter().all(|(id, has_told)| *id >= own && !has_told)
 }
 
-/// This node reaches the collector again. Blocks.
+/// Removes this node's vote once it reaches the collector again. Blocks.
 pub(super) fn withdraw(host: &Host, corosync: &Corosync) {
     if let Some(own) = own_id(corosync) {
-        // A file that stays soon counts no more.
+        // If this fails, the vote soon expires.
         let _ = host.edit(&path(own), |_| (Edit::Remove, ()));
     }
 }
@@ -64,7 +67,7 @@ mod tests {
     use crate::host::Timeouts;
 
     #[test]
-    fn the_lowest_of_a_majority_speaks_once() {
+    fn lowest_id_of_a_majority_mails_once() {
         let root = tempfile::tempdir().unwrap();
         let host = Host::live_below(
             root.path(),

@@ -1,8 +1,10 @@
-//! One stream to one collector, as a machine without a socket, a clock or a file. It is told what happens and what time
-//! it is; whoever drives it takes the next message when the transport has room for one, and never before. What waits
-//! meanwhile is the state of each family and a place in the spool: nothing grows.
+//! One stream to one collector, as a state machine without I/O or a clock.
 //!
-//! The contract is `fleet.proto`.
+//! The driver passes in events and the time, and takes the next message only when the transport has
+//! room for it. Meanwhile the session holds only each family's state and a position in the spool,
+//! so memory stays bounded.
+//!
+//! The protocol is defined in `fleet.proto`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,23 +21,25 @@ use super::event_queue::EventQueue;
 use crate::clock::ClockReading;
 use crate::spool::SpoolItem;
 
-/// The pace of heartbeats where the collector names none, and the bounds of what it may name.
+/// The default heartbeat interval, and the limits for the one that the collector sets.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 const SHORTEST_HEARTBEAT_MS: u64 = 200;
 const LONGEST_HEARTBEAT_MS: u64 = 60_000;
-/// Every so many heartbeats, the ages of all families.
+/// Every nth heartbeat carries the ages of all families.
 const AGES_EVERY: u64 = 5;
-/// A collector that says nothing for so long, or for so many heartbeats, is given up.
+/// By default, the stream ends once the collector has been silent for both this time and this many
+/// heartbeats.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TIMEOUT_HEARTBEATS: u32 = 15;
-/// How many heartbeats are remembered until they are answered.
+/// The maximum number of unanswered heartbeats to remember.
 const MAX_UNANSWERED: usize = 64;
-/// A collector that asks for one report after the other gets one in this time.
+/// The minimum time between full reports, however often the collector asks.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(1);
-/// How many of a collector's questions may be open.
+/// The maximum number of open probes from a collector.
 pub const MAX_PROBES: usize = 8;
 
-/// A message of a collector that makes no sense. The stream is ended: it and this agent do not speak of the same thing.
+/// An invalid message from the collector. It ends the stream, because both sides disagree about the
+/// state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     #[error("the collector answered before it said Welcome")]
@@ -55,28 +59,28 @@ pub enum ProtocolError {
     AnswerUnsent { number: u64 },
 }
 
-/// Something for whoever drives the session.
+/// An action for the session's driver.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// The collector took the stream.
+    /// The collector accepted the stream.
     Welcomed(v1::Welcome),
-    /// It has all events up to this number on its disk.
+    /// The collector has stored all events up to this number on disk.
     Kept { up_to: u64 },
-    /// It asks; the answer comes back by [`Session::answer`].
+    /// The collector sent a probe. Pass the answer to [`Session::answer`].
     Probe(v1::Probe),
-    /// Whom to trust from now on; what is kept is told with [`Session::trust_kept`].
+    /// The CAs to trust from now on. Confirm the stored ones with [`Session::trust_kept`].
     Trust(v1::NewTrust),
 }
 
 #[derive(Debug)]
 enum SessionStage {
-    /// Nothing was said yet.
+    /// Nothing has been sent yet.
     New,
     Greeted,
     Welcome,
 }
 
-/// See the module.
+/// The state machine of one stream. See the module documentation.
 #[derive(Debug)]
 pub struct Session {
     stage: SessionStage,
@@ -84,17 +88,17 @@ pub struct Session {
     encoder: DeltaEncoder,
     outbox: EventQueue,
     revision: u64,
-    /// A whole report is to be sent, when it may.
+    /// A full report is pending, and is sent once the rate limit allows.
     is_report_wanted: bool,
     report_not_before: Duration,
     heartbeats: Heartbeats,
     answers: VecDeque<v1::ProbeAnswer>,
     open_probes: usize,
-    /// What is trusted now, and is to be said.
+    /// The fingerprints of the trusted CAs, waiting to be confirmed to the collector.
     trust_kept: Option<Vec<Vec<u8>>>,
     dropped_announcements: u64,
     last_heard: Duration,
-    /// The silence after which the collector wants to be given up.
+    /// The silence timeout that the collector requested.
     silence: Option<Duration>,
 }
 
@@ -109,7 +113,7 @@ struct Heartbeats {
 }
 
 impl Session {
-    /// A stream that was just opened. `hello` names the spool as it is now.
+    /// Creates the session for a new stream. `hello` describes the current spool.
     pub fn new(hello: v1::Hello, now: ClockReading) -> Self {
         let outbox = EventQueue::new(hello.spool_id.clone(), hello.spool_next);
         Self {
@@ -137,28 +141,28 @@ impl Session {
         }
     }
 
-    /// A family was read, changed or not.
+    /// Accepts a new reading of a family, changed or not.
     pub fn update_fact(&mut self, fact: Arc<ReadFact>) {
         self.encoder.update(fact);
     }
 
-    /// The number that the spool's next record will get.
+    /// Updates the number of the spool's next record.
     pub fn spool_grew(&mut self, next: u64) {
         self.outbox.next = self.outbox.next.max(next);
     }
 
-    /// So many events were missing on the streams before this one.
+    /// Adds the number of events that were missing on earlier streams.
     pub fn missed_before(&mut self, count: u64) {
         self.outbox.missing += count;
     }
 
-    /// So many announcements were lost since the process started.
+    /// Sets the number of announcements lost since the process started.
     pub fn announcements_dropped(&mut self, count: u64) {
         self.dropped_announcements = count;
     }
 
-    /// From which number on the spool is to be read for this collector, if it is to be. It is asked for once; then
-    /// [`Self::add_items`] or [`Self::not_found`] is waited for.
+    /// Returns the number from which to read the spool, if a read is needed. Returns it only once,
+    /// then waits for [`Self::add_items`] or [`Self::not_found`].
     pub fn wants_events(&mut self, now: ClockReading) -> Option<u64> {
         if !self.is_welcome() {
             return None;
@@ -166,28 +170,29 @@ impl Session {
         self.outbox.wants(now.monotonic)
     }
 
-    /// What the spool holds from there.
+    /// Accepts the items read from the spool.
     pub fn add_items(&mut self, items: Vec<SpoolItem>) {
         self.outbox.add_items(items);
     }
 
-    /// The spool could not be read.
+    /// Records that the spool could not be read.
     pub fn not_found(&mut self, now: ClockReading) {
         self.outbox.not_found(now.monotonic);
     }
 
-    /// The answer to a question of the collector.
+    /// Queues the answer to a probe.
     pub fn answer(&mut self, answer: v1::ProbeAnswer) {
         self.open_probes = self.open_probes.saturating_sub(1);
         self.answers.push_back(answer);
     }
 
-    /// These CAs are trusted, and on the disk.
+    /// Queues the confirmation that these CAs are trusted and stored on disk.
     pub fn trust_kept(&mut self, fingerprints: Vec<Vec<u8>>) {
         self.trust_kept = Some(fingerprints);
     }
 
-    /// The collector said something. What is not known here is from a newer one, and ignored.
+    /// Handles a message from the collector. Unknown messages come from a newer version and are
+    /// ignored.
     pub fn take(
         &mut self,
         message: v1::CollectorMessage,
@@ -268,7 +273,8 @@ impl Session {
         Ok(Effect::Kept { up_to })
     }
 
-    /// With too many questions open, one more is answered at once; and with too many answers waiting, not at all.
+    /// With too many probes open, a new one fails at once. With too many answers queued as well, it
+    /// is dropped.
     fn handle_probe(&mut self, probe: v1::Probe) -> Option<Effect> {
         if self.open_probes < MAX_PROBES {
             self.open_probes += 1;
@@ -286,7 +292,7 @@ impl Session {
         None
     }
 
-    /// How long the collector has said nothing, if that is too long.
+    /// Returns how long the collector has been silent, if that exceeds the timeout.
     pub fn silent_for(&self, now: ClockReading) -> Option<Duration> {
         let silent = now.monotonic.saturating_sub(self.last_heard);
         (silent >= self.timeouts()).then_some(silent)
@@ -297,7 +303,7 @@ impl Session {
             .unwrap_or(TIMEOUT.max(self.heartbeats.every * TIMEOUT_HEARTBEATS))
     }
 
-    /// Whether [`Self::next`] has a message, or at least something to look at.
+    /// Returns whether [`Self::next`] could have a message.
     pub fn has_something(&self, now: ClockReading) -> bool {
         match self.stage {
             SessionStage::New => true,
@@ -313,7 +319,7 @@ impl Session {
         }
     }
 
-    /// When there will be something, if nothing happens before.
+    /// Returns when the session next needs attention, if nothing happens earlier.
     pub fn wakes_at(&self) -> Duration {
         let silence = self.last_heard + self.timeouts();
         if !self.is_welcome() {
@@ -326,7 +332,7 @@ impl Session {
         soonest.min(silence)
     }
 
-    /// The next message; to be asked for when the transport takes one.
+    /// Returns the next message. Call this only when the transport has room.
     pub fn next(&mut self, now: ClockReading) -> Option<v1::AgentMessage> {
         let message = match self.stage {
             SessionStage::New => {
@@ -342,7 +348,7 @@ impl Session {
         })
     }
 
-    /// What tells that the agent lives goes first, and events, of which there may be many, last.
+    /// Selects by priority: signs of life first, and events last, because there can be many.
     fn next_of_open_stream(&mut self, now: ClockReading) -> Option<Message> {
         if self.is_report_due(now) {
             return Some(Message::Report(self.report(now)));
@@ -367,7 +373,7 @@ impl Session {
                 }));
             }
         }
-        // What was read for the answer is told by now.
+        // The facts read for this answer have been sent by now.
         if let Some(answer) = self.answers.pop_front() {
             return Some(Message::ProbeAnswer(answer));
         }
@@ -393,7 +399,7 @@ impl Session {
         let unanswered = now.monotonic.saturating_sub(self.last_heard);
         let beats = &mut self.heartbeats;
         beats.number += 1;
-        // One that was late does not bring the next ones forward.
+        // A late heartbeat does not cause a burst.
         beats.due = (beats.due + beats.every).max(now.monotonic + beats.every / 2);
         if beats.sent.len() >= MAX_UNANSWERED {
             beats.sent.pop_front();
@@ -419,7 +425,7 @@ impl Session {
         }
     }
 
-    /// What did not find its way to this collector.
+    /// Returns the counts of events and announcements that never reached this collector.
     pub fn dropped(&self) -> v1::Dropped {
         v1::Dropped {
             events: self.outbox.missing,

@@ -22,7 +22,7 @@ use crate::join::by_invitation;
 const EVERY: Duration = Duration::from_secs(10);
 /// How often to check whether the node must join again.
 const RETURN_EVERY: Duration = Duration::from_secs(60);
-/// A person may have to say yes first.
+/// The delay after a failed join. A person might have to approve it first.
 const AFTER_REFUSAL: Duration = Duration::from_secs(180);
 
 pub(super) struct UplinkSupervisor {
@@ -82,7 +82,7 @@ impl UplinkSupervisor {
         let (state_dir, shared) = (self.state_dir.clone(), self.shared.clone());
         returning.spawn_blocking(move || {
             let host = shared.host();
-            // What cannot be read now is looked at again.
+            // An unreadable file is retried at the next check.
             let file = JoinFile::read(&host).ok().flatten();
             let now = Timestamp::now();
             let cluster = file.as_ref().map_or(&known.cluster, |file| &file.cluster);

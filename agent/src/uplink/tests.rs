@@ -1,4 +1,4 @@
-//! Links over real TLS, against a collector made in the test.
+//! Tests the link over real TLS against a fake collector.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -30,10 +30,10 @@ use crate::identity::testing::{Asked, FakeCollector, node, node_of};
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{MIN_MAX_BYTES, NewRecord, RecordKind, Spool};
 
-/// Nothing here takes long; on a busy machine it may.
+/// A generous timeout, for busy machines.
 const LONG: Duration = Duration::from_secs(60);
 
-/// A node that is enrolled, or not yet.
+/// A test node and its collector. The node is not enrolled at first.
 struct Stage {
     root: tempfile::TempDir,
     collector: FakeCollector,
@@ -153,7 +153,7 @@ impl Stream {
         self.answer.send(Ok(said)).await.unwrap();
     }
 
-    /// Waits for the first message of which `look` makes something.
+    /// Waits for the first message for which `look` returns `Some`.
     async fn wait<T>(&mut self, mut look: impl FnMut(Message) -> Option<T>) -> T {
         loop {
             if let Some(found) = look(self.next().await) {
@@ -190,7 +190,7 @@ fn acknowledged(uplink: &Uplink) -> u64 {
 }
 
 #[tokio::test]
-async fn all_goes_over_the_stream_and_goes_on_where_it_broke_off() {
+async fn stream_delivers_everything_and_resumes() {
     let mut stage = Stage::set().await;
     stage.join().await;
     stage.happen(10);
@@ -212,7 +212,7 @@ async fn all_goes_over_the_stream_and_goes_on_where_it_broke_off() {
         _ => None,
     });
     assert_eq!(delta.await.base, 1);
-    // Not kept yet when the stream breaks: sent again behind what is.
+    // Events not acknowledged when the stream breaks are sent again.
     stream.keep(7).await;
     while acknowledged(&uplink) < 7 {
         stream.next().await;
@@ -221,7 +221,7 @@ async fn all_goes_over_the_stream_and_goes_on_where_it_broke_off() {
     let mut stream = stage.stream(7).await;
     let again: Vec<u64> = (8..=15).collect();
     assert_eq!(stream.events(15).await, again);
-    // Heartbeats, answered, and a question.
+    // Answer a heartbeat and send a probe.
     let number = stream.wait(|message| match message {
         Message::Heartbeat(heartbeat) => Some(heartbeat.number),
         _ => None,
@@ -247,7 +247,7 @@ async fn all_goes_over_the_stream_and_goes_on_where_it_broke_off() {
 }
 
 #[tokio::test]
-async fn a_collector_that_says_nonsense_is_left_and_that_is_said() {
+async fn protocol_error_ends_stream_and_is_reported() {
     let mut stage = Stage::set().await;
     stage.join().await;
     let uplink = stage.begin();
@@ -265,7 +265,7 @@ async fn a_collector_that_says_nonsense_is_left_and_that_is_said() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_is_due_is_renewed_and_a_new_stream_opened_with_it() {
+async fn renews_due_certificate_and_reconnects() {
     let mut stage = Stage::set().await;
     let day = jiff::SignedDuration::from_hours(24);
     stage
@@ -284,7 +284,7 @@ async fn a_certificate_that_is_due_is_renewed_and_a_new_stream_opened_with_it() 
 }
 
 #[tokio::test]
-async fn a_node_that_was_off_until_its_certificate_ended_comes_back_by_the_invitation() {
+async fn rejoins_by_invitation_after_certificate_expires() {
     let mut stage = Stage::set().await;
     let living = stage.join().await;
     let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
@@ -307,7 +307,7 @@ async fn a_node_that_was_off_until_its_certificate_ended_comes_back_by_the_invit
 }
 
 #[tokio::test]
-async fn a_node_that_moved_to_another_cluster_joins_by_the_invitation_there() {
+async fn rejoins_by_invitation_in_another_cluster() {
     let mut stage = Stage::set().await;
     let before = stage.join().await;
     let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
@@ -326,19 +326,19 @@ async fn a_node_that_moved_to_another_cluster_joins_by_the_invitation_there() {
     {
         stage.stream(0).await;
     }
-    // It shows whom the collector knew it as.
+    // The node presents its former identity.
     let former = |asked: &Asked| asked.enrol.last().unwrap().former.is_some();
     assert!(stage.collector.asked(former));
 }
 
 #[tokio::test]
-async fn a_collector_that_takes_nothing_does_not_hold_up_the_agent() {
+async fn stalled_collector_does_not_block_the_agent() {
     let mut stage = Stage::set().await;
     stage.join().await;
     stage.happen(1);
     let _uplink = stage.begin();
     let mut stream = stage.stream(0).await;
-    // Nobody reads. What waits is the newest, and one message or two on the way.
+    // Nobody reads. Only the newest fact waits, plus one or two messages in flight.
     for number in 0..2000 {
         stage.post(&format!("switch-{number} {}", "x".repeat(10_000)));
         if number % 50 == 0 {
@@ -376,7 +376,7 @@ async fn damaged_enrolment_is_reported() {
 }
 
 #[tokio::test]
-async fn an_invitation_for_other_nodes_than_the_clusters_is_replaced_by_the_link() {
+async fn replaces_invitation_with_outdated_nodelist() {
     let mut stage = Stage::set().await;
     let enrolled = stage.join().await;
     let root = stage.root.path().to_owned();
@@ -397,9 +397,10 @@ async fn an_invitation_for_other_nodes_than_the_clusters_is_replaced_by_the_link
     assert_eq!(asked, ["a", "b"]);
 }
 
-/// The collector's words of the CAs are kept before they are confirmed, and what would lose the collector is not kept.
+/// New CAs are stored before they are confirmed. A set that would lock out the collector is not
+/// stored.
 #[tokio::test]
-async fn the_cas_that_the_collector_tells_of_are_kept_and_confirmed_and_others_are_not() {
+async fn stores_and_confirms_only_valid_trust_updates() {
     let mut stage = Stage::set().await;
     stage.join().await;
     let other = FakeCollector::start().await;
@@ -438,7 +439,7 @@ async fn the_cas_that_the_collector_tells_of_are_kept_and_confirmed_and_others_a
     };
     json(&crate::identity::enrolled::EnrolledError::OtherTrust.to_string()).await;
     assert_eq!(kept(), [print(&own), print(&new)]);
-    // Said with the next Hello; a stream that is open goes on.
+    // The change goes out with the next `Hello`; the open stream continues.
     stream.say(tell(vec![own.clone()])).await;
     let confirmed = stream.wait(|message| match message {
         Message::TrustKept(kept) => Some(kept.trust),
@@ -449,7 +450,7 @@ async fn the_cas_that_the_collector_tells_of_are_kept_and_confirmed_and_others_a
 }
 
 #[tokio::test]
-async fn a_collector_that_tells_of_other_cas_without_pause_does_not_wear_out_the_disk() {
+async fn trust_updates_are_rate_limited() {
     let mut stage = Stage::set().await;
     stage.join().await;
     let other = FakeCollector::start().await;
@@ -474,9 +475,9 @@ async fn a_collector_that_tells_of_other_cas_without_pause_does_not_wear_out_the
     assert!((1..=6).contains(&written), "{written} times in 2 s");
 }
 
-/// Another collector under the same address, with a CA of its own, is not spoken to, whatever it would say.
+/// The agent opens no stream to another collector with its own CA at the configured address.
 #[tokio::test]
-async fn whoever_is_not_of_a_trusted_ca_is_not_listened_to() {
+async fn rejects_collector_with_untrusted_ca() {
     let stage = Stage::set().await;
     let enrolled = stage.join().await;
     let mut stranger = FakeCollector::start().await;

@@ -1,7 +1,9 @@
-//! The CAs that the collector tells of on an open stream (`NewTrust`): kept on the disk, and only then confirmed.
+//! Handles the CAs that the collector announces on an open stream (`NewTrust`). They are stored on
+//! disk, and only then confirmed.
 //!
-//! The stream is authenticated, and that is not enough: what would not have let this very connection come about is not
-//! kept (`identity/enrolled.rs`), so that no mistake of a collector can cost it its node.
+//! An authenticated stream is not enough. A set of CAs that would have rejected this very
+//! connection is not stored (`identity/enrolled.rs`), so a collector cannot lose its node by
+//! mistake.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,22 +16,23 @@ use tokio::time::{Instant, sleep_until};
 use super::link::{BackgroundTasks, CollectorLink, CollectorStream};
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
 
-/// What is kept now, and whether the certificate is of another CA than the one that signs.
+/// The stored enrolment, and whether its certificate is from a CA other than the signing one.
 pub(super) type Stored = Result<(NodeEnrolment, bool), EnrolledError>;
 
-/// Between two that are kept on one stream, each time twice as long: a collector that tells of others without pause must not wear
-/// out the disk.
+/// The delay between two stored updates on one stream. It doubles each time, so that a flood of
+/// updates cannot wear out the disk.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_mins(10);
 
-/// One at a time, and of those that wait the last: an older one is never kept after a newer one.
+/// Stores one update at a time, and keeps only the newest waiting one. An older update is never
+/// stored after a newer one.
 #[derive(Default)]
 pub(super) struct TrustUpdates {
     storing: JoinSet<Stored>,
     next: Option<v1::NewTrust>,
     next_at: Option<Instant>,
     pause: Duration,
-    /// The stream that they come on: its enrolment, and what the collector showed.
+    /// The stream's enrolment and the certificates that the collector presented.
     from: Option<(Arc<NodeEnrolment>, proto::tls::PeerCertificates)>,
 }
 
@@ -49,7 +52,7 @@ impl TrustUpdates {
         }
     }
 
-    /// Ready when one was kept, or refused. Nothing while none is.
+    /// Waits until an update is stored or rejected. Returns `None` if there is no update.
     pub(super) async fn stored(&mut self) -> Option<Stored> {
         if self.storing.is_empty() {
             self.next.as_ref()?;

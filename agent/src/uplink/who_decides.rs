@@ -1,4 +1,5 @@
-//! A member of a collector that has lost its store lets this node ask another member who decides for the cluster.
+//! Asks another collector member who the cluster's decider is, on behalf of a member that has lost
+//! its store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::identity::enrolled::NodeEnrolment;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Few questions can be open, so this limits the handshakes that a collector can ask for.
+/// Only a few probes can be open, so this limits the rate of handshakes that a collector can cause.
 const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn answer(
@@ -26,7 +27,7 @@ pub(super) async fn answer(
     sleep(PAUSE).await;
     let answer = match timeout(TIMEOUT, ask(address, enrolled)).await {
         Ok(Ok(json)) => Answer::Json(json),
-        // Why is not told: a collector is not to explore this node's network.
+        // Hide the reason, so that a collector cannot explore this node's network.
         _ => Answer::Failed(ReadError::other("no member answers there").into()),
     };
     v1::ProbeAnswer {

@@ -61,7 +61,7 @@ pub(in crate::uplink) fn lowest_of_two(latest_facts: &LatestFacts) {
 }
 
 #[tokio::test]
-async fn the_join_file_is_seen_to_when_the_nodelist_changes_and_now_and_then() {
+async fn due_on_nodelist_change_and_periodically() {
     let (latest_facts, mut invited) = (LatestFacts::default(), JoinFileWatch::default());
     let now = Instant::now();
     let mut due = |latest_facts: &LatestFacts, at| {
@@ -84,7 +84,7 @@ async fn the_join_file_is_seen_to_when_the_nodelist_changes_and_now_and_then() {
 }
 
 #[tokio::test]
-async fn where_the_first_node_has_no_agent_the_next_one_sees_to_the_join_file() {
+async fn second_node_waits_for_the_head_start() {
     let (latest_facts, mut invited) = (LatestFacts::default(), JoinFileWatch::default());
     lowest_of_two(&latest_facts);
     corosync(&latest_facts, 2);

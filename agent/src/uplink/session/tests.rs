@@ -1,4 +1,4 @@
-//! What one stream says, and when.
+//! Tests which messages a session sends, and when.
 
 mod idle;
 mod lossy;
@@ -162,7 +162,7 @@ fn numbers(message: Option<Message>) -> Vec<u64> {
     }
 }
 
-/// The port of the only neighbour.
+/// Returns the port of the only neighbour.
 fn port(delta: &v1::Delta) -> String {
     let Some(v1::fact::State::Known(known)) = &delta.facts[0].state else {
         panic!("{delta:?}");
@@ -172,20 +172,20 @@ fn port(delta: &v1::Delta) -> String {
 }
 
 #[test]
-fn a_report_comes_first_and_then_what_changed() {
+fn sends_report_then_deltas() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     let first = report(&mut session, 0.0);
     assert_eq!((first.revision, first.facts.len()), (1, 1));
     assert!(message(&mut session, 0.0).is_none());
-    // Read again, and the same.
+    // An unchanged reading sends nothing.
     session.update_fact(read(neighbours(1), at(1.0)));
     assert!(message(&mut session, 1.0).is_none());
     session.update_fact(read(neighbours(2), at(1.5)));
     let change = delta(&mut session, 1.5);
     assert_eq!((change.base, change.revision), (1, 2));
     assert_eq!((change.facts.len(), port(&change).as_str()), (1, "2"));
-    // A family that was not read before, and one that cannot be read any more.
+    // A new family, and one that can no longer be read.
     session.update_fact(read(Fact::Members(known(Members::default())), at(1.6)));
     let failed = facts::report::Family::Lldp.failed(ReadError::other("gone 1"));
     session.update_fact(read(failed, at(1.6)));
@@ -196,7 +196,7 @@ fn a_report_comes_first_and_then_what_changed() {
 }
 
 #[test]
-fn what_changes_ten_times_while_nothing_can_be_sent_goes_once() {
+fn coalesces_changes_while_blocked() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
@@ -206,14 +206,14 @@ fn what_changes_ten_times_while_nothing_can_be_sent_goes_once() {
     let change = delta(&mut session, 1.0);
     assert_eq!(port(&change), "11");
     assert!(message(&mut session, 1.0).is_none());
-    // There and back is nothing.
+    // A change that is reverted sends nothing.
     session.update_fact(read(neighbours(3), at(1.1)));
     session.update_fact(read(neighbours(11), at(1.2)));
     assert!(message(&mut session, 1.2).is_none());
 }
 
 #[test]
-fn measures_wait_for_their_minute_and_go_together() {
+fn measurements_are_batched_per_minute() {
     let mut session = open(1, 0);
     session.update_fact(read(free_memory(20), at(0.0)));
     report(&mut session, 0.0);
@@ -233,7 +233,7 @@ fn measures_wait_for_their_minute_and_go_together() {
 }
 
 #[test]
-fn a_report_that_is_asked_for_comes_but_not_in_a_flood() {
+fn requested_reports_are_rate_limited() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
@@ -252,7 +252,7 @@ fn a_report_that_is_asked_for_comes_but_not_in_a_flood() {
 }
 
 #[test]
-fn events_go_on_behind_what_the_collector_has_and_within_a_window() {
+fn events_resume_after_acknowledged_within_a_window() {
     let mut session = open(5000, 10);
     report(&mut session, 0.0);
     let (mut sent, mut wanted) = (10, Vec::new());
@@ -276,7 +276,7 @@ fn events_go_on_behind_what_the_collector_has_and_within_a_window() {
 }
 
 #[test]
-fn big_events_are_cut_into_messages_and_gaps_are_told() {
+fn splits_large_events_and_reports_gaps() {
     let mut session = open(100, 3);
     report(&mut session, 0.0);
     assert_eq!(session.wants_events(at(0.1)), Some(4));
@@ -303,7 +303,7 @@ fn big_events_are_cut_into_messages_and_gaps_are_told() {
 }
 
 #[test]
-fn heartbeats_keep_time_carry_ages_and_measure_the_way() {
+fn heartbeats_are_regular_with_ages_and_round_trip() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
@@ -330,7 +330,7 @@ fn heartbeats_keep_time_carry_ages_and_measure_the_way() {
             _ => {}
         }
     }
-    // A late one is not followed by a burst.
+    // A late heartbeat is not followed by a burst.
     heartbeat(&mut session, 31.0);
     assert!(message(&mut session, 31.9).is_none());
     assert_eq!(session.silent_for(at(34.0)), None);
@@ -350,14 +350,14 @@ fn ages_are_rounded_up() {
 }
 
 #[test]
-fn what_is_not_known_here_is_ignored() {
+fn unknown_message_is_ignored() {
     let mut session = open(1, 0);
     let unknown = v1::CollectorMessage { message: None };
     assert_eq!(session.take(unknown, at(0.0)), Ok(None));
 }
 
 #[test]
-fn nonsense_is_refused_by_name() {
+fn invalid_messages_give_specific_errors() {
     let early = Session::new(hello(5), at(0.0)).take(kept(1), at(0.0));
     assert_eq!(early, Err(ProtocolError::BeforeWelcome));
     let mut session = open(5, 0);
@@ -385,7 +385,7 @@ fn nonsense_is_refused_by_name() {
 }
 
 #[test]
-fn questions_are_answered_and_a_flood_of_them_is_turned_back() {
+fn answers_probes_and_rejects_a_flood() {
     let mut session = open(1, 0);
     report(&mut session, 0.0);
     let probe = |id| v1::Probe {
@@ -413,7 +413,7 @@ fn questions_are_answered_and_a_flood_of_them_is_turned_back() {
 }
 
 #[test]
-fn a_fact_that_is_too_large_is_not_sent_but_told() {
+fn oversized_fact_is_sent_as_an_error() {
     let mut session = open(1, 0);
     let mut neighbour = Neighbour::default();
     neighbour.chassis.name = Some("x".repeat(4 << 20));

@@ -1,5 +1,5 @@
-//! What an idle node costs on the wire: one of eight, with three links to each, for an hour in which nothing happens but
-//! that measures waver.
+//! Measures the traffic of an idle node: one of eight, with three links to each peer, over an hour
+//! in which only measurements fluctuate.
 
 use facts::cmap::{Cmap, CmapValue};
 use facts::ha::Ha;
@@ -12,7 +12,7 @@ use super::*;
 
 /// gRPC's prefix, an HTTP/2 frame, a TLS record.
 const FRAME_BYTES: usize = 5 + 9 + 22;
-/// IPv4 and TCP with time stamps; a packet without anything in it acknowledges each.
+/// IPv4 and TCP headers with timestamps. An empty packet acknowledges each segment.
 const PACKET_BYTES: usize = 52;
 const SEGMENT_BYTES: usize = 1448;
 const HOUR_S: u64 = 3600;
@@ -23,7 +23,7 @@ fn on_the_wire(message: &impl prost::Message) -> usize {
     bytes + bytes.div_ceil(SEGMENT_BYTES) * 2 * PACKET_BYTES
 }
 
-/// Between 0 and 99, the same for the same moment and thing.
+/// Returns a pseudo-random number from 0 to 99 that depends only on the arguments.
 fn wavering(second: u64, thing: u64) -> u64 {
     let mixed = (second * 31 + thing + 7).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed >> 40) % 100
@@ -35,7 +35,7 @@ fn cmap(second: u64) -> Fact {
     for (node, link) in (1..=7).flat_map(|node| (0..3).map(move |link| (node, link))) {
         let key = |field: &str| format!("stats.knet.node{node}.link{link}.{field}");
         let thing = node * 3 + link;
-        // The mean over 2048 answers hardly moves; now and then it leaves its tenth.
+        // The mean over 2048 answers hardly moves; occasionally it strays by more than a tenth.
         let strays = u64::from(wavering(second, thing) == 0) * 60;
         set(
             key("latency_ave"),
@@ -124,7 +124,7 @@ fn own(second: u64) -> Fact {
     of(Family::Agent, &value)
 }
 
-/// What is read in this second, at the pace of the sources.
+/// Returns the facts that the sources read in this second.
 fn readings(second: u64) -> Vec<Fact> {
     let mut facts = Vec::new();
     if second.is_multiple_of(2) {
@@ -140,7 +140,7 @@ fn readings(second: u64) -> Vec<Fact> {
 }
 
 #[test]
-fn an_idle_node_costs_less_than_its_budget() {
+fn idle_traffic_stays_within_budget() {
     let mut session = open(1, 0);
     let (mut bytes, mut of_facts) = (0, 0);
     for second in 60..=60 + HOUR_S {
@@ -151,7 +151,7 @@ fn an_idle_node_costs_less_than_its_budget() {
         while let Some(sent) = session.next(now) {
             let size = on_the_wire(&proto::codec::pack(sent.clone()));
             match sent.message {
-                // Once for each stream.
+                // Sent only once per stream, so not counted.
                 Some(Message::Report(_)) => continue,
                 Some(Message::Heartbeat(ref beat)) if beat.number % 5 == 0 => {
                     let number = beat.number;

@@ -1,5 +1,7 @@
-//! Streams that break at any moment, a collector that crashes, a transport that takes nothing for a while: in the end
-//! the collector's facts are the agent's, and it has every event exactly once and in order. By seed.
+//! A seeded simulation of broken streams, collector crashes and a stalled transport.
+//!
+//! At the end, the collector must have the agent's facts, and every event exactly once and in
+//! order.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +13,7 @@ use super::*;
 const SEEDS: u64 = 300;
 const STEPS: u32 = 400;
 
-/// Small and good enough (xorshift64*).
+/// A small random number generator (xorshift64*).
 struct Random(u64);
 
 impl Random {
@@ -34,11 +36,11 @@ enum Stands {
     Absent,
 }
 
-/// Applies what it gets; keeps on its disk what it says that it keeps.
+/// A model collector. It applies each message, and acknowledges only events that are on its disk.
 #[derive(Default)]
 struct Collector {
     disk: Vec<u64>,
-    /// Taken, and not yet on the disk.
+    /// Events received but not yet on disk.
     fresh: Vec<u64>,
     is_open: bool,
     revision: u64,
@@ -65,7 +67,7 @@ impl Collector {
     fn take(&mut self, message: v1::AgentMessage, random: &mut Random) -> Option<Said> {
         match message.message.unwrap() {
             Message::Hello(_) => {
-                // The one before may have been killed.
+                // The previous collector could have been killed.
                 self.fresh.clear();
                 self.facts.clear();
                 (self.revision, self.asked, self.is_open) = (0, false, true);
@@ -77,7 +79,7 @@ impl Collector {
                 report.facts.into_iter().for_each(|fact| self.whole(fact));
             }
             Message::Delta(delta) => {
-                // Now and then it loses the thread.
+                // Occasionally the collector loses its state.
                 if delta.base != self.revision || random.one_in(20) {
                     self.revision = 0;
                     let ask = !std::mem::replace(&mut self.asked, true);
@@ -200,7 +202,7 @@ impl World {
         }
     }
 
-    /// All is well from here on, and for long enough for the slowest measure.
+    /// Runs without faults, long enough for the slowest measurement to be sent.
     fn settle(&mut self) {
         self.reopen();
         for _ in 0..2000 {
@@ -253,7 +255,7 @@ fn run(seed: u64) {
 }
 
 #[test]
-fn after_any_number_of_broken_streams_nothing_is_lost_and_nothing_doubled() {
+fn broken_streams_lose_and_duplicate_nothing() {
     for seed in 0..SEEDS {
         run(seed);
     }
