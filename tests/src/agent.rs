@@ -1,4 +1,4 @@
-//! The agent of a node of the rack: it joins a collector, runs, is killed and comes back.
+//! The agent on a rack node: join a collector, run, kill and restart.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -23,7 +23,8 @@ const SOCKET: &str = "/run/quorate/agent.sock";
 const CONFIG: &str = "/etc/quorate/agent.toml";
 const PVE: &str = "/etc/pve";
 
-/// Gives every node of a rack the CA of one Proxmox VE cluster, with this UUID in its subject, and a key that it vouches for.
+/// Gives every node of a rack the CA of one Proxmox VE cluster, with `uuid` in its subject, and a
+/// key certified by that CA.
 pub fn give_cluster_id(rack: &Rack, uuid: &str) -> Result<()> {
     let each = rack.nodes().map(|node| rack.path(node, PVE));
     let each = each.collect::<Result<Vec<_>>>()?;
@@ -46,7 +47,8 @@ pub fn give_cluster_id(rack: &Rack, uuid: &str) -> Result<()> {
     Ok(())
 }
 
-/// Writes what a cluster of Proxmox VE has below `/etc/pve` to know its nodes by: its CA, and a certificate and key for each.
+/// Writes the identity files that Proxmox VE has below `/etc/pve`: the CA, and a certificate and
+/// key for each node.
 pub fn write_pve_keys<'a>(
     pve: &Path,
     nodes: impl Iterator<Item = &'a str>,
@@ -82,7 +84,8 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// An agent that has joined, and does not run yet. `enrolment` is the address of the collector's enrolment listener.
+    /// Enrols an agent without starting it. `enrolment` is the address of the collector's enrolment
+    /// listener.
     pub fn join(rack: &Rack, node: &str, enrolment: &str, token: &str) -> Result<Self> {
         let agent = Self {
             node: node.to_owned(),
@@ -92,7 +95,7 @@ impl Agent {
         Ok(agent)
     }
 
-    /// An agent on every node, joined and running, each with a journal to listen to.
+    /// Enrols and starts an agent on every node, each with its own journal.
     pub fn on_every_node(rack: &Rack, collector: &Collector) -> Result<Vec<(Journal, Self)>> {
         let invitation = collector.token(rack, &[])?;
         let mut agents = Vec::new();
@@ -118,7 +121,7 @@ impl Agent {
         Ok(())
     }
 
-    /// The text of its agent.toml from the next start on.
+    /// Writes the agent's agent.toml, which applies from the next start.
     pub fn configure(&self, rack: &Rack, toml: &str) -> Result<()> {
         let path = rack.path(&self.node, CONFIG)?;
         if let Some(dir) = path.parent() {
@@ -132,7 +135,7 @@ impl Agent {
         &self.node
     }
 
-    /// Runs it, and waits until it has read everything once.
+    /// Starts the agent and waits until it has read every source once.
     pub fn start(&mut self, rack: &Rack) -> Result<()> {
         let program = rack.agent(&self.node, &["run"])?;
         let is_ready = |line: &crate::program::Line| is_agent_ready(&line.text);
@@ -141,7 +144,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Kills it with SIGKILL, wherever it is.
+    /// Kills the agent with SIGKILL.
     pub fn kill(&mut self) -> Result<()> {
         let Some(program) = self.running.take() else {
             bail!("the agent of {} does not run", self.node);
@@ -151,18 +154,18 @@ impl Agent {
         Ok(())
     }
 
-    /// It ended with its node.
+    /// Forgets the process after it ended with its node.
     pub fn lost(&mut self) {
         self.running = None;
     }
 
-    /// The process.
+    /// Returns the running process.
     pub fn program(&self) -> Result<&Program> {
         let running = self.running.as_ref();
         running.with_context(|| format!("the agent of {} does not run", self.node))
     }
 
-    /// What it knows now, as its socket says.
+    /// Returns the agent's current report, from its socket.
     pub fn report(&self, rack: &Rack) -> Result<Value> {
         let mut socket = UnixStream::connect(rack.path(&self.node, SOCKET)?)
             .with_context(|| format!("the agent of {} does not listen", self.node))?;
@@ -174,7 +177,8 @@ impl Agent {
     }
 }
 
-/// Whether this line of an agent's log says that it has read everything once. No other line has a time like `12.3 ms`.
+/// Returns whether this log line says that the agent has read every source once. No other line has
+/// a time like `12.3 ms`.
 #[must_use]
 pub fn is_agent_ready(line: &str) -> bool {
     line.split_once(" ms")

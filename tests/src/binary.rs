@@ -1,30 +1,30 @@
-//! Which programs are put into a rack: those that were built with these tests.
+//! Locates the programs for a rack: by default, those built together with these tests.
 
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 
-/// The agent's binary in the target directory that this program was built in, or the one that QUORATE_AGENT names.
+/// Returns the agent's binary from this program's target directory, or from `QUORATE_AGENT`.
 pub fn agent_binary() -> Result<PathBuf> {
     binary("quorate-agent", "QUORATE_AGENT")
 }
 
-/// The same of the collector; QUORATE_COLLECTOR names another.
+/// Returns the collector's binary. `QUORATE_COLLECTOR` overrides it.
 pub fn collector_binary() -> Result<PathBuf> {
     binary("quorate-collector", "QUORATE_COLLECTOR")
 }
 
-/// The same of the terminal's program; QUORATE_TERMINAL names another.
+/// Returns the `quorate` binary. `QUORATE_TERMINAL` overrides it.
 pub fn terminal_binary() -> Result<PathBuf> {
     binary("quorate", "QUORATE_TERMINAL")
 }
 
-/// The simulated agents.
+/// Returns the binary that simulates agents.
 pub fn fleet_binary() -> Result<PathBuf> {
     own_binary("fleet")
 }
 
-/// The same of a program of these tests.
+/// Returns a binary of this crate.
 pub(crate) fn own_binary(name: &str) -> Result<PathBuf> {
     beside(name, "quorate-tests")
 }
@@ -39,7 +39,7 @@ fn binary(name: &str, variable: &str) -> Result<PathBuf> {
 }
 
 fn beside(name: &str, package: &str) -> Result<PathBuf> {
-    // Tests lie in `deps` below it.
+    // Test binaries are in `deps`, one level below the programs.
     let this = std::env::current_exe().context("this program's own path is not known")?;
     this.ancestors()
         .skip(1)

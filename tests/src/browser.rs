@@ -16,7 +16,7 @@ use crate::python::cache_dir;
 use crate::rack::Rack;
 
 const DRIVER: &str = "http://127.0.0.1:9515";
-/// Finds what people with a screen reader or without a mouse stumble over.
+/// The accessibility checker. Finds obstacles for people with a screen reader or without a mouse.
 const AXE: &str = "axe-core@4.14.1";
 
 /// The screen that a page is shown on.
@@ -41,10 +41,10 @@ impl Look {
     };
 }
 
-/// One window; everything of it ends when this is dropped.
+/// A browser session, which ends on drop.
 #[derive(Debug)]
 pub struct Browser {
-    /// The first process of its container.
+    /// The init process of the browser's container.
     container: Pid,
     session: String,
     _driver: Program,
@@ -85,7 +85,7 @@ impl Browser {
         Ok(())
     }
 
-    /// Clicks on what a CSS selector finds first.
+    /// Clicks the first element that matches a CSS selector.
     pub fn click(&self, selector: &str) -> Result<()> {
         let wanted = json!({ "using": "css selector", "value": selector });
         let found = self.ask_session("POST", "/element", &wanted)?;
@@ -97,12 +97,12 @@ impl Browser {
         Ok(())
     }
 
-    /// What a JavaScript expression is on the page.
+    /// Evaluates a JavaScript expression on the page.
     pub fn value(&self, expression: &str) -> Result<Value> {
         self.run("sync", &format!("return {expression}"))
     }
 
-    /// Shows every page from now on as this screen would.
+    /// Emulates this screen from now on.
     pub fn look(&self, look: Look) -> Result<()> {
         let is_phone = look.width < 600;
         let screen = json!({ "width": look.width, "height": 800, "deviceScaleFactor": 1, "mobile": is_phone });
@@ -113,7 +113,7 @@ impl Browser {
         Ok(())
     }
 
-    /// For the pages that are loaded from now on.
+    /// Enables or disables JavaScript for pages loaded from now on.
     pub fn allow_script(&self, is_allowed: bool) -> Result<()> {
         self.control(
             "Emulation.setScriptExecutionDisabled",
@@ -122,13 +122,13 @@ impl Browser {
         .map(drop)
     }
 
-    /// Opens another window, and goes on there. The others stay visible, and keep their streams.
+    /// Opens another window and switches to it. The others stay visible and keep their streams.
     pub fn new_window(&self) -> Result<()> {
         let window = self.ask_session("POST", "/window/new", &json!({ "type": "window" }))?;
         self.ask_session("POST", "/window", &window).map(drop)
     }
 
-    /// The whole page as PNG, also what is below the edge of the window.
+    /// Returns a PNG of the whole page, including the part below the viewport.
     pub fn picture(&self) -> Result<Vec<u8>> {
         let whole = json!({ "captureBeyondViewport": true });
         let taken = self.control("Page.captureScreenshot", &whole)?;
@@ -138,19 +138,21 @@ impl Browser {
             .context("the picture cannot be read")
     }
 
-    /// A command of Chromium's own protocol.
+    /// Sends a command of the Chrome DevTools Protocol.
     fn control(&self, command: &str, params: &Value) -> Result<Value> {
         let wanted = json!({ "cmd": command, "params": params });
         self.ask_session("POST", "/goog/cdp/execute", &wanted)
     }
 
-    /// Errors and warnings since the last call; what breaks the page's content security policy is one.
+    /// Returns the errors and warnings since the last call, including violations of the content
+    /// security policy.
     pub fn complaints(&self) -> Result<Vec<Value>> {
         let log = self.ask_session("POST", "/se/log", &json!({ "type": "browser" }))?;
         Ok(log.as_array().cloned().unwrap_or_default())
     }
 
-    /// What axe-core finds wrong, and is serious; `None` where there is no npm to get it with.
+    /// Returns the serious and critical findings of axe-core, or `None` if npm is not available to
+    /// install it.
     pub fn barriers(&self) -> Result<Option<Vec<Value>>> {
         let Some(axe) = axe()? else {
             return Ok(None);
@@ -204,7 +206,7 @@ impl Browser {
     }
 }
 
-/// Its script, which npm brings once.
+/// Returns the path of the axe-core script, installing it with npm on first use.
 fn axe() -> Result<Option<PathBuf>> {
     let dir = cache_dir()?.join("tools").join(AXE);
     let script = dir.join("node_modules/axe-core/axe.min.js");

@@ -1,5 +1,5 @@
-//! A cable that is pulled by one netlink message from this process: for measures, where starting an `ip` each time
-//! would be most of the time.
+//! A cable that this process pulls with one netlink message. For measurements, where starting `ip`
+//! each time would dominate the result.
 
 use std::fs::File;
 use std::thread;
@@ -16,7 +16,7 @@ use nix::unistd::Pid;
 /// One end of a cable.
 #[derive(Debug)]
 pub struct Cable {
-    /// It belongs to the network that it was made in, whichever thread uses it.
+    /// Stays in the network namespace where it was created, whichever thread uses it.
     socket: Socket,
     index: u32,
 }
@@ -81,9 +81,9 @@ impl Cable {
     }
 }
 
-/// Does something in the network of another process; what is opened there stays there.
+/// Runs `act` in another process's network namespace. Sockets opened there stay there.
 pub fn in_network_of<T: Send>(init: Pid, act: impl FnOnce() -> Result<T> + Send) -> Result<T> {
-    // Of a process's threads each can be in another network: this one ends with its errand.
+    // Network namespaces are per thread, so use a temporary thread.
     thread::scope(|scope| {
         let errand = scope.spawn(|| {
             let network = File::open(format!("/proc/{init}/ns/net"))?;

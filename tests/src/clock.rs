@@ -1,16 +1,16 @@
-//! Waiting for what a real cluster takes its time for. Nothing here is a measure: the limits are there so that a test
-//! that will never pass ends.
+//! Waits for slow events in a real cluster. The limits are not measurements; they only end a test
+//! that will never pass.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// How long a test waits for what happens in seconds on an idle machine.
+/// The timeout for events that take seconds on an idle machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
 
-/// Looks until there is something to see; an error names what was waited for.
+/// Polls `look` until it returns a value. The timeout error names `what`.
 pub fn wait_until<T>(
     what: &str,
     limit: Duration,

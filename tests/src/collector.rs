@@ -1,4 +1,4 @@
-//! A real collector in a container of its own on the switches of a rack, with an operator who asks it.
+//! A real collector in its own container on a rack's switches, with an operator to query it.
 
 use std::net::TcpStream;
 use std::path::PathBuf;
@@ -35,7 +35,7 @@ const CONFIG: &str = "/etc/quorate/collector.toml";
 const STATE: &str = "/var/lib/quorate/collector";
 const TOKEN_PREFIX: &str = "quorate1_";
 
-/// A collector; it is killed when this is dropped, and what it wrote stays as long as the rack.
+/// A collector, killed on drop. Its files last as long as the rack.
 #[derive(Debug)]
 pub struct Collector {
     station: &'static str,
@@ -43,20 +43,20 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// Makes its container, its CA and an operator, and runs it.
+    /// Creates the collector's container, CA and an operator, and starts it.
     pub fn start(rack: &mut Rack, links: usize) -> Result<Self> {
         rack.add_station(STATION)?;
         Self::begin(STATION, rack, links, &["init"])
     }
 
-    /// The same with this text as its collector.toml.
+    /// Like `start`, with this text as collector.toml.
     pub fn start_configured(rack: &mut Rack, links: usize, toml: &str) -> Result<Self> {
         rack.add_station(STATION)?;
         write_config(rack, STATION, toml)?;
         Self::begin(STATION, rack, links, &["init"])
     }
 
-    /// The same, with what it keeps on a disk of so many MiB.
+    /// Like `start`, with the state on a disk of `mib` MiB.
     pub fn start_on_disk(rack: &mut Rack, links: usize, mib: u32) -> Result<(Self, Disk)> {
         rack.add_station(STATION)?;
         let disk = Disk::mount(rack, STATION, STATE, mib)?;
@@ -69,7 +69,7 @@ impl Collector {
         Self::begin(station, rack, links, &["init"])
     }
 
-    /// Another member of this collector, which is on PostgreSQL.
+    /// Adds and starts another member of this collector, which must use PostgreSQL.
     pub fn add_member(&self, rack: &mut Rack, station: &'static str, toml: &str) -> Result<Self> {
         const FILE: &str = "/var/member.tar";
         rack.add_station(station)?;
@@ -114,18 +114,18 @@ impl Collector {
         Ok(collector)
     }
 
-    /// Makes its configuration another one, and lets it know.
+    /// Replaces the configuration and sends SIGHUP.
     pub fn configure(&self, rack: &Rack, toml: &str) -> Result<()> {
         write_config(rack, self.station, toml)?;
         self.program()?.signal(Signal::SIGHUP)
     }
 
-    /// A file of what it keeps, as a path of outside.
+    /// Returns the host path of a file in the state directory.
     pub fn state(&self, rack: &Rack, file: &str) -> Result<PathBuf> {
         Ok(rack.path(self.station, STATE)?.join(file))
     }
 
-    /// What grpc.health.v1 says of a service, asked as the operator.
+    /// Checks a service through grpc.health.v1, as the operator.
     pub fn is_serving(&self, rack: &Rack, service: &str) -> Result<bool> {
         let request = HealthCheckRequest {
             service: service.to_owned(),
@@ -136,18 +136,18 @@ impl Collector {
         })
     }
 
-    /// The name of its container.
+    /// Returns the name of the collector's container.
     #[must_use]
     pub fn station(&self) -> &'static str {
         self.station
     }
 
-    /// The process.
+    /// Returns the running process.
     pub fn program(&self) -> Result<&Program> {
         self.running.as_ref().context("the collector does not run")
     }
 
-    /// Runs it, and waits until it takes connections.
+    /// Starts the collector and waits until it accepts connections.
     pub fn run(&mut self, rack: &Rack) -> Result<()> {
         let binary = collector_binary()?;
         let program = rack.start(self.station, &binary.to_string_lossy(), &["run"])?;
@@ -156,12 +156,12 @@ impl Collector {
         Ok(())
     }
 
-    /// Kills it with SIGKILL, wherever it is.
+    /// Kills the collector with SIGKILL.
     pub fn kill(&mut self) -> Result<()> {
         self.stop(Signal::SIGKILL)
     }
 
-    /// Has it end in order.
+    /// Stops the collector gracefully.
     pub fn end(&mut self) -> Result<()> {
         self.stop(Signal::SIGTERM)
     }
@@ -175,14 +175,14 @@ impl Collector {
         Ok(())
     }
 
-    /// Runs one of its other commands beside it; gives what that printed.
+    /// Runs another subcommand in the collector's container and returns its output.
     pub fn command(&self, rack: &Rack, args: &[&str]) -> Result<String> {
         let binary = collector_binary()?;
         let command = rack.command(self.station, &binary.to_string_lossy())?;
         output(command, args)
     }
 
-    /// A token, made with these options, and the address of the listener that takes it, which is open when this is back.
+    /// Creates a token with these options, and waits until the enrolment listener is open.
     pub fn token(&self, rack: &Rack, options: &[&str]) -> Result<Invitation> {
         let args: Vec<&str> = ["token", "create"].iter().chain(options).copied().collect();
         let said = self.command(rack, &args)?;
@@ -197,7 +197,7 @@ impl Collector {
         })
     }
 
-    /// The same with a token for each of so many clusters, as `fleet` takes them.
+    /// Like `token`, with one token per cluster, separated by commas as `fleet` expects.
     pub fn tokens(&self, rack: &Rack, clusters: usize, options: &[&str]) -> Result<Invitation> {
         let mut invitation = self.token(rack, options)?;
         for _ in 1..clusters {
@@ -207,12 +207,12 @@ impl Collector {
         Ok(invitation)
     }
 
-    /// The operator's file, as a path of its container and as one of outside.
+    /// Returns the path of the operator's file in the container and on the host.
     pub fn operator(&self, rack: &Rack) -> Result<(&'static str, PathBuf)> {
         Ok((OPERATOR, rack.path(self.station, OPERATOR)?))
     }
 
-    /// Waits until it hears so many agents of its first cluster.
+    /// Waits until this many agents of the first cluster are connected.
     pub fn wait_for_agents(&self, rack: &Rack, agents: usize) -> Result<()> {
         wait_until("all agents to be heard", TIMEOUT, || {
             let status = self.status(rack)?;
@@ -226,19 +226,19 @@ impl Collector {
         })
     }
 
-    /// What `quorate status --json` says in the collector's container.
+    /// Returns the output of `quorate status --json` in the collector's container.
     pub fn status(&self, rack: &Rack) -> Result<Value> {
         let said = self.terminal(rack, &["status", "--json"])?;
         Ok(serde_json::from_str(&said)?)
     }
 
-    /// What `quorate ARGS` prints in the collector's container, asked as the operator.
+    /// Runs `quorate ARGS` as the operator in the collector's container, and returns its output.
     pub fn terminal(&self, rack: &Rack, args: &[&str]) -> Result<String> {
         let command = rack.command(self.station, &terminal_binary()?.to_string_lossy())?;
         output(command, &[args, &["--identity", OPERATOR]].concat())
     }
 
-    /// The same with its exit code, whatever it is.
+    /// Like `terminal`, but accepts and returns any exit code.
     pub fn asked(&self, rack: &Rack, args: &[&str]) -> Result<std::process::Output> {
         let mut asking = self.asking(rack, args)?;
         asking
@@ -246,14 +246,14 @@ impl Collector {
             .context("the terminal's program cannot be run")
     }
 
-    /// The same, to be run.
+    /// Builds the command for `asked` without running it.
     pub fn asking(&self, rack: &Rack, args: &[&str]) -> Result<Command> {
         let mut command = rack.command(self.station, &terminal_binary()?.to_string_lossy())?;
         command.args(args).env("QUORATE_IDENTITY", OPERATOR);
         Ok(command)
     }
 
-    /// Its one cluster at a glance, over the wire.
+    /// Returns the status of the only cluster, over gRPC.
     pub fn cluster(&self, rack: &Rack, with_closed: bool) -> Result<v1::ClusterStatus> {
         let request = v1::GetStatusRequest {
             cluster: String::new(),
@@ -269,7 +269,7 @@ impl Collector {
             .context("the collector knows no cluster")
     }
 
-    /// What would happen if all of these failed.
+    /// Asks what would happen if all these failures occurred together.
     pub fn what_if(&self, rack: &Rack, failures: Vec<v1::Failure>) -> Result<v1::WhatIfResponse> {
         let request = v1::WhatIfRequest {
             cluster: String::new(),
@@ -300,7 +300,7 @@ impl Collector {
         })
     }
 
-    /// The incidents of a cluster, open and over.
+    /// Returns the open and closed incidents of a cluster.
     pub fn incidents(&self, rack: &Rack, cluster: &str) -> Result<Vec<v1::Incident>> {
         let request = v1::GetStatusRequest {
             cluster: cluster.to_owned(),
@@ -328,7 +328,7 @@ impl Collector {
         })
     }
 
-    /// Asks over the wire, as the operator, from the collector's own container.
+    /// Makes a gRPC call as the operator, from the collector's container.
     fn ask<T: Send>(
         &self,
         rack: &Rack,

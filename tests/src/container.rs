@@ -1,12 +1,12 @@
-//! A container: one set of kernel namespaces, held open by an init process of its own.
+//! A container: a set of kernel namespaces, held open by its own init process.
 //!
-//! The rack's container is a PID namespace with everything else in it: network, mounts, host name, IPC. Its init reads a
-//! pipe from the process that built the rack. When that process ends, however it ends, the pipe closes, init ends, and
-//! the kernel itself kills what runs in the container and lets the namespaces go, with every bridge, cable, mount and file
-//! in them: files of a rack lie on a tmpfs that is mounted in the container only. Nothing has a name outside, so nothing can
-//! collide and nothing has to be found again to be cleaned up.
+//! The rack's container is a PID namespace with its own network, mounts, host name and IPC. Its
+//! init reads a pipe from the process that built the rack. When that process ends for any reason,
+//! the pipe closes and init exits. The kernel then kills all processes in the container and frees
+//! the namespaces, with every bridge, cable, mount and file. (A rack's files are on a tmpfs mounted
+//! only in the container.) Nothing has a name outside, so nothing can collide or needs cleaning up.
 //!
-//! A node is a container within that container, so that it can lose its power alone.
+//! A node is a nested container, so that it can lose power on its own.
 
 use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Read as _};
@@ -20,7 +20,8 @@ use nix::unistd::{Pid, geteuid};
 /// The name under which mounts of a rack are listed.
 pub(crate) const MOUNT_SOURCE: &str = "quorate-rack";
 
-/// The fabric's init. `/proc` stays the one of outside: by it the init of a node learns its number as seen from there.
+/// The fabric's init script. It keeps the host's `/proc`, from which a node's init learns its pid
+/// on the host.
 const FABRIC: &str = r#"
 set -e
 cd /
@@ -32,8 +33,8 @@ cat >/dev/null
 exit
 "#;
 
-/// A node's init: its own host name, and its own /etc, /var, /run and /dev/shm. What is written to /etc and /var stays
-/// on the node's disk (a directory of the fabric) when the node loses its power.
+/// A node's init script: sets up its own host name, /etc, /var, /run and /dev/shm. Writes to /etc
+/// and /var go to the node's disk (a directory in the fabric) and survive a power loss.
 const NODE: &str = r#"
 set -e
 cd /
@@ -66,16 +67,16 @@ exit
 /// Namespaces, and the init process that holds them.
 #[derive(Debug)]
 pub(crate) struct Container {
-    /// `unshare`, or `nsenter` around it: ends when init has ended.
+    /// `unshare`, possibly wrapped in `nsenter`. Exits after init.
     holder: Child,
-    /// While it is open, init lives.
+    /// Init runs as long as this pipe is open.
     pipe: Option<ChildStdin>,
-    /// As seen from this process.
+    /// The pid of init, as seen from this process.
     init: Pid,
 }
 
 impl Container {
-    /// The container in which a whole rack stands.
+    /// Creates the container that holds a whole rack.
     pub(crate) fn fabric() -> Result<Self> {
         ensure!(
             geteuid().is_root(),
@@ -135,7 +136,7 @@ impl Container {
         self.init
     }
 
-    /// A path in this container, as a path of outside.
+    /// Converts a path in this container to a host path.
     pub(crate) fn path(&self, path: &str) -> PathBuf {
         Path::new("/proc")
             .join(self.init.to_string())
@@ -143,7 +144,7 @@ impl Container {
             .join(path.trim_start_matches('/'))
     }
 
-    /// A command that will run in this container, as a process of it.
+    /// Builds a command that runs inside this container.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = self.entered(&[
             "--mount", "--root", "--wd", "--uts", "--ipc", "--net", "--pid",
@@ -152,19 +153,20 @@ impl Container {
         command
     }
 
-    /// An `ip` that sees this container's network; the rest of it stays outside.
+    /// Builds an `ip` command that enters only this container's network namespace.
     pub(crate) fn ip(&self) -> Command {
         self.tool("ip")
     }
 
-    /// The same of another tool of iproute2.
+    /// Like `ip`, for another iproute2 tool.
     pub(crate) fn tool(&self, name: &str) -> Command {
         let mut command = self.entered(&["--net"]);
         command.arg(name);
         command
     }
 
-    /// With `--mount` belongs `--root`: of a rack that is built in a chroot, the root of the mounts is the one outside of it.
+    /// Builds an `nsenter` command. `--mount` needs `--root`: for a rack built in a chroot, the
+    /// mount namespace's root is outside the chroot.
     fn entered(&self, namespaces: &[&str]) -> Command {
         let mut command = Command::new("nsenter");
         command.arg("--target").arg(self.init.to_string());
@@ -175,8 +177,8 @@ impl Container {
 
 impl Drop for Container {
     fn drop(&mut self) {
-        // Init's end is the end of every process in the container; the holder ends after the last of them. The pipe ends it, too,
-        // whatever number it has.
+        // When init exits, every process in the container is killed, and then the holder exits.
+        // Closing the pipe also ends init, whatever its pid is.
         drop(self.pipe.take());
         let _ = kill(self.init, Signal::SIGKILL);
         let _ = self.holder.wait();

@@ -1,23 +1,23 @@
-//! corosync on a node of the rack: its configuration, and what its own tools say of it.
+//! corosync on a rack node: its configuration and the output of its tools.
 
 use std::fmt::Write as _;
 
 use crate::plan::Plan;
 
-/// What `corosync-quorumtool -s` says on one node.
+/// The result of `corosync-quorumtool -s` on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Membership {
     /// How many nodes this node sees, itself included.
     pub nodes: usize,
-    /// Their ids, in order.
+    /// The members' ids, sorted.
     pub members: Vec<u32>,
-    /// The ring on which it sees them; nodes of one membership name the same.
+    /// The ring id, which is the same on all nodes of one membership.
     pub ring: String,
     pub quorate: bool,
 }
 
 impl Membership {
-    /// `None` where corosync does not answer.
+    /// Returns `None` if corosync did not answer.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let value = |key: &str| {
             text.lines()
@@ -28,7 +28,7 @@ impl Membership {
             .lines()
             .skip_while(|line| !line.trim_start().starts_with("Nodeid"));
         let ids = table.filter_map(|row| row.split_whitespace().next()?.parse().ok());
-        // The qdevice stands there as 0.
+        // The qdevice is listed with id 0.
         let mut members: Vec<u32> = ids.filter(|id| *id != 0).collect();
         members.sort_unstable();
         Some(Self {
@@ -49,7 +49,8 @@ pub(crate) fn address(number: usize, link: usize) -> String {
     format!("10.{}.0.{}", 20 + link, 10 + number)
 }
 
-/// The same for all nodes, as on a Proxmox VE cluster. corosync reads one statement a line only.
+/// Returns corosync.conf, which is the same on all nodes, as in Proxmox VE. corosync reads only one
+/// statement per line.
 pub(crate) fn conf(plan: &Plan) -> String {
     let (nodes, links) = (plan.nodes, plan.links);
     let mut text = String::from(
@@ -80,9 +81,10 @@ pub(crate) fn conf(plan: &Plan) -> String {
         let _ = write!(text, "  interface {{\n    linknumber: {link}\n  }}\n");
     }
     text.push_str("  ip_version: ipv4-6\n  link_mode: passive\n  secauth: off\n  version: 2\n}\n");
-    // Where memory cannot be locked, knet would not start.
+    // Without this, knet does not start if memory cannot be locked.
     text.push_str("\nsystem {\n  allow_knet_handle_fallback: yes\n");
-    // Many share few cores. In real time, those that spin while a membership forms can starve the one that they wait for.
+    // Many corosyncs share few cores. With real-time scheduling, those that spin while a membership
+    // forms can starve the one that they wait for.
     text.push_str("  sched_rr: no\n  priority: max\n}\n");
     text
 }
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_membership_is_read_from_quorumtool() {
+    fn parses_membership_from_quorumtool() {
         let text = "Quorum information\n------------------\nNodes:            3\nNode ID:          1\n\
                     Ring ID:          1.19\nQuorate:          Yes\n\n\
                     Membership information\n----------------------\n    Nodeid      Votes    Qdevice Name\n         \
@@ -112,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn every_statement_of_the_configuration_is_on_a_line_of_its_own() {
+    fn config_has_one_statement_per_line() {
         let plan = Plan::new(8, 2).token_ms(1_000).quorum("wait_for_all: 1");
         for line in conf(&plan).lines() {
             let statements = line.matches(": ").count();

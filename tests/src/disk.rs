@@ -1,6 +1,7 @@
-//! A small disk of its own for a station of the rack: a file with an ext4 on it, mounted in the station's container only. It
-//! can fill up, and it can fail as disks do: the kernel finds an error and lets nobody write any more, also those who
-//! have its files open.
+//! A small disk for a rack station: an ext4 image, mounted only in the station's container.
+//!
+//! It can fill up, and it can fail like a real disk: the kernel finds an error and rejects all
+//! writes, even to open files.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -10,11 +11,11 @@ use nix::sys::stat::{major, minor};
 
 use crate::rack::Rack;
 
-/// In the station's container, on its tmpfs.
+/// The image file, on the tmpfs of the station's container.
 const IMAGE: &str = "/run/disk.img";
 const FILLER: &str = "filler";
 
-/// The disk; it is gone with the rack.
+/// A disk that lasts as long as the rack.
 #[derive(Debug)]
 pub struct Disk {
     station: &'static str,
@@ -22,7 +23,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes it, and mounts it there.
+    /// Creates the disk and mounts it at `at`.
     pub(crate) fn mount(
         rack: &Rack,
         station: &'static str,
@@ -31,7 +32,7 @@ impl Disk {
     ) -> Result<Self> {
         let size = format!("{mib}M");
         run(rack, station, "truncate", &["--size", &size, IMAGE])?;
-        // Nothing is held back for root: full is full.
+        // Reserve no blocks for root, so that the disk can fill completely.
         run(rack, station, "mkfs.ext4", &["-q", "-F", "-m", "0", IMAGE])?;
         run(rack, station, "mkdir", &["-p", at])?;
         let disk = Self { station, at };
@@ -39,7 +40,7 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Writes until there is no room for a byte.
+    /// Fills the disk to the last byte.
     pub fn fill(&self, rack: &Rack) -> Result<()> {
         let mut file = std::fs::File::create(self.path(rack)?.join(FILLER))?;
         let mut block = vec![0_u8; 1 << 20];
@@ -49,7 +50,7 @@ impl Disk {
                 _ => block.truncate(block.len() / 2),
             }
         }
-        // What was only promised room may not get it.
+        // Syncing can fail, because delayed allocations might not fit.
         let _ = file.sync_all();
         Ok(())
     }
@@ -58,8 +59,10 @@ impl Disk {
         std::fs::remove_file(self.path(rack)?.join(FILLER)).context("the disk was not filled")
     }
 
-    /// An error is found on it: from now on it can only be read. It is frozen for that moment, because Linux 6.18 says now and then
-    /// that a write is on the disk when ext4 stops in the middle of it, and then it is not: seen after 2 of 36 errors.
+    /// Triggers a file system error, which makes the disk read-only.
+    ///
+    /// The disk is frozen meanwhile. Otherwise Linux 6.18 sometimes reports a write as stored
+    /// although ext4 stopped in the middle of it (seen after 2 of 36 errors).
     pub fn fail(&self, rack: &Rack) -> Result<()> {
         use std::os::unix::fs::MetadataExt as _;
         let number = std::fs::metadata(self.path(rack)?)?.dev();
@@ -73,7 +76,7 @@ impl Disk {
         failed.context("the disk cannot fail")
     }
 
-    /// Is put in again after it failed. Nobody may have a file of it open.
+    /// Remounts the disk after a failure. None of its files can be open.
     pub fn put_back(&self, rack: &Rack) -> Result<()> {
         run(rack, self.station, "umount", &[self.at])?;
         self.mount_again(rack)

@@ -1,4 +1,5 @@
-//! The commands that README.md and docs/ show: tests hold them against the programs' own tables, and run them.
+//! Extracts the commands shown in README.md and docs/. Tests compare them with the programs'
+//! command definitions, and run them.
 
 use std::fmt;
 use std::fs;
@@ -6,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
-/// A remark stands this far behind its command.
+/// The gap that separates a remark from its command.
 const GAP: &str = "  ";
-/// What stands for the secret that `init` printed.
+/// The placeholder for the secret that `init` printed.
 const SECRET: &str = "--token …";
 
 /// A command in a document.
@@ -16,7 +17,7 @@ const SECRET: &str = "--token …";
 pub struct Documented {
     pub file: PathBuf,
     pub line: usize,
-    /// What stands before the prompt: whose terminal it is, where the document says so.
+    /// The text before the prompt, which names the machine if the document gives one.
     pub place: String,
     pub is_root: bool,
     pub command: String,
@@ -35,10 +36,10 @@ impl fmt::Display for Documented {
 }
 
 impl Documented {
-    /// Does it tell how to write a command, with words to be filled in, instead of being one?
+    /// Returns whether this is a synopsis with placeholders, and not a runnable command.
     #[must_use]
     pub fn is_synopsis(&self) -> bool {
-        // What stands in quotes is meant as it stands.
+        // Quoted text is literal.
         let unquoted: String = self.command.split('\'').step_by(2).collect();
         let command = unquoted.replace(SECRET, "");
         let is_to_fill_in = |word: &str| {
@@ -49,7 +50,7 @@ impl Documented {
     }
 }
 
-/// README.md and all below docs/, with their texts.
+/// Returns the paths and texts of README.md and all Markdown files below docs/.
 fn documents(workspace: &Path) -> Result<Vec<(PathBuf, String)>> {
     let mut paths = vec![PathBuf::from("README.md")];
     let mut dirs = vec![PathBuf::from("docs")];
@@ -73,7 +74,7 @@ fn documents(workspace: &Path) -> Result<Vec<(PathBuf, String)>> {
     paths.into_iter().map(read).collect()
 }
 
-/// Every command at a prompt.
+/// Returns every command shown at a prompt.
 pub fn commands(workspace: &Path) -> Result<Vec<Documented>> {
     let documents = documents(workspace)?;
     Ok(documents
@@ -113,7 +114,7 @@ fn at_prompts(file: &Path, text: &str) -> Vec<Documented> {
     found
 }
 
-/// The line without its remark, and whether the next one belongs to it.
+/// Returns the line without its remark, and whether it continues on the next line.
 fn without_remark(line: &str) -> (&str, bool) {
     if let Some(before) = line.strip_suffix('\\') {
         return (before.trim_end(), true);
@@ -124,7 +125,7 @@ fn without_remark(line: &str) -> (&str, bool) {
     (&line[..indented.len() + end], false)
 }
 
-/// `pve-01# quorate status`: whose prompt, whether root's, and the command.
+/// Splits `pve-01# quorate status` into the machine, whether the user is root, and the command.
 fn prompt(line: &str) -> Option<(&str, bool, &str)> {
     let at = line.find(['$', '#'])?;
     let (place, rest) = line.split_at(at);
@@ -134,7 +135,7 @@ fn prompt(line: &str) -> Option<(&str, bool, &str)> {
     is_prompt.then_some((place, rest.starts_with('#'), command.trim()))
 }
 
-/// Every command of this program that a text names in backquotes, or shows at a prompt: where, and its words.
+/// Returns the location and arguments of every mention of `program`, in backticks or at a prompt.
 pub fn mentions(workspace: &Path, program: &str) -> Result<Vec<(String, String)>> {
     let mut found = Vec::new();
     for (file, text) in documents(workspace)? {
@@ -156,14 +157,15 @@ pub fn mentions(workspace: &Path, program: &str) -> Result<Vec<(String, String)>
     Ok(found)
 }
 
-/// What stands behind the program's name, which may have a path.
+/// Returns the arguments after the program's name, which can include a path.
 fn named<'a>(command: &'a str, program: &str) -> Option<&'a str> {
     let (first, words) = command.trim().split_once(' ')?;
     let name = first.rsplit('/').next()?;
     (name == program).then_some(words)
 }
 
-/// Is there such a command, with such options? Says what is not there. What is to be filled in is taken as it stands.
+/// Checks that the subcommands and options in `words` exist, and names the first unknown one.
+/// Placeholders are accepted as they are.
 pub fn hold_against(program: &clap::Command, words: &str) -> Result<(), String> {
     let mut program = program.clone();
     program.build();
@@ -188,7 +190,7 @@ pub fn hold_against(program: &clap::Command, words: &str) -> Result<(), String> 
     Ok(())
 }
 
-/// One word further; `false` where another program begins.
+/// Consumes one word. Returns `false` where another program begins.
 fn step(
     path: &mut Vec<&clap::Command>,
     word: &str,
@@ -255,7 +257,7 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
     }
 
     #[test]
-    fn a_command_is_what_stands_at_a_prompt_without_its_remark() {
+    fn extracts_commands_without_remarks() {
         let found = found();
         let told: Vec<(usize, &str, &str)> = found
             .iter()
@@ -272,13 +274,13 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
     }
 
     #[test]
-    fn words_to_be_filled_in_make_a_synopsis_and_the_secret_of_init_does_not() {
+    fn placeholders_except_the_token_mark_a_synopsis() {
         let synopses: Vec<bool> = found().iter().map(Documented::is_synopsis).collect();
         assert_eq!(synopses, [false, false, true, false]);
     }
 
     #[test]
-    fn what_a_program_does_not_have_is_found() {
+    fn detects_unknown_commands_and_options() {
         use clap::{Arg, Command};
         let below = |name| Command::new(name).arg(Arg::new("for").long("for").num_args(1));
         let token = Command::new("token").subcommands([below("create"), below("list")]);

@@ -1,5 +1,5 @@
-//! What a collector showed of its incidents, look by look, over its restarts: nothing that was shown once is lost,
-//! doubled, or there under another number.
+//! Tracks a collector's incidents across polls and restarts. Checks that none is lost, duplicated
+//! or renumbered once it was shown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,19 +7,19 @@ use anyhow::{Result, ensure};
 use model::incident::{MAX_CLOSED, MAX_LINES};
 use proto::v1::Incident;
 
-/// What comes back within this time after it was over is the same incident.
+/// A finding that returns within this time after closing is the same incident.
 const RETURN_MS: i64 = 600_000;
 
 type Key = (String, String);
 
-/// All that was shown so far.
+/// All incidents seen so far.
 #[derive(Debug, Default)]
 pub struct History {
     by_number: BTreeMap<u64, Incident>,
 }
 
 impl History {
-    /// One more look, at those that are open and those that are over.
+    /// Checks and records one poll of the open and closed incidents.
     pub fn look(&mut self, incidents: &[Incident]) -> Result<()> {
         let mut open = BTreeSet::new();
         let mut shown = BTreeSet::new();
@@ -49,20 +49,20 @@ impl History {
         Ok(())
     }
 
-    /// How many there ever were.
+    /// Returns the number of incidents ever seen.
     #[must_use]
     pub fn count(&self) -> usize {
         self.by_number.len()
     }
 
-    /// How often one came back after it was over.
+    /// Returns how often an incident reopened.
     #[must_use]
     pub fn returns(&self) -> u64 {
         let all = self.by_number.values();
         all.map(|incident| u64::from(incident.recurrences)).sum()
     }
 
-    /// Nothing like it was there before, or it was over for long.
+    /// Checks that no equal incident existed before, unless it closed long ago.
     fn is_new(&self, incident: &Incident) -> Result<()> {
         let mut alike = self
             .by_number
@@ -81,7 +81,7 @@ impl History {
     }
 }
 
-/// What was shown of it before is still so.
+/// Checks that an incident still has everything that was shown before.
 fn grew(before: &Incident, now: &Incident) -> Result<()> {
     ensure!(
         key(before) == key(now) && before.opened_unix_ms == now.opened_unix_ms,
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_on_is_fine() {
+    fn accepts_consistent_updates() {
         let mut history = after(&[incident(1, "a", None)]);
         history
             .look(&[incident(1, "a", None), incident(2, "b", None)])
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_doubled_or_renamed_is_found() {
+    fn detects_lost_duplicated_and_renumbered_incidents() {
         let open = || after(&[incident(1, "a", None)]);
         assert!(open().look(&[]).is_err(), "lost");
         assert!(

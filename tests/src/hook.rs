@@ -1,5 +1,5 @@
-//! A webhook's other end, in the network of a container: takes requests, keeps them with the moment of their arrival, and answers as
-//! a test wants.
+//! A webhook server in a container's network. Records each request with its arrival time, and
+//! answers as the test chooses.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -13,14 +13,14 @@ use serde_json::Value;
 
 use crate::cable::in_network_of;
 
-/// What came.
+/// A received request.
 #[derive(Debug, Clone)]
 pub struct Delivery {
-    /// When its first line was read.
+    /// The time at which the first line was read.
     pub arrived: Instant,
     pub key: String,
     pub body: Value,
-    /// What it was answered; 0: nothing.
+    /// The response status, or 0 if there was no response.
     pub answered: u16,
 }
 
@@ -28,13 +28,13 @@ pub struct Delivery {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reply {
     Status(u16),
-    /// Not at all, for so long; then the connection is closed.
+    /// Sends no response, and closes the connection after this time.
     Hang(Duration),
 }
 
 type Choose = dyn Fn(usize) -> Reply + Send + Sync;
 
-/// It listens as long as this process lives.
+/// A webhook server that listens until this process ends.
 #[derive(Debug, Clone)]
 pub struct Hook {
     address: SocketAddr,
@@ -42,7 +42,8 @@ pub struct Hook {
 }
 
 impl Hook {
-    /// Listens on the loopback of the container of this process. `choose` is asked with how many requests came before.
+    /// Listens on the loopback interface of the container of `init`. `choose` receives the number
+    /// of earlier requests.
     pub fn listen(
         init: Pid,
         choose: impl Fn(usize) -> Reply + Send + Sync + 'static,
@@ -56,20 +57,20 @@ impl Hook {
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let (choose, deliveries) = (Arc::clone(&choose), Arc::clone(&deliveries));
-                // A connection that breaks has told all that it will.
+                // Errors only end this connection.
                 thread::spawn(move || drop(serve(stream, &*choose, &deliveries)));
             }
         });
         Ok(hook)
     }
 
-    /// For the configuration.
+    /// Returns the URL for the configuration.
     #[must_use]
     pub fn url(&self) -> String {
         format!("http://{}/hook", self.address)
     }
 
-    /// A receiver of collector.toml that calls it.
+    /// Returns a collector.toml receiver that calls this hook.
     #[must_use]
     pub fn receiver(&self) -> String {
         format!(
@@ -78,13 +79,13 @@ impl Hook {
         )
     }
 
-    /// All that came so far.
+    /// Returns all requests received so far.
     #[must_use]
     pub fn deliveries(&self) -> Vec<Delivery> {
         self.lock().clone()
     }
 
-    /// Those that were answered with success, each key once, in the order of their arrival.
+    /// Returns the successful deliveries in order of arrival, each key once.
     #[must_use]
     pub fn taken(&self) -> Vec<Delivery> {
         let mut taken: Vec<Delivery> = Vec::new();

@@ -1,5 +1,5 @@
-//! A journal for a node of the rack: Debian's own systemd-journald in its container, and programs that speak to it without
-//! end.
+//! A journal for a rack node: Debian's systemd-journald in the node's container, and programs that
+//! log to it continuously.
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
@@ -29,7 +29,7 @@ impl Journal {
         let text = "[Journal]\nStorage=volatile\nRateLimitIntervalSec=0\nRuntimeMaxFileSize=1M\n\
                     RuntimeMaxUse=400M\nRuntimeMaxFiles=1000\nForwardToSyslog=no\nReadKMsg=no\n";
         std::fs::write(settings.join("rack.conf"), text)?;
-        // It does not start without control groups.
+        // journald does not start without control groups.
         let mut mount = rack.command(node, "mount")?;
         let mounted = mount
             .args(["-t", "cgroup2", MOUNT_SOURCE, CGROUPS])
@@ -45,7 +45,8 @@ impl Journal {
     }
 }
 
-/// The number of a speaker's line, of an event's JSON; `None`: it is somebody else's.
+/// Extracts the line number from an event's JSON. Returns `None` if the event is not from
+/// `speaker`.
 pub fn spoken(json: &str, speaker: &str) -> Result<Option<u64>> {
     let entry: Value = serde_json::from_str(json)?;
     let text = |key| entry.get(key).and_then(Value::as_str);
@@ -66,17 +67,17 @@ pub struct Speaker {
 }
 
 impl Speaker {
-    /// `name` is what the program calls itself; the agent listens to some only.
+    /// Starts a speaker with the process name `name`. The agent reads only certain names.
     pub fn start(rack: &Rack, node: &str, name: &str) -> Result<Self> {
         Self::say(rack, node, name, &[])
     }
 
-    /// One that says about two thousand lines a second.
+    /// Starts a speaker that writes about 2,000 lines per second.
     pub fn start_hurried(rack: &Rack, node: &str, name: &str) -> Result<Self> {
         Self::say(rack, node, name, &["hurried"])
     }
 
-    /// One that says so many lines within about a second, and then no more.
+    /// Starts a speaker that writes `lines` lines within about a second, and then no more.
     pub fn start_flood(rack: &Rack, node: &str, name: &str, lines: u64) -> Result<Self> {
         Self::say(rack, node, name, &[&lines.to_string()])
     }
@@ -91,7 +92,7 @@ impl Speaker {
         })
     }
 
-    /// Waits until one that says so many lines has said them.
+    /// Waits until a speaker from `start_flood` has written all its lines.
     pub fn wait_for_all(&self) -> Result<()> {
         let is_all = |line: &crate::program::Line| line.text == "all written";
         let line = self.program.stdout.expect("all lines", TIMEOUT, is_all);
@@ -103,7 +104,7 @@ impl Speaker {
         &self.name
     }
 
-    /// Ends it; gives the number of its last line.
+    /// Stops the speaker and returns the number of its last line.
     pub fn stop(self) -> Result<u64> {
         self.program.signal(Signal::SIGTERM)?;
         let written = |line: &crate::program::Line| line.text.starts_with("written: ");

@@ -1,9 +1,9 @@
-//! The rack: a cluster of real corosyncs in network namespaces on this machine, with a real agent in each node, cables
-//! to cut, switches to kill and nodes to stop.
+//! The rack: a cluster of real corosyncs in network namespaces on this machine, with a real agent
+//! on each node. Tests can cut cables, kill switches and stop nodes.
 //!
-//! It needs root, and Debian's corosync, iproute2 and util-linux. Everything of a rack lives in namespaces of its own,
-//! so that any number of racks stand beside each other and nothing of one outlives the process that built it, not even
-//! when that process is killed: see [`container`].
+//! It needs root and Debian's corosync, iproute2 and util-linux. Each rack has its own namespaces,
+//! so any number of racks can run side by side. Nothing outlives the process that built the rack,
+//! even if that process is killed: see [`container`].
 
 mod agent;
 mod binary;

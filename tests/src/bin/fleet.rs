@@ -1,4 +1,4 @@
-//! Simulated agents for a collector that runs somewhere: `fleet --help`.
+//! Runs simulated agents against a running collector. See `fleet --help`.
 
 use anyhow::Result;
 use clap::Parser as _;

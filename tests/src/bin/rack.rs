@@ -1,6 +1,7 @@
-//! Builds a rack and keeps it until its standard input ends: `rack NODES LINKS [collector]`. To look around in a cluster,
-//! and for the test that kills whoever holds one. With `collector`, a journal and an agent run on every node, and a
-//! collector in a container of its own hears them.
+//! Builds a rack and keeps it until standard input closes: `rack NODES LINKS [collector]`.
+//!
+//! Used to explore a cluster by hand, and by the test that kills a rack's owner. With `collector`,
+//! every node runs a journal and an agent, which report to a collector in its own container.
 #![allow(clippy::print_stdout, reason = "it talks to a developer at a terminal")]
 
 use std::io::Read as _;
@@ -34,7 +35,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// What runs on the rack as long as this is held.
+/// The programs on the rack. They run until this is dropped.
 struct Fleet {
     _collector: Collector,
     _agents: Vec<(Journal, Agent)>,

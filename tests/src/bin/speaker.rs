@@ -1,5 +1,7 @@
-//! Writes numbered lines to a journal in bursts until SIGTERM, then says how many: `speaker NAME SOCKET [hurried|LINES]`.
-//! With a number it writes so many within about a second, and then no more.
+//! Writes numbered lines to a journal in bursts until SIGTERM, then prints their count:
+//! `speaker NAME SOCKET [hurried|LINES]`.
+//!
+//! With `LINES`, it writes that many within about a second, and then no more.
 #![allow(clippy::print_stdout, reason = "what it prints is its result")]
 
 use std::os::unix::net::UnixDatagram;
@@ -18,7 +20,8 @@ async fn main() -> Result<()> {
         Some("hurried") => (20..40, 10..20, u64::MAX),
         Some(lines) => (10..11, 9..10, lines.parse().context(usage)?),
     };
-    // journald notes what the process is called, and the agent believes that more than what a line says of itself.
+    // journald records the process name, and the agent trusts that more than a line's own
+    // identifier.
     std::fs::write("/proc/self/comm", &name).context("the process cannot be named")?;
     let journal = UnixDatagram::unbound()?;
     journal

@@ -1,5 +1,5 @@
-//! The services that alerts go to, as a server on this machine: it judges what it is sent by what each of them publishes, answers as
-//! they do, and remembers.
+//! A local server that imitates the services that receive alerts. It validates each request against
+//! the service's published rules, answers like the service, and records the request.
 
 pub mod rules;
 
@@ -17,7 +17,8 @@ use rules::{Came, Says, judge};
 
 const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// All services in one, each below the path that is its kind: `/slack/…`. It ends with the process.
+/// All services in one server, each below a path named after its kind: `/slack/…`. Runs until the
+/// process ends.
 #[derive(Debug)]
 pub struct Services {
     address: String,
@@ -32,7 +33,7 @@ impl Services {
         let kept = Arc::clone(&seen);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                // Who breaks off is told nothing.
+                // A client that disconnects gets no answer.
                 let _ = answer(stream, &kept);
             }
         });
@@ -45,7 +46,7 @@ impl Services {
         &self.address
     }
 
-    /// What came since it was asked last.
+    /// Returns the requests received since the last call.
     #[must_use]
     pub fn seen(&self) -> Vec<Came> {
         std::mem::take(&mut *self.seen.lock().unwrap_or_else(PoisonError::into_inner))
@@ -100,7 +101,8 @@ fn read(reader: &mut BufReader<TcpStream>) -> Result<Came> {
     })
 }
 
-/// `quorate-collector alert-test` with this configuration. `roots`: the certificates that it trusts instead of the system's.
+/// Runs `quorate-collector alert-test` with this configuration. `roots` replaces the system's
+/// trusted certificates.
 pub fn alert_test(config: &Path, roots: Option<&Path>, args: &[&str]) -> Result<Output> {
     let mut command = Command::new(collector_binary()?);
     command

@@ -1,21 +1,23 @@
-//! What each service publishes of the messages that it takes: which fields must be there, of which type, and how long they may
-//! be. Written from the services' own pages, and not from what the collector sends; the collector's own tests use this file, too.
+//! Each service's published message format: required fields, types and length limits.
+//!
+//! Written from the services' documentation, not from what the collector sends. The collector's own
+//! tests use this file too.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
-/// A message as it came in. Names of headers in lower case.
+/// A received request. Header names are in lower case.
 #[derive(Debug, Clone)]
 pub struct Came {
     pub method: String,
-    /// With its query.
+    /// Includes the query string.
     pub path: String,
     pub headers: BTreeMap<String, String>,
     pub body: String,
 }
 
-/// What the service answers.
+/// A service's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Says {
     pub status: u16,
@@ -24,7 +26,7 @@ pub struct Says {
 
 type Checked<T = ()> = Result<T, String>;
 
-/// Judges what a service of this kind was sent, as the service would.
+/// Validates a request as a service of this kind would.
 pub fn judge(kind: &str, came: &Came) -> Result<Says, String> {
     let type_of = came.headers.get("content-type").map(String::as_str);
     need(
@@ -62,12 +64,12 @@ fn says(status: u16, body: &Json) -> Checked<Says> {
     Ok(Says { status, body })
 }
 
-/// Letters as JavaScript counts them: the strictest way.
+/// Returns the length in UTF-16 units, as JavaScript counts it. This is the strictest count.
 fn letters(text: &str) -> usize {
     text.encode_utf16().count()
 }
 
-/// A text that must be there.
+/// Returns a required, non-empty string field.
 fn text<'a>(within: &'a Json, name: &str, most: usize) -> Checked<&'a str> {
     let text = within.get(name).and_then(Json::as_str);
     let text = text.ok_or_else(|| format!("{name} is missing or no text in {within}"))?;
@@ -79,7 +81,7 @@ fn text<'a>(within: &'a Json, name: &str, most: usize) -> Checked<&'a str> {
     Ok(text)
 }
 
-/// What stands there; null if nothing does.
+/// Returns the value at `pointer`, or null.
 fn at<'a>(within: &'a Json, pointer: &str) -> &'a Json {
     within.pointer(pointer).unwrap_or(&Json::Null)
 }
@@ -137,7 +139,7 @@ fn no_controls(json: &Json) -> Checked {
     }
 }
 
-/// Every text anywhere in it.
+/// Collects all strings in `json`, recursively.
 fn every_text<'a>(json: &'a Json, found: &mut Vec<&'a str>) {
     match json {
         Json::String(text) => found.push(text),
@@ -147,7 +149,7 @@ fn every_text<'a>(json: &'a Json, found: &mut Vec<&'a str>) {
     }
 }
 
-/// Nobody is called by words of others.
+/// Checks that no text contains a mention that would notify people.
 fn nobody_is_called(body: &Json, marks: &[&str]) -> Checked {
     let mut texts = Vec::new();
     every_text(body, &mut texts);
@@ -471,7 +473,7 @@ fn telegram(came: &Came, body: &Json) -> Checked<Says> {
     says(200, &result)
 }
 
-/// Only marks that it knows, each of them closed; all else is escaped.
+/// Checks that only known tags appear, all closed, and that everything else is escaped.
 fn is_telegram_html(markup: &str) -> Checked {
     let mut open = Vec::new();
     let mut rest = markup;
@@ -519,7 +521,7 @@ fn matrix(came: &Came, body: &Json) -> Checked<Says> {
         parts.get(place + 3) == Some(&"m.room.message"),
         "another event",
     )?;
-    // The rest of the event has its ids, its time and its signatures.
+    // Leave room for the event's ids, timestamp and signatures.
     need(
         came.body.len() <= 60_000,
         &format!("{} bytes", came.body.len()),

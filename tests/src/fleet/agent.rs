@@ -1,4 +1,4 @@
-//! One simulated agent: its stream, and what it does when it loses it.
+//! One simulated agent: its stream, and reconnecting after losing it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,22 +29,23 @@ use super::tally::{Counted, Tally};
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 const HEARTBEAT: Duration = Duration::from_secs(2);
-/// As an agent does: every so many heartbeats say that all was read again.
+/// As in a real agent, every nth heartbeat reports that all facts were read again.
 const AGES_EVERY: u64 = 5;
-/// Messages between the agent and its connection.
+/// The capacity of the channel between the agent and its connection.
 const UNDER_WAY: usize = 16;
-/// Messages that wait for room there; flaps beyond are left out, as an agent that reads the state instead would.
+/// The limit for messages waiting for that channel. Further flaps are dropped, as a real agent that
+/// reads the state would miss them.
 const MOST_WAITING: usize = 50;
 const FLAP_TICK: Duration = Duration::from_millis(10);
 const FLAPS_A_TICK: usize = 100;
 const EVENT_TICK: Duration = Duration::from_millis(250);
 const CABLE_TICK: Duration = Duration::from_millis(500);
-/// One in so many ticks a cable is pulled, or plugged in.
+/// On average, a cable is pulled or plugged in once in this many ticks.
 const CABLE_CHANGES: u8 = 6;
-/// Answers to more heartbeats than these are not waited for.
+/// The maximum number of unanswered heartbeats to track.
 const MOST_HEARTBEATS: usize = 64;
 
-/// What an agent is to play.
+/// The behaviour that an agent simulates.
 #[derive(Debug)]
 pub(super) struct Part {
     pub(super) events_per_second: f64,
@@ -52,14 +53,14 @@ pub(super) struct Part {
     pub(super) is_lifelike: bool,
     /// While it is set, one agent in a hundred changes each second.
     pub(super) is_changing: Arc<AtomicBool>,
-    /// From the first stream on; without it they never end.
+    /// How long to flap, counted from the first stream. `None` means forever.
     pub(super) flaps_for: Option<Duration>,
     /// Whether the cable of its bond is pulled and plugged in again and again.
     pub(super) pulls_cables: bool,
-    /// Instead of what the collector said at enrolment.
+    /// Overrides the addresses that the collector gave at enrolment.
     pub(super) address: Option<String>,
     pub(super) version: String,
-    /// Instead of the node that its certificate speaks for.
+    /// Overrides the node name in the certificate.
     pub(super) claims_node: Option<String>,
 }
 
@@ -67,7 +68,7 @@ pub(super) struct Part {
 pub(super) struct Agent {
     enrolled: Enrolled,
     addresses: Vec<String>,
-    /// Where a member has just sent it.
+    /// The address from a member's latest redirect.
     decider: Option<String>,
     tls: Arc<ClientConfig>,
     facts: Arc<[v1::Fact]>,
@@ -75,18 +76,18 @@ pub(super) struct Agent {
     tally: Arc<Tally>,
     spool: Spool,
     instance: Vec<u8>,
-    /// Agents do not send their measures all at once.
+    /// An offset, so that agents do not send their measurements all at once.
     phase: u64,
     authority: Option<v1::Authority>,
-    /// Events owed, in parts of one.
+    /// The fractional number of events that are due.
     owed: f64,
     counted: Counted,
     flaps_until: Option<Instant>,
-    /// Since it started, as an agent says it with its heartbeats.
+    /// The number of flaps dropped since the start. Reported in heartbeats, as a real agent does.
     left_out: u64,
 }
 
-/// What holds for one stream only.
+/// The state of one stream.
 #[derive(Debug, Default)]
 struct Course {
     waiting: VecDeque<v1::AgentMessage>,
@@ -130,7 +131,7 @@ impl Agent {
         })
     }
 
-    /// For ever: a lost stream is opened again, later each time it could not be.
+    /// Runs forever, and reopens a lost stream with exponential backoff.
     pub(super) async fn live(mut self) {
         let mut pause = FIRST_PAUSE;
         loop {
@@ -155,7 +156,7 @@ impl Agent {
                 self.tally.lost(course.answered);
                 pause = FIRST_PAUSE;
             }
-            // Somewhere in the pause, so that they do not come back all at once.
+            // Add jitter, so that the agents do not reconnect all at once.
             tokio::time::sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
@@ -236,7 +237,7 @@ impl Agent {
         Ok((sender, answers.into_inner()))
     }
 
-    /// Takes the collector's welcome and tells everything.
+    /// Waits for `Welcome`, then sends a report, a heartbeat and the pending events.
     async fn welcome(
         &mut self,
         course: &mut Course,
@@ -281,7 +282,7 @@ impl Agent {
                     .waiting
                     .push_back(message(Said::ProbeAnswer(answer))?);
             }
-            // A newer collector may say what nobody here knows.
+            // A newer collector can send unknown messages.
             Some(Answer::Welcome(_) | Answer::EventsKept(_) | Answer::NewTrust(_)) | None => {}
         }
         Ok(())
@@ -298,7 +299,7 @@ impl Agent {
                 self.tally.round_trip(course.round_trip);
             }
         }
-        // The first heartbeat went behind the report.
+        // The first heartbeat was sent after the report.
         if !course.answered {
             course.answered = true;
             self.tally.answered();

@@ -1,4 +1,4 @@
-//! What a collector has kept, asked for as an operator asks, event by event: a line for each spool.
+//! Lists a collector's stored events as an operator, and prints one line per spool.
 //!
 //! ```text
 //! {"event":"kept","cluster":"…","node":"pve-01","spool":"…","first":1,"last":41,"count":41}
@@ -22,11 +22,11 @@ use v1::query_client::QueryClient;
 
 use super::tally::print;
 
-/// A collector that was just started may not listen yet.
+/// A collector that was just started might not be listening yet.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(200);
 
-/// What `quorate-collector operator add` writes.
+/// The file that `quorate-collector operator add` writes.
 #[derive(Debug, Deserialize)]
 struct OperatorFile {
     addresses: Vec<String>,

@@ -1,4 +1,5 @@
-//! The certificates of simulated agents: taken from a directory, or enrolled with a token as `quorate-agent join` does.
+//! The certificates of simulated agents: loaded from a directory, or obtained with a token as in
+//! `quorate-agent join`.
 
 use std::fs;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -22,10 +23,10 @@ use tonic::transport::Channel;
 use super::tally::Tally;
 use super::{Name, Options};
 
-/// How many enrol at the same time; the collector signs for each.
+/// The number of concurrent enrolments. The collector signs a certificate for each.
 const AT_ONCE: usize = 8;
 
-/// A node with its certificate, as it is kept in a file.
+/// A node and its certificate, as stored in a file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Enrolled {
     pub(super) cluster: String,

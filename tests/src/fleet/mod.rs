@@ -1,9 +1,9 @@
-//! Simulated agents: many of them in one process, each with its own certificate, its own mutual TLS connection and its
-//! own stream, so that a collector meets as many as no rack has nodes.
+//! Simulates many agents in one process, far more than a rack has nodes. Each has its own
+//! certificate, mutual TLS connection and stream.
 //!
-//! They speak by the agents' own protocol code (`proto`), and their report is one that a real agent made
-//! (`fixtures/report.json`). They read nothing of this machine but its clocks. What they live through they print, a line of
-//! JSON each: see [`tally`].
+//! They use the real agent's protocol code (`proto`), and send a report that a real agent made
+//! (`fixtures/report.json`). They read nothing from this machine except its clocks. Their progress
+//! is printed as JSON lines: see [`tally`].
 
 mod agent;
 mod audit;
@@ -98,10 +98,10 @@ pub struct Options {
 }
 
 const LONGEST_START: Duration = Duration::from_secs(60);
-/// The numbers of agents that fit into the names.
+/// The largest number of agents that the naming scheme allows.
 const MOST_AGENTS: usize = 20_000;
 
-/// Lives through what the options say.
+/// Runs the fleet with these options.
 pub fn run(options: &Options) -> Result<()> {
     ensure!(
         (1..=MOST_AGENTS).contains(&options.agents) && options.per_cluster > 0,
@@ -109,7 +109,7 @@ pub fn run(options: &Options) -> Result<()> {
     );
     let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
-    // Lifelike fleets run several side by side.
+    // Several lifelike fleets run side by side, so each gets one thread.
     let mut builder = if options.lifelike {
         Builder::new_current_thread()
     } else {
@@ -117,7 +117,7 @@ pub fn run(options: &Options) -> Result<()> {
     };
     let runtime = builder.enable_all().build()?;
     let done = runtime.block_on(live(options));
-    // Its connections may be waiting for a collector that is not there.
+    // Connections can still be waiting for an absent collector.
     runtime.shutdown_timeout(Duration::from_secs(1));
     done
 }
@@ -180,13 +180,13 @@ async fn live(options: &Options) -> Result<()> {
         _ = told_to_end.recv() => {}
         () = tally.tell_of_state() => {}
     }
-    // First, for an agent whose connection ends before it would print an error behind the summary.
+    // Stop the agents first, or one could print a connection error after the summary.
     agents.shutdown().await;
     tally.summary();
     Ok(())
 }
 
-/// One for each node of a cluster, or one for all.
+/// Returns one report for each node of a cluster, or one shared report.
 fn reports(options: &Options) -> Result<Vec<Arc<[proto::v1::Fact]>>> {
     let nodes = if options.lifelike {
         options.per_cluster
@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_agent_is_another_node_and_clusters_are_as_large_as_asked_for() {
+    fn names_are_unique_and_clusters_have_requested_size() {
         let words = ["fleet", "--agents", "70", "--per-cluster", "32"];
         let names = names(&Options::parse_from(words)).unwrap();
         assert_eq!(names.len(), 70);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_report_is_one_that_an_agent_could_send() {
+    fn fixture_report_is_valid() {
         let facts = report::facts(None).unwrap();
         assert!(facts.len() > 10, "{} families", facts.len());
     }

@@ -1,9 +1,10 @@
-//! Turns the captured report, of the first of three nodes, into that of any node of a healthy cluster of any size.
+//! Converts the captured report (node 1 of 3) into the report of any node in a healthy cluster of
+//! any size.
 
 use anyhow::Result;
 use serde_json::{Map, Value};
 
-/// The capture is of an emulated machine, whose network is slow.
+/// Replaces the captured latency, which comes from an emulated machine with a slow network.
 const LATENCY_US: u32 = 250;
 
 /// A node's place in its cluster: `1 <= id <= nodes`.
@@ -63,10 +64,10 @@ impl Seat {
     }
 }
 
-/// A branch of corosync's map with an entry for each node, and by how much its numbers are below the ids.
+/// A branch of corosync's map with one entry per node, and the offset from its indexes to node ids.
 type NodeBranch = (&'static str, usize);
 
-/// The node that a key is about, the rest of the key, and its branch.
+/// Splits a key into the node id, the rest of the key, and its branch.
 fn cmap_branch(key: &str) -> Option<(usize, &str, NodeBranch)> {
     let branches = [
         ("nodelist.node.", 1),
@@ -79,7 +80,7 @@ fn cmap_branch(key: &str) -> Option<(usize, &str, NodeBranch)> {
     })
 }
 
-/// The same with the name, addresses and id of another node.
+/// Replaces the name, addresses and id of node `from` with those of node `to`.
 fn rename(value: &Value, from: usize, to: usize) -> Result<Value> {
     let marks = |id: usize| {
         [

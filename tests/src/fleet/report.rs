@@ -12,10 +12,10 @@ use serde_json::{Map, Value};
 use super::renumber::Seat;
 
 const REPORT: &str = include_str!("../../fixtures/report.json");
-/// A card of the report, whose carrier comes and goes.
+/// The index of the link whose carrier flaps.
 pub(super) const FLAPPING: usize = 2;
 
-/// Every family of the report, with its age in place of the moment when it was read.
+/// Returns every family of the report in wire format, with a read time of zero.
 pub(super) fn facts(seat: Option<Seat>) -> Result<Arc<[v1::Fact]>> {
     let report: Map<String, Value> = serde_json::from_str(REPORT)?;
     let mut facts = Vec::new();
@@ -49,7 +49,7 @@ fn fact(family: Family, reading: Reading<Value>) -> Result<Fact> {
     })
 }
 
-/// As they are sent: read a moment ago.
+/// Returns the facts as they are sent: read just now.
 pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
     let mut facts = facts.to_vec();
     for fact in &mut facts {
@@ -58,8 +58,8 @@ pub(super) fn sent(facts: &[v1::Fact], now_ms: u64) -> Vec<v1::Fact> {
     facts
 }
 
-/// What a quiet agent sends with this heartbeat, because time stamps and counters go on: a small family each minute, and
-/// corosync's map each quarter of an hour.
+/// Returns the fact that an idle agent sends with this heartbeat because timestamps and counters
+/// advance: a small family every minute, and corosync's map every 15 minutes.
 pub(super) fn measures(facts: &[v1::Fact], heartbeat: u64, now_ms: u64) -> Option<v1::Fact> {
     let every = [(450, v1::Family::Cmap), (30, v1::Family::Quorumtool)];
     let (_, family) = every
@@ -72,7 +72,7 @@ pub(super) fn measures(facts: &[v1::Fact], heartbeat: u64, now_ms: u64) -> Optio
     })
 }
 
-/// The same link loses its carrier, or has it again.
+/// Returns the links fact with the carrier of the flapping link set to `carrier`.
 pub(super) fn flap(
     facts: &[v1::Fact],
     carrier: bool,
@@ -89,7 +89,7 @@ pub(super) fn flap(
     )
 }
 
-/// The cable of the second port of its bond is pulled, or is in again.
+/// Returns the bonds fact with the second port's cable pulled or plugged in.
 pub(super) fn cable(
     facts: &[v1::Fact],
     is_in: bool,
@@ -107,7 +107,7 @@ pub(super) fn cable(
     )
 }
 
-/// The fact of this family, with another value at this place of it.
+/// Returns this family's fact with the value at `path` replaced.
 fn changed(
     facts: &[v1::Fact],
     family: v1::Family,
@@ -126,14 +126,15 @@ fn changed(
     Some(fact)
 }
 
-/// An entry of the journal, as an agent tells it; its number is in its text.
+/// Returns a journal event as an agent sends it, with `number` in its message.
 pub(super) fn event(number: u64) -> String {
     format!(
         r#"{{"time":"2026-11-21T04:46:28.688291Z","boot_id":"52612c4798404c46a92227f771b61824","cursor":"s=07954a91510941d584fa7cc3d37fbaf6;i={number:x}","identifier":"kernel","priority":6,"message":"bond0: (slave eno0): link status definitely down (event {number})","meaning":"port_lost"}}"#
     )
 }
 
-/// Compresses as an agent does. Real agents do that on their own machines, so equal reports of one second share the work.
+/// Compresses a message like a real agent. Real agents do that on their own machines, so the result
+/// is cached for equal reports within one second.
 pub(super) fn pack(message: v1::AgentMessage) -> v1::AgentMessage {
     static PACKED: Mutex<Vec<(v1::AgentMessage, v1::AgentMessage)>> = Mutex::new(Vec::new());
     let Some(Message::Report(report)) = &message.message else {

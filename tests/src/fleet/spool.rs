@@ -1,12 +1,12 @@
-//! The events of a simulated agent that the collector does not have yet, in memory.
+//! An in-memory spool for a simulated agent's unacknowledged events.
 
 use std::collections::VecDeque;
 
 use proto::v1;
 
-/// How many wait; then no more are made.
+/// No new events are created while this many are waiting.
 const MOST_WAITING: usize = 10_000;
-/// How many go in one message.
+/// The maximum number of events per message.
 const BATCH: usize = 100;
 
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl Spool {
         true
     }
 
-    /// All up to this one are on the collector's disk. Gives how many that were.
+    /// Removes the acknowledged events up to `up_to`, and returns their count.
     pub(super) fn kept(&mut self, up_to: u64) -> usize {
         let before = self.waiting.len();
         while self
@@ -68,12 +68,12 @@ impl Spool {
         before - self.waiting.len()
     }
 
-    /// A new stream: everything that is not kept is sent again.
+    /// Prepares for a new stream: all unacknowledged events are sent again.
     pub(super) fn rewind(&mut self) {
         self.unsent = self.first();
     }
 
-    /// The next ones to send.
+    /// Returns the next events to send.
     pub(super) fn batch(&mut self) -> Option<v1::Events> {
         let events: Vec<v1::Event> = self
             .waiting
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_kept_is_sent_again() {
+    fn resends_unacknowledged_events() {
         let mut spool = Spool::new();
         for _ in 0..150 {
             assert!(spool.tell());

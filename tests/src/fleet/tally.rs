@@ -1,9 +1,9 @@
-//! What all simulated agents live through, counted, and printed as lines of JSON:
+//! Counts the progress of all simulated agents, and prints it as JSON lines:
 //!
 //! ```text
 //! {"event":"enrolled","agents":2000,"seconds":31.2}
 //! {"event":"all_welcomed","agents":2000,"seconds":9.8}     since the fleet began, or since the first of them lost its stream
-//! {"event":"all_answered","agents":2000,"seconds":11.0}    each has an answer to a heartbeat that it sent behind its report
+//! {"event":"all_answered","agents":2000,"seconds":11.0}    each has an answer to a heartbeat that it sent after its report
 //! {"event":"ack","cluster":"…","node":"pve-01","spool":"…","up_to":41}      with --print-acks
 //! {"event":"state","welcomed":1998,"answered":1990,…}      every five seconds
 //! {"event":"error","what":"…"}                             each text once; the summary counts them
@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use super::report;
 
 const BETWEEN_STATES: Duration = Duration::from_secs(5);
-/// How many different errors are told apart, and how many round trips are kept.
+/// The limits for distinct errors and for recorded round trips.
 const MOST_ERRORS: usize = 50;
 const MOST_ROUND_TRIPS: usize = 1_000_000;
 
@@ -33,11 +33,11 @@ pub(super) struct Tally {
 
 #[derive(Debug)]
 struct Counts {
-    /// When the fleet began, or the first one lost its stream while all had one.
+    /// The start of the fleet, or the first loss of a stream after all agents had one.
     since: Instant,
     welcomed: usize,
     answered: usize,
-    /// Whether the line was printed since then.
+    /// Which `all_*` lines have been printed since then.
     told: Told,
     streams: u64,
     lost: u64,
@@ -57,7 +57,7 @@ struct Told {
     answered: bool,
 }
 
-/// What one agent counted since it told last.
+/// One agent's counts since it last added them to the tally.
 #[derive(Debug, Default)]
 pub(super) struct Counted {
     pub(super) events_made: u64,
@@ -100,7 +100,7 @@ impl Tally {
         print(&json!({"event": "enrolled", "agents": agents, "seconds": seconds}));
     }
 
-    /// The certificates are there, and the agents start.
+    /// Marks the start of the agents, after all have certificates.
     pub(super) fn begin(&self) {
         self.counts().since = Instant::now();
     }
@@ -115,7 +115,7 @@ impl Tally {
         }
     }
 
-    /// All are answered, or one has failed.
+    /// Waits until all agents have an answer, or one has failed.
     pub(super) async fn started(&self) {
         let is_started = || {
             let counts = self.counts();
@@ -126,7 +126,7 @@ impl Tally {
         }
     }
 
-    /// For the first time on its stream.
+    /// Counts the first answered heartbeat of a stream.
     pub(super) fn answered(&self) {
         let mut counts = self.counts();
         counts.answered += 1;
@@ -169,7 +169,7 @@ impl Tally {
         }
     }
 
-    /// How the link is after the last flap.
+    /// Prints the link's state after the last flap.
     pub(super) fn flapped(&self, node: &str, carrier: bool) {
         let link = report::FLAPPING;
         print(&json!({"event": "flapped", "node": node, "link": link, "carrier": carrier}));
@@ -208,7 +208,7 @@ impl Tally {
         *counts.errors.entry(what).or_default() += 1;
     }
 
-    /// For ever.
+    /// Prints the state periodically. Never returns.
     pub(super) async fn tell_of_state(&self) {
         let mut ticks = tokio::time::interval(BETWEEN_STATES);
         loop {
@@ -260,7 +260,7 @@ impl Counts {
     }
 }
 
-/// Whoever reads them may have gone; the agents live on.
+/// Prints a line and ignores errors: the agents keep running if the reader is gone.
 pub(super) fn print(line: &Value) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{line}");

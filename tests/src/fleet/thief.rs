@@ -1,7 +1,8 @@
-//! Somebody who has stolen the key of one agent, and sends whatever could do harm with it: all of it at the same time, without a
-//! pause, until SIGTERM. Whether the collector takes it or refuses it is all the same to him.
+//! Simulates an attacker with the stolen key of one agent. It runs all attacks concurrently and
+//! without pause until SIGTERM, whether the collector accepts them or not.
 //!
-//! That he can stop the decisions for ten minutes is not among it: a `check` would be answered without any work.
+//! Stopping decisions for ten minutes is not one of the attacks, because `check` would then be
+//! answered without any work.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -36,15 +37,15 @@ use super::agent::message;
 use super::enrol::{Enrolled, load, software};
 use super::tally::print;
 
-/// Of each attack.
+/// The number of concurrent runs of each attack.
 const AT_ONCE: usize = 4;
-/// After one that failed.
+/// The delay after a failed attack.
 const PAUSE: Duration = Duration::from_millis(10);
 const HELD_OPEN: Duration = Duration::from_secs(1);
 const MESSAGES: u64 = 50;
-/// On one connection.
+/// The number of rounds of queries per connection.
 const QUESTIONS: usize = 5;
-/// The beginning of a ClientHello, of which the rest never comes.
+/// The beginning of a ClientHello that is never completed.
 const HALF_A_HELLO: &[u8] = &[0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
 
 struct Thief {
@@ -79,7 +80,7 @@ type Attack = (
     &'static str,
     fn(Arc<Thief>) -> Pin<Box<dyn Future<Output = Result<()>> + Send>>,
 );
-/// By attack and how it ended: how often.
+/// Counts by attack and outcome.
 type Ended = Arc<Mutex<BTreeMap<&'static str, BTreeMap<String, u64>>>>;
 
 const ATTACKS: &[Attack] = &[
@@ -94,7 +95,7 @@ const ATTACKS: &[Attack] = &[
     ("questions", |thief| Box::pin(questions(thief))),
 ];
 
-/// Says so once each attack has ended at least once.
+/// Repeats an attack forever. Prints `all_attacked` once every attack has finished at least once.
 async fn again_and_again(thief: Arc<Thief>, (name, attack): &Attack, ended: Ended) {
     loop {
         let done = attack(Arc::clone(&thief)).await;
@@ -119,7 +120,7 @@ impl Thief {
         Ok(dial(&self.address, Arc::clone(&self.tls)).await?)
     }
 
-    /// A stream that was welcomed.
+    /// Opens a stream and waits for `Welcome`.
     async fn stream(
         &self,
         spool: u128,
@@ -167,7 +168,7 @@ async fn half_open(thief: Arc<Thief>) -> Result<()> {
     Ok(())
 }
 
-/// A stream without a Hello.
+/// Opens a stream and never sends `Hello`.
 async fn silent(thief: Arc<Thief>) -> Result<()> {
     let (_say, said) = mpsc::channel(1);
     let mut client = FleetClient::new(thief.channel().await?);
@@ -176,7 +177,8 @@ async fn silent(thief: Arc<Thief>) -> Result<()> {
     Ok(())
 }
 
-/// Nearly as much as a message can hold, and as much as a family can take once it is read.
+/// Sends nearly the largest possible message, with a family that is as large as possible once
+/// parsed.
 async fn heavy_facts(thief: Arc<Thief>) -> Result<()> {
     let json = format!("[{}{{}}]", "{},".repeat(50_000));
     let known = v1::Known {
@@ -198,12 +200,12 @@ async fn heavy_facts(thief: Arc<Thief>) -> Result<()> {
     thief.report(facts).await
 }
 
-/// Each takes two bytes on the wire.
+/// Sends many empty facts. Each takes two bytes on the wire.
 async fn many_empty_facts(thief: Arc<Thief>) -> Result<()> {
     thief.report(vec![v1::Fact::default(); 500_000]).await
 }
 
-/// As large as events may be, in a spool of their own.
+/// Sends events of the maximum size, from a new spool.
 async fn events(thief: Arc<Thief>) -> Result<()> {
     let spool = fastrand::u128(..);
     let (say, _heard) = thief.stream(spool).await?;
@@ -236,7 +238,7 @@ async fn certificates(thief: Arc<Thief>) -> Result<()> {
     Ok(())
 }
 
-/// As root on the node, for whom the agent may ask.
+/// Sends queries on behalf of root on the node, which the agent is allowed to do.
 async fn questions(thief: Arc<Thief>) -> Result<()> {
     let channel = thief.channel().await?;
     let (mut gate, mut query) = (GateClient::new(channel.clone()), QueryClient::new(channel));

@@ -1,4 +1,4 @@
-//! What a collector shows of its incidents, printed whenever it changed: one line of JSON with all of them.
+//! Polls a collector's incidents, and prints all of them as one JSON line whenever they change.
 
 use std::path::Path;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub(super) async fn run(file: &Path) -> Result<()> {
     }
 }
 
-/// As much of an incident as must stay as it is.
+/// Returns the fields of an incident that must be preserved.
 fn line(incident: &v1::Incident) -> Value {
     let lines = incident.history.iter();
     let lines = lines.map(|line| json!([line.at_unix_ms, line.sentence]));
@@ -50,7 +50,7 @@ fn line(incident: &v1::Incident) -> Value {
     })
 }
 
-/// The incidents of such a line; `None` of any other line, and of one that was cut short.
+/// Parses the incidents from a printed line. Returns `None` for other lines and truncated ones.
 #[must_use]
 pub fn read(text: &str) -> Option<Vec<v1::Incident>> {
     let said: Value = serde_json::from_str(text).ok()?;
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_printed_is_read_again() {
+    fn printed_incidents_round_trip() {
         let incident = v1::Incident {
             number: 3,
             rule: "bond-degraded".to_owned(),

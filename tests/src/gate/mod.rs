@@ -1,8 +1,11 @@
-//! Is a GO true? On a real cluster of eight something is wrong or nothing is; the gate is asked about a node, and then that node
-//! is really stopped, whatever was said. A GO or a WARN after which somebody who was quorate is not any more is a false
-//! one. A NO-GO or UNKNOWN for a node that could have been stopped is counted, with its reasons.
+//! Checks the gate's verdicts against a real cluster of eight nodes, with or without faults.
 //!
-//! Nodes of a rack play their boot ([`crate::Plan::playing_boot`]); corosync, the network, agents and collector are real.
+//! The gate is asked about a node, which is then stopped whatever the verdict. A GO or WARN is
+//! wrong if another node loses quorum. A NO-GO or UNKNOWN for a harmless stop is counted, with its
+//! reasons.
+//!
+//! Rack nodes simulate their boot ([`crate::Plan::playing_boot`]); corosync, the network, the
+//! agents and the collector are real.
 
 mod trouble;
 
@@ -20,24 +23,25 @@ use trouble::Trouble;
 
 const NODES: usize = 8;
 const LINKS: usize = 2;
-/// Shorter than corosync's own, so that a failure takes seconds.
+/// Shorter than corosync's default, so that a failure takes seconds.
 const TOKEN_MS: u32 = 2_000;
 const AT_MOST: usize = 2;
-/// The collector of a rack is a station beside the nodes.
+/// A rack's collector runs on a station outside the cluster.
 const EXTERNAL: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
-/// One situation after the other: what has changed often within ten minutes is no news here.
+/// Situations follow each other quickly, so frequent changes within ten minutes must not count as
+/// flapping.
 const NO_FLAPS: &str = "flaps = 1000\n";
 
-/// What came of it.
+/// The results of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     /// How often each answer was given.
     pub answers: BTreeMap<String, usize>,
-    /// GO or WARN, and the others stayed quorate.
+    /// The number of GO or WARN verdicts after which the other nodes stayed quorate.
     pub confirmed: usize,
-    /// Quorum was lost after a GO or a WARN.
+    /// The situations in which quorum was lost after a GO or WARN.
     pub wrong: Vec<String>,
-    /// Stopping it was harmless; by the kinds of reasons that were given against it.
+    /// Counts of refusals where the stop was harmless, by the kinds of their reasons.
     pub harmless_refused: BTreeMap<String, usize>,
 }
 
@@ -61,14 +65,14 @@ impl fmt::Display for Tally {
     }
 }
 
-/// The cluster that it is played on, with its switches declared.
+/// Builds the test cluster, with its switches declared.
 pub fn stage() -> Result<Stage> {
     let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS).playing_boot();
     let toml = format!("{UNHURRIED}{NO_FLAPS}{}{EXTERNAL}", declaration(&plan));
     Stage::set(plan, &toml)
 }
 
-/// Plays so many situations; `say` is told of each as it comes.
+/// Runs this many situations, and passes a description of each to `say`.
 pub fn run(seed: u64, situations: usize, say: &dyn Fn(&str)) -> Result<Tally> {
     let mut stage = stage()?;
     let mut random = Rng::with_seed(seed);
@@ -85,7 +89,7 @@ struct Played {
     troubles: Vec<Trouble>,
     target: String,
     verdict: Verdict,
-    /// Who was quorate before, and is not any more.
+    /// The nodes that lost quorum.
     lost: Vec<String>,
 }
 
@@ -124,7 +128,7 @@ impl Tally {
     }
 }
 
-/// What is needed of the JSON of `quorate check`.
+/// The relevant fields of `quorate check --json`.
 #[derive(Debug, serde::Deserialize)]
 pub(crate) struct Verdict {
     answer: String,
@@ -143,7 +147,7 @@ impl Verdict {
         self.reasons.iter().any(|reason| reason.kind == kind)
     }
 
-    /// The kinds of all reasons that forbid it, or are missing.
+    /// Returns the kinds of all reasons with the weight `blocker` or `missing`.
     fn against(&self) -> String {
         let reasons = self.reasons.iter();
         let heavy = reasons.filter(|it| it.weight == "blocker" || it.weight == "missing");
@@ -187,7 +191,7 @@ fn play(stage: &mut Stage, random: &mut Rng) -> Result<Played> {
     })
 }
 
-/// What the gate says to a reboot.
+/// Returns the gate's verdict on rebooting `node`.
 pub(crate) fn check(stage: &Stage, node: &str) -> Result<Verdict> {
     let said = stage
         .collector
@@ -195,7 +199,7 @@ pub(crate) fn check(stage: &Stage, node: &str) -> Result<Verdict> {
     serde_json::from_slice(&said.stdout).context("a verdict is JSON")
 }
 
-/// Takes the node's power, and says who was quorate and is not any more.
+/// Powers off the node, and returns the nodes that lost quorum.
 fn stop(stage: &mut Stage, target: &str, before: &Real) -> Result<Vec<String>> {
     if stage.rack.running().any(|node| node == target) {
         stage.rack.stop_node(target)?;
@@ -209,7 +213,7 @@ fn stop(stage: &mut Stage, target: &str, before: &Real) -> Result<Vec<String>> {
     Ok(running.into_iter().filter(is_lost).collect())
 }
 
-/// What is left of the last situation is not to be part of the next one.
+/// Waits for a GO, so that the last situation does not affect the next one.
 fn wait_until_all_is_well(stage: &Stage) -> Result<()> {
     let mut said = String::new();
     let well = wait_until("the gate to say GO to a healthy cluster", TIMEOUT, || {

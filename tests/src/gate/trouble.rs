@@ -1,4 +1,4 @@
-//! What can be wrong when somebody asks.
+//! The faults that can exist when the gate is asked.
 
 use std::fmt;
 
@@ -14,14 +14,14 @@ const HOUR_S: u64 = 3_600;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Trouble {
-    /// Has no power.
+    /// The node has no power.
     Stopped(String),
     Cable(String, usize),
-    /// Its agent was killed.
+    /// The node's agent was killed.
     Mute(String),
-    /// Somebody has the lease for it.
+    /// Somebody else holds the lease for the node.
     Leased(String),
-    /// Its systemd has a reboot planned.
+    /// The node's systemd has a reboot scheduled.
     Going(String),
 }
 
@@ -59,7 +59,8 @@ impl Trouble {
         }
     }
 
-    /// There is one lease; and of a node one thing is wrong, so that neither makes nothing of the other.
+    /// Returns whether two faults can be combined. There is only one lease, and two faults on one
+    /// node could mask each other.
     pub(super) fn goes_with(&self, other: &Self) -> bool {
         let are_leases = matches!((self, other), (Self::Leased(_), Self::Leased(_)));
         !are_leases && self.node() != other.node()
@@ -82,7 +83,7 @@ impl Trouble {
         }
     }
 
-    /// Of the others the status tells.
+    /// Waits until the gate knows of a scheduled reboot. Other faults show in the status.
     pub(super) fn wait_until_told(&self, stage: &Stage) -> Result<()> {
         let Self::Going(node) = self else {
             return Ok(());
@@ -93,7 +94,7 @@ impl Trouble {
         })
     }
 
-    /// What is left to do once the nodes that were stopped have power again; agents are started for all.
+    /// Undoes the fault. The agents are restarted separately.
     pub(super) fn mend(&self, stage: &mut Stage) -> Result<()> {
         match self {
             Self::Stopped(node) if stage.rack.running().any(|running| running == node) => Ok(()),
@@ -101,7 +102,7 @@ impl Trouble {
             Self::Cable(node, link) => stage.rack.plug_cable(node, *link),
             Self::Mute(_) => Ok(()),
             Self::Leased(node) => maintain(stage, &["break", node, "--reason", "it is over"]),
-            // It may have lost its power meanwhile, and then comes back by itself.
+            // If the node lost power meanwhile, the schedule is already gone.
             Self::Going(node) if stage.rack.running().any(|running| running == node) => {
                 stage.rack.take_reboot_back(node)
             }
