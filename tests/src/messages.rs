@@ -1,4 +1,5 @@
-//! What people are told of a failure: each is done to a cluster of its own, and every message that goes out is kept.
+//! Checks the alerts for each kind of failure. Each failure gets its own cluster, and every
+//! outgoing message is recorded.
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,9 +17,9 @@ use crate::truth::{Stage, UNHURRIED, declaration};
 const NODES: usize = 4;
 const LINKS: usize = 2;
 const TOKEN_MS: u32 = 2_000;
-/// Corosync, agents and the collector have found each other for good.
+/// The time for corosync, the agents and the collector to settle.
 const CALM: Duration = Duration::from_secs(15);
-/// A warning is told after a minute.
+/// How long to collect messages. A warning is sent after one minute.
 const HEARD_FOR: Duration = Duration::from_secs(100);
 
 const KINDS: u8 = 11;
@@ -26,7 +27,7 @@ const KINDS: u8 = 11;
 const HANGING_PMXCFS: &str = "exec 3<>/dev/fuse; mount -ic -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 pmxcfs /etc/pve
     sleep 600 >/dev/null 2>&1 &";
 
-/// One thing that fails.
+/// A single failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trouble {
     NodeWithoutPower(String),
@@ -61,7 +62,7 @@ impl fmt::Display for Trouble {
 }
 
 impl Trouble {
-    /// One of each kind.
+    /// Returns one failure of each kind.
     #[must_use]
     pub fn each() -> Vec<Self> {
         (0..KINDS)
@@ -90,7 +91,7 @@ impl Trouble {
         }
     }
 
-    /// The rule whose message is right, and what it names.
+    /// Returns the acceptable rules, and the text that the headline must contain.
     fn expected(&self) -> (&'static [&'static str], String) {
         match self {
             Self::NodeWithoutPower(node)
@@ -147,17 +148,18 @@ impl Trouble {
     }
 }
 
-/// What was told of it.
+/// The messages sent for one failure.
 #[derive(Debug)]
 pub struct Told {
     pub trouble: Trouble,
-    /// After the failure: when the first event of it was with the collector, and when the first message went out.
+    /// The time from the failure until the collector stored its first event. Message times also
+    /// count from the failure.
     evidence: Option<Duration>,
     messages: Vec<(Duration, String, String)>,
 }
 
 impl Told {
-    /// One message, about this failure.
+    /// Returns whether exactly one message was sent, and it describes this failure.
     #[must_use]
     pub fn is_right(&self) -> bool {
         let (rules, named) = self.trouble.expected();
@@ -193,14 +195,15 @@ impl fmt::Display for Told {
     }
 }
 
-/// Draws so many failures.
+/// Returns `count` random failures.
 #[must_use]
 pub fn drawn(seed: u64, count: usize) -> Vec<Trouble> {
     let mut random = Rng::with_seed(seed);
     (0..count).map(|_| Trouble::draw(&mut random)).collect()
 }
 
-/// Plays all, on so many clusters at once; `say` is told of each as it comes. In the order of the failures.
+/// Runs all failures on `at_once` clusters in parallel, and passes each result to `say` as it
+/// arrives. Returns the results in input order.
 pub fn play(
     troubles: &[Trouble],
     at_once: usize,
@@ -236,7 +239,7 @@ fn play_one(trouble: &Trouble) -> Result<Told> {
     let toml = format!("{UNHURRIED}{}", declaration(&plan));
     let mut stage = Stage::set(plan, &toml)?;
     if let Trouble::PmxcfsHangs(node) = trouble {
-        // An agent asks every five seconds where it has found pmxcfs, and else once a minute.
+        // An agent polls every five seconds if it has found pmxcfs, and otherwise once a minute.
         std::fs::write(
             stage.rack.path(node, "/etc/pve/.version")?,
             r#"{"starttime": 1, "clinfo": 1, "vmlist": 1}"#,

@@ -1,8 +1,8 @@
-//! What a rack is built of.
+//! The layout and settings of a rack.
 
 use anyhow::{Result, ensure};
 
-/// The host parts of the addresses, and the names, have room for so many.
+/// Limited by the host part of the addresses, and by the names.
 const MOST_NODES: usize = 99;
 /// corosync has eight links.
 const MOST_LINKS: usize = 8;
@@ -10,20 +10,21 @@ const MOST_LINKS: usize = 8;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub nodes: usize,
-    /// Network cards of a node, each a link of corosync.
+    /// The number of network cards per node. Each is a corosync link.
     pub links: usize,
-    /// Each network has two switches with half of the nodes behind each, and a cable between them.
+    /// Gives each network two switches, joined by a cable, with half of the nodes on each.
     pub has_halves: bool,
-    /// corosync's token time-out, whatever the number of nodes is. `None`: corosync's own.
+    /// corosync's token timeout, independent of the number of nodes. `None` uses corosync's
+    /// default.
     pub token_ms: Option<u32>,
-    /// Statements of the quorum section, one a line.
+    /// The statements of the quorum section, one per line.
     pub quorum: Vec<String>,
-    /// Nodes say that they have booted and will do so again; that is played.
+    /// Simulates systemd and the boot state on each node.
     pub plays_boot: bool,
 }
 
 impl Plan {
-    /// One switch a network, and corosync as it is by itself.
+    /// Creates a plan with one switch per network and corosync's defaults.
     #[must_use]
     pub fn new(nodes: usize, links: usize) -> Self {
         Self {
@@ -66,7 +67,8 @@ impl Plan {
         self
     }
 
-    /// The switches of all networks: those of the first halves, then those of the second ones.
+    /// Returns the number of switches. Those of the first halves are numbered before those of the
+    /// second halves.
     #[must_use]
     pub fn switches(&self) -> usize {
         if self.has_halves {
@@ -76,7 +78,7 @@ impl Plan {
         }
     }
 
-    /// The switch that a node's card is cabled to. Stations are with the first half.
+    /// Returns the switch that a node's card is connected to. Stations are in the first half.
     #[must_use]
     pub fn switch_of(&self, number: usize, link: usize) -> usize {
         let is_second = self.has_halves && number > self.nodes / 2 && number <= self.nodes;

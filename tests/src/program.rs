@@ -1,4 +1,4 @@
-//! A program that runs in a node, with its lines to be read as they come.
+//! A program running on a node, with its output readable line by line.
 
 use std::io::{BufRead as _, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::clock::{TIMEOUT, wait_until};
 use crate::container::Container;
 
-/// How many of the lines that passed an error shows.
+/// The number of skipped lines that an error shows.
 const SHOWN: usize = 20;
 
 /// A running program; it is killed when this is dropped.
@@ -61,7 +61,7 @@ impl Program {
         })
     }
 
-    /// The next line of standard output that is JSON and is what was waited for.
+    /// Waits for the next JSON line on standard output that matches `is_it`.
     pub fn expect_line(&self, what: &str, is_it: impl Fn(&Value) -> bool) -> Result<Line> {
         let line = self.stdout.expect(what, TIMEOUT, |line| {
             line.json().is_some_and(|json| is_it(&json))
@@ -69,13 +69,13 @@ impl Program {
         line.with_context(|| format!("standard error: {}", self.stderr.rest()))
     }
 
-    /// The process, as seen from outside.
+    /// Returns the pid as seen from the host.
     #[must_use]
     pub fn pid(&self) -> Pid {
         self.pid
     }
 
-    /// The moment before it was started.
+    /// Returns the time just before the program was started.
     #[must_use]
     pub fn started(&self) -> Instant {
         self.started
@@ -85,14 +85,14 @@ impl Program {
         kill(self.pid, signal)
             .with_context(|| format!("{signal} cannot be sent to {}", self.pid))?;
         if signal == Signal::SIGCONT {
-            // nsenter stops with the program that it started, and does not go on with it.
+            // nsenter stops when its child stops, but does not continue with it.
             let holder = Pid::from_raw(i32::try_from(self.holder.id())?);
             kill(holder, signal).context("nsenter cannot be continued")?;
         }
         Ok(())
     }
 
-    /// Waits for its end.
+    /// Waits for the program to exit.
     pub fn wait(mut self) -> Result<ExitStatus> {
         wait_until("a program to end", TIMEOUT, || {
             Ok(self.holder.try_wait()?)
@@ -102,7 +102,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // With the holder reaped the number could be somebody else's by now.
+        // Once the holder is reaped, the pid could have been reused.
         if matches!(self.holder.try_wait(), Ok(None)) {
             let _ = kill(self.pid, Signal::SIGKILL);
             let _ = self.holder.kill();
@@ -111,7 +111,7 @@ impl Drop for Program {
     }
 }
 
-/// Processes whose parent is this one.
+/// Returns the children of a process.
 pub fn children(of: Pid) -> Result<Vec<Pid>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir("/proc").context("/proc cannot be listed")? {
@@ -119,11 +119,11 @@ pub fn children(of: Pid) -> Result<Vec<Pid>> {
         let Some(pid) = name.to_str().and_then(|name| name.parse().ok()) else {
             continue;
         };
-        // A process that has ended meanwhile is nobody's child.
+        // Skip processes that have exited meanwhile.
         let Ok(stat) = std::fs::read_to_string(format!("/proc/{pid}/stat")) else {
             continue;
         };
-        // The name in parentheses may hold anything, also blanks and parentheses.
+        // The name in parentheses can contain anything, including spaces and parentheses.
         let parent = stat
             .rsplit(')')
             .next()
@@ -136,7 +136,7 @@ pub fn children(of: Pid) -> Result<Vec<Pid>> {
     Ok(found)
 }
 
-/// A line, and when it came.
+/// A line and its arrival time.
 #[derive(Debug, Clone)]
 pub struct Line {
     pub arrived: Instant,
@@ -150,7 +150,7 @@ impl Line {
     }
 }
 
-/// The lines of one output, as a thread of its own reads them.
+/// The lines of one output stream, read by a dedicated thread.
 #[derive(Debug)]
 pub struct Lines {
     lines: Receiver<Line>,
@@ -174,7 +174,7 @@ impl Lines {
         Self { lines }
     }
 
-    /// The next line that is what was waited for; those before it are gone.
+    /// Waits for the next line that matches `is_it`, and discards those before it.
     pub fn expect(
         &self,
         what: &str,
@@ -201,7 +201,7 @@ impl Lines {
         }
     }
 
-    /// What has come and was not taken.
+    /// Returns the lines that have arrived but were not consumed.
     #[must_use]
     pub fn rest(&self) -> String {
         let lines: Vec<String> = self.lines.try_iter().map(|line| line.text).collect();

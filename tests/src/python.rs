@@ -1,5 +1,8 @@
-//! What is made of Python: a client, with gRPC as its own makers wrote it, Ansible, a mail server, and a homeserver of Matrix. Each has
-//! a place of its own (`python3 -m venv`) that is made once and kept; the packages and their versions stand in `python/*.txt`.
+//! The Python tools: a client built on the official gRPC library, Ansible, a mail server and a
+//! Matrix homeserver.
+//!
+//! Each has its own virtual environment (`python3 -m venv`), created once and cached. The packages
+//! and their versions are listed in `python/*.txt`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,7 +17,7 @@ const REQUIREMENTS: &str = "requirements.txt";
 const ANSIBLE: &str = "ansible.txt";
 const MAIL: &str = "mail.txt";
 const MATRIX: &str = "matrix.txt";
-/// So many bytes of the digest of what is installed stand in the folder's name.
+/// The number of bytes of the package list's digest in the directory name.
 const DIGEST_BYTES: usize = 8;
 const SERVICES: &[&str] = &[
     "grpc.health.v1.Health",
@@ -23,7 +26,7 @@ const SERVICES: &[&str] = &[
     "quorate.v1.Query",
 ];
 
-/// The program, and the folder with the .proto files that it is given.
+/// Returns the path of the client script. `protos` returns the directory of its .proto files.
 #[must_use]
 pub fn client() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("python/client.py")
@@ -34,42 +37,42 @@ pub fn protos() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto/proto")
 }
 
-/// How Ansible gets into the containers of a rack.
+/// Returns the Ansible connection plugin for a rack's containers.
 #[must_use]
 pub fn connection() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("python/connection")
 }
 
-/// A Python for the client. The first call installs its packages from PyPI.
+/// Returns the interpreter for the client. The first call installs its packages from PyPI.
 pub fn interpreter() -> Result<PathBuf> {
     with(REQUIREMENTS)
 }
 
-/// The same for Ansible: `python -m ansible playbook`.
+/// Returns the interpreter for Ansible: `python -m ansible playbook`.
 pub fn ansible() -> Result<PathBuf> {
     with(ANSIBLE)
 }
 
-/// The same for a mail server, [`mail_server`].
+/// Returns the interpreter for [`mail_server`].
 pub fn mail() -> Result<PathBuf> {
     with(MAIL)
 }
 
-/// The same for a homeserver of Matrix: `python -m synapse.app.homeserver`.
+/// Returns the interpreter for the Matrix homeserver: `python -m synapse.app.homeserver`.
 pub fn matrix() -> Result<PathBuf> {
     with(MATRIX)
 }
 
-/// The mail server's program.
+/// Returns the path of the mail server script.
 #[must_use]
 pub fn mail_server() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("python/mail_server.py")
 }
 
-/// Two tests of one program want the same one at the same time.
+/// Serialises setup, because two tests in one process can need the same environment at once.
 static MAKING: Mutex<()> = Mutex::new(());
 
-/// A Python that has the packages of this list.
+/// Returns an interpreter that has the packages in `list`.
 fn with(list: &str) -> Result<PathBuf> {
     let _making = MAKING.lock().unwrap_or_else(PoisonError::into_inner);
     let list = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -88,7 +91,7 @@ fn with(list: &str) -> Result<PathBuf> {
     if python.is_file() {
         return Ok(python);
     }
-    // Made under another name: what a killed test leaves half done is never taken for whole.
+    // Build under a temporary name, so that a killed test leaves no incomplete environment in use.
     let half = tools.join(format!("python-{digest}.{}", std::process::id()));
     std::fs::create_dir_all(&tools).with_context(|| format!("cannot make {}", tools.display()))?;
     run(Command::new("python3").args(["-m", "venv"]).arg(&half))
@@ -102,7 +105,7 @@ fn with(list: &str) -> Result<PathBuf> {
     ]);
     install.arg(list);
     run(&mut install)?;
-    // Of two tests that made it at the same time, one comes too late and takes the other's.
+    // If two tests built it at the same time, the slower one uses the other's.
     if std::fs::rename(&half, &dir).is_err() {
         std::fs::remove_dir_all(&half)?;
     }
@@ -117,7 +120,7 @@ fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// The cache that `cargo xtask` keeps its tools in, too.
+/// Returns the cache directory, which `cargo xtask` also uses for its tools.
 pub(crate) fn cache_dir() -> Result<PathBuf> {
     if let Some(dir) = std::env::var_os("QUORATE_CACHE") {
         return Ok(PathBuf::from(dir));
@@ -126,7 +129,7 @@ pub(crate) fn cache_dir() -> Result<PathBuf> {
     Ok(PathBuf::from(home).join(".cache/quorate"))
 }
 
-/// Whether the client saw what there is to see.
+/// Checks that the client's output has everything expected.
 pub fn check(seen: &Value) -> Result<()> {
     let at = |place: &str| seen.pointer(place).unwrap_or(&Value::Null);
     let list = |place: &str| at(place).as_array().map(Vec::as_slice).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! A cluster on this machine: nodes as containers, switches as bridges, cables as veth pairs, and what can happen to them.
+//! A cluster on this machine, with fault injection. Nodes are containers, switches are bridges, and
+//! cables are veth pairs.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -25,19 +26,19 @@ mod cables;
 const FIRST_STATION: usize = 200;
 const MOST_STATIONS: usize = 40;
 
-/// A running cluster. Everything of it ends when this is dropped, and when this process ends in any way.
+/// A running cluster. It is torn down on drop, and when this process ends for any reason.
 #[derive(Debug)]
 pub struct Rack {
     fabric: Container,
     plan: Plan,
     nodes: Vec<Node>,
-    /// Machines on the same switches that are no nodes of the cluster.
+    /// Machines on the same switches that are not cluster nodes.
     stations: Vec<Node>,
-    /// Ends of cables at a switch that were pulled.
+    /// The pulled cables, by node and link.
     cut: BTreeSet<(String, usize)>,
     /// Switches without power.
     dead: BTreeSet<usize>,
-    /// Switches that pass nothing on.
+    /// Switches that forward nothing.
     mute: BTreeSet<usize>,
     /// Networks whose two switches are not joined.
     apart: BTreeSet<usize>,
@@ -52,13 +53,15 @@ struct Node {
 }
 
 impl Rack {
-    /// `nodes` nodes called pve-01, pve-02 …, each with `links` network cards eth0, eth1 …, each card cabled to a switch of
-    /// its own and a link of corosync. Comes back when all nodes are in one membership and every link is connected.
+    /// Builds a rack of `nodes` nodes (pve-01, pve-02 …), each with `links` network cards (eth0,
+    /// eth1 …). Each card number has its own switch and is a corosync link.
+    ///
+    /// Returns once all nodes are in one membership and every link is connected.
     pub fn new(nodes: usize, links: usize) -> Result<Self> {
         Self::build(Plan::new(nodes, links))
     }
 
-    /// The same of any plan.
+    /// Like `new`, for any plan.
     pub fn build(plan: Plan) -> Result<Self> {
         plan.check()?;
         let nodes = plan.nodes;
@@ -127,7 +130,7 @@ impl Rack {
         )
     }
 
-    /// `address` with its prefix length, as in `10.9.0.1/24`.
+    /// Adds an address, given with its prefix length: `10.9.0.1/24`.
     pub fn add_address(&self, node: &str, link: usize, address: &str) -> Result<()> {
         self.check_link(link)?;
         ip_batch(
@@ -146,14 +149,14 @@ impl Rack {
 
     // Nodes.
 
-    /// A node loses its power: whatever runs on it is gone at once; what it wrote to /etc and /var stays.
+    /// Cuts a node's power. Its processes end at once; its files in /etc and /var remain.
     pub fn stop_node(&mut self, node: &str) -> Result<()> {
         let (links, fabric) = (self.plan.links, &self.fabric);
         let found = self.nodes.iter_mut().find(|known| known.name == node);
         let found = found.with_context(|| format!("there is no node {node}"))?;
         let container = found.container.take();
         drop(container.with_context(|| format!("{node} has no power"))?);
-        // The kernel takes the cards away with the node, but not at once.
+        // The kernel removes the node's cards, but not immediately.
         for link in 0..links {
             let port = port(found.number, link);
             wait_until("the cables of a node to go", TIMEOUT, || {
@@ -165,7 +168,7 @@ impl Rack {
         Ok(())
     }
 
-    /// Gives a node power, and starts its corosync; it does not wait for the cluster.
+    /// Powers on a node and starts its corosync. Does not wait for the cluster.
     pub fn start_node(&mut self, node: &str) -> Result<()> {
         let found = self.node(node)?;
         ensure!(found.container.is_none(), "{node} has power");
@@ -183,7 +186,7 @@ impl Rack {
         self.start_corosync(node)
     }
 
-    /// A reboot is announced on a node, as by `shutdown -r`; nobody does it.
+    /// Schedules a reboot like `shutdown -r`. The reboot never happens.
     pub fn schedule_reboot(&self, node: &str, in_s: u64) -> Result<()> {
         ensure!(self.plan.plays_boot, "nodes of this rack have no systemd");
         boot::schedule_reboot(self.container(node)?, in_s)
@@ -195,24 +198,25 @@ impl Rack {
         boot::begin_shutdown(self.container(node)?)
     }
 
-    /// As by `shutdown -c`.
+    /// Cancels a scheduled reboot like `shutdown -c`.
     pub fn take_reboot_back(&self, node: &str) -> Result<()> {
         boot::take_back(self.container(node)?)
     }
 
-    /// Whether `systemctl reboot` was run on a node since it has power; nobody does it.
+    /// Returns whether `systemctl reboot` was run since the node was powered on. The reboot never
+    /// happens.
     pub fn is_told_to_reboot(&self, node: &str) -> Result<bool> {
         Ok(boot::is_told_to_reboot(self.container(node)?))
     }
 
-    /// Puts a program where a package would put it, until the node loses its power.
+    /// Installs a program where a package would, until the node loses power.
     pub fn install(&self, node: &str, program: &Path) -> Result<()> {
         ensure!(self.plan.plays_boot, "nodes of this rack have no systemd");
         boot::install(self.container(node)?, program)
     }
 
-    /// Adds a machine that is no node of the cluster, with a card on every switch. Cables, paths and programs of it are
-    /// had by its name, like a node's.
+    /// Adds a machine outside the cluster, with a card in every network. Its cables, paths and
+    /// programs are addressed by its name, like a node's.
     pub fn add_station(&mut self, name: &str) -> Result<()> {
         ensure!(self.node(name).is_err(), "there is a {name} already");
         ensure!(
@@ -236,7 +240,7 @@ impl Rack {
         Ok(address(self.node(node)?.number, link))
     }
 
-    /// Puts a card for each switch into a container, with its cable and its address.
+    /// Gives a container a card for each link, with its cable and address.
     fn wire(&self, name: &str, number: usize, container: &Container) -> Result<()> {
         let (mut outside, mut inside) = (String::new(), String::new());
         for link in 0..self.plan.links {
@@ -259,7 +263,8 @@ impl Rack {
         ip_batch(container, &inside)
     }
 
-    /// A path of a node's file system, to be used from outside; /etc, /var, /run and /dev/shm are its own.
+    /// Converts a path on a node to a host path. Each node has its own /etc, /var, /run and
+    /// /dev/shm.
     pub fn path(&self, node: &str, path: &str) -> Result<PathBuf> {
         Ok(self.container(node)?.path(path))
     }
@@ -271,7 +276,8 @@ impl Rack {
 
     // corosync.
 
-    /// In a process group of its own: it takes the highest priority for all of its group.
+    /// Starts corosync in its own process group, because it raises its whole group to the highest
+    /// priority.
     pub fn start_corosync(&self, node: &str) -> Result<()> {
         let started = self
             .container(node)?
@@ -291,7 +297,7 @@ impl Rack {
         self.end_corosync(node, Signal::SIGTERM)
     }
 
-    /// Ends corosync without a word to the others (SIGKILL).
+    /// Kills corosync without notifying the others (SIGKILL).
     pub fn kill_corosync(&self, node: &str) -> Result<()> {
         self.end_corosync(node, Signal::SIGKILL)
     }
@@ -301,7 +307,8 @@ impl Rack {
         self.start_corosync(node)
     }
 
-    /// corosync stands still (SIGSTOP), as when it is not scheduled: its sockets are there, and nobody answers.
+    /// Freezes corosync (SIGSTOP), as if it were not scheduled. Its sockets stay open but do not
+    /// answer.
     pub fn freeze_corosync(&self, node: &str) -> Result<()> {
         kill(self.corosync(node)?, Signal::SIGSTOP).context("corosync cannot be stopped")
     }
@@ -318,13 +325,13 @@ impl Rack {
         })
     }
 
-    /// The process of a node's corosync, as seen from outside.
+    /// Returns the host pid of a node's corosync.
     pub fn corosync(&self, node: &str) -> Result<Pid> {
         self.running_corosync(node)?
             .with_context(|| format!("no corosync runs on {node}"))
     }
 
-    /// It is a daemon, and so a child of the node's init.
+    /// Finds corosync among the children of the node's init, since it is a daemon.
     fn running_corosync(&self, node: &str) -> Result<Option<Pid>> {
         let of_init = children(self.container(node)?.init())?;
         Ok(of_init.into_iter().find(|pid| {
@@ -333,7 +340,7 @@ impl Rack {
         }))
     }
 
-    /// What corosync-quorumtool says on a node; `None` where corosync does not answer.
+    /// Returns a node's membership from corosync-quorumtool, or `None` if corosync does not answer.
     pub fn membership(&self, node: &str) -> Result<Option<Membership>> {
         Ok(Membership::parse(&self.said(
             node,
@@ -342,14 +349,14 @@ impl Rack {
         )?))
     }
 
-    /// How many links to other nodes corosync calls connected, on one node.
+    /// Returns the number of links to other nodes that a node's corosync reports as connected.
     pub fn connected_links(&self, node: &str) -> Result<usize> {
         let said = self.said(node, "corosync-cfgtool", "-n")?;
         Ok(said.matches(" connected mtu").count())
     }
 
     fn said(&self, node: &str, tool: &str, arg: &str) -> Result<String> {
-        // The exit code tells whether there is quorum, too: what it says is the answer.
+        // Ignore the exit code, which also reflects quorum. Only the output matters.
         let output = self.container(node)?.command(tool).arg(arg).output()?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
@@ -375,7 +382,7 @@ impl Rack {
                     return Ok(None);
                 }
             }
-            // A node whose membership ended without its notice still names the old ring.
+            // A node that has not yet noticed the end of its membership still reports the old ring.
             Ok((rings.len() == 1).then_some(()))
         });
         formed.with_context(|| self.log_of(behind))
@@ -405,12 +412,12 @@ impl Rack {
         Program::start(self.container(node)?, program, args)
     }
 
-    /// The init process of a node, as seen from outside: its namespaces are the node's.
+    /// Returns the host pid of a node's init, which is in the node's namespaces.
     pub fn init(&self, node: &str) -> Result<Pid> {
         Ok(self.container(node)?.init())
     }
 
-    /// The init process of the namespaces in which the switches are.
+    /// Returns the init process of the namespaces that hold the switches.
     #[must_use]
     pub fn fabric(&self) -> Pid {
         self.fabric.init()
@@ -446,7 +453,7 @@ fn port(number: usize, link: usize) -> String {
     format!("p{number}-{link}")
 }
 
-/// Has one `ip` do all of it; the first line that fails ends it.
+/// Runs all lines with one `ip -batch`, which stops at the first failure.
 fn ip_batch(container: &Container, lines: &str) -> Result<()> {
     let mut ip = container.ip();
     let mut ip = ip

@@ -1,14 +1,15 @@
-//! Modules of a crate that use each other in a circle: whoever reads one of them has to read all.
+//! Finds dependency cycles between a crate's modules. A cycle forces a reader of one module to read
+//! them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 
-/// What lies at the top of a crate, and what of it each uses.
+/// A crate's top-level modules, and the modules that each uses.
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
-/// `files`: all of the workspace, without tests.
+/// Checks for cycles. `files` holds all workspace files except tests.
 pub(crate) fn check(files: &[(&Path, &str)]) -> Result<()> {
     let mut crates: BTreeMap<&Path, Uses> = BTreeMap::new();
     for (path, text) in files {
@@ -39,7 +40,7 @@ pub(crate) fn check(files: &[(&Path, &str)]) -> Result<()> {
     Ok(())
 }
 
-/// The modules behind `crate::`, in a list or alone.
+/// Returns the modules named after `crate::`, alone or in a list.
 fn used(text: &str) -> BTreeSet<String> {
     let code = text
         .lines()
@@ -66,7 +67,7 @@ fn used(text: &str) -> BTreeSet<String> {
     found
 }
 
-/// The modules from which a way leads back to themselves.
+/// Returns the modules that are part of a cycle.
 fn circle(uses: &Uses) -> Vec<String> {
     let leads_back = |from: &String| {
         let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
@@ -93,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_that_use_each_other_are_told_and_a_way_down_is_not() {
+    fn reports_cycles_and_accepts_layers() {
         let down = [
             (Path::new("a/src/top.rs"), "use crate::{middle::X, low};"),
             (

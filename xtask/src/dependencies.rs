@@ -1,5 +1,7 @@
-//! What the product is made of: licences that go with its own, each crate once, one TLS stack, nothing from elsewhere than
-//! crates.io. `cargo deny check` knows more, and takes minutes to build; its advisories need the network.
+//! Checks the dependencies: compatible licences, one version of each crate, one TLS stack, and only
+//! crates.io as a source.
+//!
+//! `cargo deny check` does more, but takes minutes to build, and its advisories need the network.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -18,9 +20,9 @@ const LICENCES: &[&str] = &[
     "Unicode-3.0",
     "Zlib",
 ];
-/// They would bring a second TLS stack beside rustls with ring.
+/// Crates that would add a second TLS stack beside rustls with ring.
 const REFUSED: &[&str] = &["aws-lc-rs", "openssl-sys", "native-tls"];
-/// Crates that are there in several versions, and why.
+/// Crates that are allowed in several versions, with the reason.
 const DOUBLES: &[(&str, &str)] = &[
     ("base64", "pem, and so rcgen, is ahead of tonic"),
     (
@@ -60,7 +62,7 @@ pub(crate) fn check() -> Result<()> {
     for package in packages.context("cargo names no packages")? {
         let text = |key: &str| package.get(key).and_then(Value::as_str);
         let (name, source) = (text("name").unwrap_or_default(), text("source"));
-        // Ours have no source.
+        // Workspace crates have no source.
         let Some(source) = source else { continue };
         let licence = text("license").unwrap_or("no licence");
         ensure!(
@@ -92,7 +94,8 @@ pub(crate) fn check() -> Result<()> {
     Ok(())
 }
 
-/// An expression of SPDX, `MIT OR Apache-2.0`, `(MIT OR Apache-2.0) AND Unicode-3.0`; old crates write `MIT/Apache-2.0`.
+/// Evaluates an SPDX expression such as `MIT OR Apache-2.0` or
+/// `(MIT OR Apache-2.0) AND Unicode-3.0`. Old crates write `MIT/Apache-2.0`.
 fn is_allowed(expression: &str) -> bool {
     let spaced = expression
         .replace('/', " OR ")
@@ -144,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_licence_fits_where_one_may_be_chosen_that_does() {
+    fn accepts_expression_with_an_allowed_choice() {
         for fits in [
             "MIT",
             "GPL-3.0 OR MIT",

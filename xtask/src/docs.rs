@@ -1,4 +1,4 @@
-//! Prose that no test reads goes stale: every link and every file named in the docs must be there.
+//! Checks that every link and every file named in the docs exists. Untested prose goes stale.
 
 use std::path::Path;
 use std::process::Command;
@@ -32,7 +32,7 @@ pub(crate) fn check() -> Result<()> {
     Ok(())
 }
 
-/// The targets of `[text](target)` that are files here.
+/// Returns the targets of `[text](target)` that are local files.
 fn links(text: &str) -> impl Iterator<Item = &str> {
     text.split("](")
         .skip(1)
@@ -41,7 +41,8 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
         .filter(|target| !target.is_empty() && !target.contains("://"))
 }
 
-/// Words in backquotes that name a source file or a page: `quorum/src/voter.rs`, `docs/agent.md`.
+/// Returns the words in backticks that name a source file or a page: `quorum/src/voter.rs`,
+/// `docs/agent.md`.
 fn named_files(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2).filter(|word| {
         let is_ours = [

@@ -1,4 +1,5 @@
-//! `cargo xtask fuzz`: no bytes make a parser, or what reads a message, panic, hang, or grow without bound.
+//! `cargo xtask fuzz`: checks that no input makes a parser or message decoder panic, hang, or use
+//! unbounded memory.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -10,14 +11,14 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::shell;
 
-/// What tells libFuzzer which branches were taken. Without a sanitizer: that needs a nightly compiler, and unsafe code is forbidden
-/// anyway.
+/// The coverage flags for libFuzzer. There is no sanitizer: it needs a nightly compiler, and unsafe
+/// code is forbidden anyway.
 const COVERAGE: &str = "--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares";
-/// Enough for every fixture; longer texts are the benchmark's business.
+/// Enough for every fixture. The benchmark covers longer texts.
 const MAX_LEN: &str = "65536";
-/// A parser of 64 KiB has no business with more: it would be growth without bound.
+/// Using more memory for a 64 KiB input counts as unbounded growth.
 const MEMORY_MB: u32 = 512;
 
 /// Throws bytes at every parser of facts, and at what reads the messages of strangers and agents
@@ -52,12 +53,12 @@ pub(crate) fn run(args: &Fuzz) -> Result<()> {
     let mut build = Command::new("cargo");
     build.args(["build", "--locked", "--profile", profile]);
     build.args(["--manifest-path", "fuzz/Cargo.toml"]);
-    // With a target that is named, the flags are not for build scripts.
+    // With an explicit target, the flags do not apply to build scripts.
     build
         .args(["--target", host.trim()])
         .env("RUSTFLAGS", COVERAGE);
     shell::run(&mut build).context("the fuzzer cannot be built")?;
-    // Without one to feed, it lists them.
+    // Without a parser name, the program lists all parsers.
     let parsers = shell::output(&mut Command::new(&program))?;
     let parsers = parsers.lines().map(str::to_owned);
     let wanted = |name: &String| args.parser.as_ref().is_none_or(|parser| parser == name);
@@ -103,14 +104,14 @@ fn feed(program: &Path, parser: &str, args: &Fuzz) -> Result<Fuzzed> {
     fuzzer
         .env("PARSER", parser)
         .arg(format!("-max_total_time={}", args.seconds))
-        // Libfuzzer draws one itself where it is 0.
+        // With a seed of 0, libFuzzer picks a random one.
         .arg(format!("-seed={}", args.seed.unwrap_or(0)))
         .arg(format!("-max_len={MAX_LEN}"))
         .arg(format!("-rss_limit_mb={MEMORY_MB}"))
         .args(["-timeout=20", "-print_final_stats=1"])
         .arg(format!("-artifact_prefix={}/", findings.display()))
         .arg(&corpus);
-    // Real texts to begin with; libFuzzer writes only to the first directory.
+    // Seed the corpus with real texts. libFuzzer writes only to the first directory.
     let fixtures = PathBuf::from("facts/fixtures").join(parser);
     if fixtures.is_dir() {
         fuzzer.arg(fixtures);

@@ -1,5 +1,7 @@
-//! `cargo xtask gather`: figures that take hours, in parts that take minutes. Each part has a seed of its own, stands as a line in
-//! docs/measured, and the next one goes on behind it.
+//! `cargo xtask gather`: runs checks that take hours in parts that take minutes.
+//!
+//! Each part has its own seed and is recorded as one line in docs/measured. The next part continues
+//! after it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,11 +25,12 @@ pub struct Gather {
 
 struct Figure {
     name: &'static str,
-    /// What is counted.
+    /// The unit that is counted.
     unit: &'static str,
-    /// So many make a part of a few minutes.
+    /// The number of units in a part, which takes a few minutes.
     part: u64,
-    /// `{many}` and `{seed}` are put in. Lines that begin with the number are its result.
+    /// The command, with placeholders `{many}` and `{seed}`. Output lines that begin with the count
+    /// are the result.
     command: &'static str,
 }
 
@@ -142,7 +145,7 @@ pub(crate) fn run(args: &Gather) -> Result<()> {
     Ok(())
 }
 
-/// The result, or why there is none.
+/// Runs one part, and returns its result or the reason for its failure.
 fn play(figure: &Figure, seed: u64) -> Result<Result<String, String>> {
     let many = figure.part.to_string();
     let words = figure
@@ -169,7 +172,7 @@ fn play(figure: &Figure, seed: u64) -> Result<Result<String, String>> {
     Ok(Ok(results.join("; ")))
 }
 
-/// What a file in docs/measured holds: a line for each part.
+/// The contents of a file in docs/measured: one line for each part.
 struct Gathered {
     parts: Vec<String>,
 }
@@ -197,7 +200,7 @@ impl Gathered {
         fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// (seed, how many) of each part.
+    /// Returns the seed and count of each part.
     fn numbers(&self) -> impl Iterator<Item = (u64, u64)> {
         self.parts.iter().filter_map(|part| {
             let (seed, rest) = part.strip_prefix("seed ")?.split_once(": ")?;
@@ -210,7 +213,7 @@ impl Gathered {
         self.numbers().map(|(_, many)| many).sum()
     }
 
-    /// Some checks play a seed for each thing that they count.
+    /// Skips a whole part's count, because some checks use one seed for each unit.
     fn next_seed(&self) -> u64 {
         self.numbers().last().map_or(1, |(seed, many)| seed + many)
     }
@@ -221,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_part_goes_on_behind_the_last() {
+    fn next_seed_continues_after_the_last_part() {
         let gathered = Gathered {
             parts: vec![
                 "seed 1: 300 seeds, 2026-11-22, commit 04614a8: 300 seeds: 4 events".to_owned(),

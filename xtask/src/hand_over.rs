@@ -1,4 +1,5 @@
-//! Commands that need the product. It is built here, with cargo's progress to be seen, and `quorate-lab` does the rest.
+//! Runs commands that need the product: builds it with cargo's progress visible, then hands over to
+//! `quorate-lab`.
 
 use std::env::args_os;
 use std::os::unix::process::CommandExt as _;
@@ -21,7 +22,7 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     let lab = Path::new(dir).join("quorate-lab");
     println!("{}", announcement(command, lab.is_file()));
     build(profile, needs_agent(command))?;
-    // The same words, read by the same table.
+    // `quorate-lab` parses the same arguments with the same definition.
     let error = process::Command::new(&lab).args(args_os().skip(1)).exec();
     Err(error).with_context(|| format!("cannot run {}", lab.display()))
 }
@@ -37,7 +38,8 @@ fn announcement(command: &Command, is_built: bool) -> &'static str {
     }
 }
 
-/// Only root can install corosync's libraries, and only root can make real nodes.
+/// Returns whether to build the agent. Only root can install corosync's libraries and create real
+/// nodes.
 fn needs_agent(command: &Command) -> bool {
     match command {
         Command::Demo(demo) => !demo.recorded && shell::is_root(),

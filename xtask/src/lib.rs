@@ -27,7 +27,7 @@ mod type_names;
 use anyhow::Result;
 use command::Command;
 
-/// Runs one command; what needs the product is built and handed over to `quorate-lab`.
+/// Runs one command. Those that need the product build it and hand over to `quorate-lab`.
 pub fn run(command: &Command) -> Result<()> {
     match command {
         Command::Test(args) => test::run(args),

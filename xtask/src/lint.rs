@@ -1,4 +1,4 @@
-//! `cargo xtask lint`: all that is read and not run.
+//! `cargo xtask lint`: all static checks.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::{dependencies, docs, programs, shell, tidy};
 
-/// A matter of seconds, as nothing is built for it.
+/// Runs the checks that need no build and take seconds.
 pub(crate) fn quick() -> Result<()> {
     shell::run(Command::new("cargo").args(["fmt", "--all", "--check"]))?;
     tidy::check()?;
@@ -14,11 +14,11 @@ pub(crate) fn quick() -> Result<()> {
     dependencies::check()
 }
 
-/// Of the whole workspace but these packages.
+/// Builds the clippy command for the workspace, without the packages in `left_out`.
 pub(crate) fn clippy(left_out: &[&str]) -> Command {
     let mut clippy = Command::new("cargo");
     clippy.args(["clippy", "--workspace", "--all-targets", "--locked"]);
-    // The benchmark of the rules needs it.
+    // The rules benchmark needs this feature.
     clippy.args(["--features", "quorate-model/testing"]);
     for package in left_out {
         clippy.args(["--exclude", package]);
@@ -32,7 +32,7 @@ pub(crate) fn run() -> Result<()> {
     shell::run(&mut clippy(&[]))?;
     let mut doc = Command::new("cargo");
     doc.args(["doc", "--workspace", "--no-deps", "--locked"]);
-    // Private items are documented too, so a link to one leads somewhere.
+    // Private items are documented too, so links to them resolve.
     let flags = "-D warnings -A rustdoc::private-intra-doc-links";
     doc.arg("--document-private-items")
         .env("RUSTDOCFLAGS", flags);

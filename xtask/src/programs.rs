@@ -1,4 +1,4 @@
-//! How the programs of the workspace are built, with cargo's progress to be seen.
+//! Builds the workspace's programs, with cargo's progress visible.
 
 use std::process;
 
@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 
 use crate::shell::{self, LIBRARIES};
 
-/// What the lab runs, besides the agent.
+/// The packages that the lab runs, besides the agent.
 const PROGRAMS: [&str; 4] = [
     "quorate",
     "quorate-collector",
@@ -14,7 +14,7 @@ const PROGRAMS: [&str; 4] = [
     "quorate-lab",
 ];
 
-/// Writes the code that is generated. Nothing else needs it, nor the crates that it is made of.
+/// The code generator. Nothing else needs it or its dependencies.
 pub(crate) const GENERATOR: &str = "quorate-generate";
 
 pub(crate) fn generate(words: &[&str]) -> Result<()> {
@@ -37,7 +37,7 @@ pub(crate) fn build(profile: &str, with_agent: bool) -> Result<()> {
     shell::run(&mut build).context("the programs cannot be built")
 }
 
-/// Builds every program of the workspace: what runs them one by one then builds nothing any more.
+/// Builds every program in the workspace, so that running them later triggers no build.
 pub(crate) fn build_workspace() -> Result<()> {
     shell::need_libraries(LIBRARIES)?;
     let mut build = process::Command::new("cargo");

@@ -1,4 +1,5 @@
-//! Keeps the last result of a measure in docs/measured, with the command, the commit and the machine.
+//! Stores the latest result of a measurement in docs/measured, with the command, the commit and the
+//! machine.
 
 use std::path::PathBuf;
 use std::process::Command;

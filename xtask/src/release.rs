@@ -1,15 +1,15 @@
-//! Which Debian this is. What is installed here are packages of Debian's, and what is built here runs on the release that it
-//! was built on, and on later ones.
+//! Detects the Debian release. The tools installed here are Debian packages, and a build runs only
+//! on the release that it was built on and later ones.
 
 use anyhow::{Result, bail};
 
-/// Those that the packages are for, and that everything is tried on: Proxmox VE 8 and 9.
+/// The supported and tested releases, used by Proxmox VE 8 and 9.
 const KNOWN: [(u32, &str); 2] = [(12, "bookworm"), (13, "trixie")];
 const OLDEST: u32 = KNOWN[0].0;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Release {
-    /// Of Debian; nothing of any other system.
+    /// The Debian version, or `None` on other systems.
     number: Option<u32>,
     name: String,
 }
@@ -35,7 +35,7 @@ impl Release {
         }
     }
 
-    /// What packages that are built here fit, or why none are.
+    /// Describes the releases that packages built here support, or fails if none can be built.
     pub fn fits(&self) -> Result<String> {
         let name = &self.name;
         match self.number {
@@ -54,13 +54,13 @@ impl Release {
         }
     }
 
-    /// Those known, by number and name, that run what is built here.
+    /// Returns the number and name of each known release that can run what is built here.
     pub fn runners(&self) -> Vec<(u32, &'static str)> {
         let is_runner = |(number, _): &(u32, _)| self.number.is_some_and(|own| own <= *number);
         KNOWN.into_iter().filter(is_runner).collect()
     }
 
-    /// What is to be known where packages of Debian's are missing; nothing on a Debian that has them.
+    /// Returns a hint for errors about missing Debian packages. Empty on a known release.
     pub fn hint(&self) -> String {
         if KNOWN.iter().any(|(number, _)| Some(*number) == self.number) {
             return String::new();
@@ -81,7 +81,7 @@ mod tests {
     const FEDORA: &str = "PRETTY_NAME=\"Fedora Linux 41\"\nID=fedora\nVERSION_ID=13\n";
 
     #[test]
-    fn only_a_debian_that_has_what_is_needed_will_do() {
+    fn requires_debian_12_or_later() {
         let fits = Release::read(TWELVE).fits().unwrap();
         assert!(fits.contains("for Debian 12 and 13"), "{fits}");
         let thirteen = TWELVE.replace("12", "13");
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn where_packages_are_missing_another_system_than_theirs_is_named() {
+    fn hint_names_unsupported_system() {
         assert_eq!(Release::read(TWELVE).hint(), "");
         let sid = "PRETTY_NAME=\"Debian GNU/Linux forky/sid\"\nID=debian\n";
         for (text, name) in [

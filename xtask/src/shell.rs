@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::release::Release;
 
-/// What the agent is linked against: C library as pkg-config calls it, Debian package.
+/// The C libraries that the agent links against, as (pkg-config name, Debian package).
 pub const LIBRARIES: &[(&str, &str)] = &[
     ("libcmap", "libcmap-dev"),
     ("libquorum", "libquorum-dev"),
@@ -26,7 +26,7 @@ pub fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command and gives what it printed.
+/// Runs a command and returns its standard output.
 pub fn output(command: &mut Command) -> Result<String> {
     let words = describe(command);
     let output = command
@@ -49,7 +49,7 @@ pub fn describe(command: &Command) -> String {
     words.join(" ")
 }
 
-/// Is this program on the PATH?
+/// Returns whether the program is on the PATH.
 pub fn have(program: &str) -> bool {
     Command::new("sh")
         .args(["-c", "command -v \"$0\" >/dev/null", program])
@@ -61,7 +61,7 @@ pub fn is_root() -> bool {
     output(Command::new("id").arg("-u")).is_ok_and(|id| id.trim() == "0")
 }
 
-/// Does pkg-config know this C library?
+/// Returns whether pkg-config knows this C library.
 fn have_library(name: &str) -> bool {
     Command::new("pkg-config")
         .args(["--exists", name])
@@ -69,26 +69,26 @@ fn have_library(name: &str) -> bool {
         .is_ok_and(|status| status.success())
 }
 
-/// Can Python load this module?
+/// Returns whether Python can import this module.
 fn have_python_module(name: &str) -> bool {
     let mut python = Command::new("python3");
     let loaded = python.args(["-c", &format!("import {name}")]).output();
     loaded.is_ok_and(|output| output.status.success())
 }
 
-/// Sees to it that each (program or its path, Debian package) is there: installs it where it may, says what is needed
-/// where not.
+/// Ensures that each (program or path, Debian package) is present. Installs missing packages as
+/// root, and otherwise fails with their names.
 pub fn need(programs: &[(&str, &str)]) -> Result<()> {
     install_missing(programs, have)
 }
 
-/// The same for (C library as pkg-config calls it, Debian package).
+/// Like `need`, for (pkg-config name, Debian package).
 pub fn need_libraries(libraries: &[(&str, &str)]) -> Result<()> {
     need(&[("pkg-config", "pkg-config")])?;
     install_missing(libraries, have_library)
 }
 
-/// The same for (module of Python, Debian package).
+/// Like `need`, for (Python module, Debian package).
 pub fn need_python_modules(modules: &[(&str, &str)]) -> Result<()> {
     install_missing(modules, have_python_module)
 }
@@ -122,7 +122,7 @@ fn install(missing: &[&str]) -> Result<()> {
         "these Debian packages are missing: {packages}. Root can install them: sudo apt-get install {packages}.{hint}"
     );
     println!("installing {packages}");
-    // One source of several that cannot be reached may not be needed: what counts is whether they can be installed.
+    // Ignore errors: an unreachable source might not be needed. Only the installation matters.
     let _ = run(Command::new("apt-get").args(["-qq", "update"]));
     let mut install = Command::new("apt-get");
     install.args(["-qq", "-y", "--no-install-recommends", "install"]);
@@ -136,7 +136,7 @@ fn install(missing: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// The cache of what is slow to build, outside the tree.
+/// Returns the directory outside the tree that caches slow builds.
 pub fn cache_dir() -> Result<PathBuf> {
     if let Some(dir) = std::env::var_os("QUORATE_CACHE") {
         return Ok(PathBuf::from(dir));

@@ -1,4 +1,5 @@
-//! What no lint can see: the direction of dependencies, what the crates that decide may touch, and how long a file may be.
+//! Checks that no lint covers: the direction of dependencies, the purity of the decision crates,
+//! and file length.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 use crate::{circles, shell, type_names};
 
-/// A crate depends on crates of earlier lines alone.
+/// A crate can depend only on crates in earlier lines.
 const LAYERS: &[&[&str]] = &[
     &["quorate-quorum"],
     &["quorate-facts"],
@@ -19,15 +20,15 @@ const LAYERS: &[&[&str]] = &[
     &["quorate-manual", "quorate-tests"],
     &["quorate-lab"],
 ];
-/// They depend on nothing of the product, so that they are built in seconds.
+/// These crates do not depend on the product, so that they build in seconds.
 const TOOLS: &[&str] = &["xtask", "quorate-generate"];
-/// The crates that decide, with their folders: they may touch nothing of the world.
+/// The decision crates and their directories. They must do no I/O.
 const BRAIN: &[(&str, &str)] = &[
     ("quorate-quorum", "quorum/src"),
     ("quorate-facts", "facts/src"),
     ("quorate-model", "model/src"),
 ];
-/// All that these may depend on, besides each other.
+/// The only dependencies allowed for the decision crates, besides each other.
 const BRAIN_DEPENDENCIES: &[&str] = &[
     "glob",
     "ipnet",
@@ -47,7 +48,7 @@ const FORBIDDEN_IN_BRAIN: &[&str] = &[
     "std::thread",
     "tokio",
 ];
-/// What a profile says of a crate is lost, without a word, when the crate is divided or renamed.
+/// The profiles to check. A per-crate setting is silently lost when the crate is split or renamed.
 const PROFILES: &[&str] = &["[profile.release.package]", "[profile.agent.package]"];
 const MOST_LINES: usize = 500;
 
@@ -96,7 +97,7 @@ fn check_dependency(name: &str, used: &str, is_for_tests: bool) -> Result<()> {
         "{name} is new: say in xtask/src/tidy.rs which layer it is of"
     );
     let is_brain = |name: &str| BRAIN.iter().any(|(of, _)| *of == name);
-    // The quorum machine's tests write their clusters as a corosync.conf, which a parser of the facts reads.
+    // The quorum crate's tests describe clusters as a corosync.conf, which the facts crate parses.
     if is_for_tests && is_brain(name) {
         return Ok(());
     }
@@ -139,7 +140,7 @@ fn check_brain(path: &Path, text: &str) -> Result<()> {
     }
     for (index, line) in text.lines().enumerate() {
         let code = line.split("//").next().unwrap_or_default();
-        // A test may be told how much it is to draw.
+        // A test can read its number of random cases from the environment.
         let is_free = |word: &str| word == "std::env" && is_test(path);
         let found = FORBIDDEN_IN_BRAIN
             .iter()
@@ -155,19 +156,19 @@ fn check_brain(path: &Path, text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Nothing but tests is in this file.
+/// Returns whether the file contains only tests.
 fn is_test(path: &Path) -> bool {
     path.iter()
         .any(|part| part == "tests" || part == "tests.rs")
 }
 
-/// Also what other tests are built on.
+/// Returns whether the file contains tests or test helpers.
 fn helps_tests(path: &Path) -> bool {
     let stem = path.file_stem().unwrap_or_default();
     is_test(path) || stem.to_string_lossy().ends_with("testing")
 }
 
-/// Tests below the code do not count, nor do files of tests alone, nor what no person writes.
+/// Checks a file's length. Test modules, test files and generated files do not count.
 fn check_length(path: &Path, text: &str) -> Result<()> {
     let is_free = is_test(path) || path.iter().any(|part| part == "generated");
     let lines = text

@@ -1,14 +1,15 @@
-//! Types that share their name with another one of the workspace: whoever searches for such a name finds the wrong one.
+//! Finds types that share a name within the workspace. A search for such a name finds the wrong
+//! type.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-/// Each crate or command has its own of these.
+/// Names that each crate or command can have for itself.
 const EVERYWHERE: &[&str] = &["Args", "Error", "Config"];
 
-/// `files`: all of the workspace, without tests.
+/// Checks for shared names. `files` holds all workspace files except tests.
 pub(crate) fn check(files: &[(&Path, &str)]) -> Result<()> {
     let shared = shared(files);
     let list = shared.iter().map(|(name, paths)| {
@@ -42,7 +43,7 @@ fn is_product(path: &Path) -> bool {
     !path.iter().any(|part| part.to_str().is_some_and(is_tool))
 }
 
-/// The name of the struct, enum or trait that a line begins.
+/// Returns the name of the struct, enum or trait that a line declares.
 fn type_name(line: &str) -> Option<&str> {
     let mut words = line.split_whitespace();
     let is_visibility = |word: &&str| word.starts_with("pub") || word.ends_with(')');
@@ -58,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_two_types_have_is_found_with_both_places() {
+    fn reports_duplicate_name_with_both_paths() {
         let one = Path::new("agent/src/one.rs");
         let other = Path::new("model/src/other.rs");
         let files = [

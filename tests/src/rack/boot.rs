@@ -1,6 +1,8 @@
-//! What a node of a rack says of its boot, where the plan wants it: containers have no systemd and one kernel for all, so both
-//! are played. A `systemctl` says that the node is up, a shutdown can be scheduled, every start has a boot id of its own, and
-//! /etc/network/interfaces says what the cards are. It is a fake, and the only one of a rack.
+//! Simulates a node's boot state, if the plan asks for it. Containers have no systemd and share one
+//! kernel.
+//!
+//! A fake `systemctl` reports that the node is up, a shutdown can be scheduled, every start gets a
+//! new boot id, and /etc/network/interfaces lists the cards. This is the only fake in a rack.
 
 use std::fmt::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -23,15 +25,15 @@ case "$1" in
 esac
 "#;
 const PATH: &str = "/run/systemctl";
-/// What is left of `systemctl reboot`.
+/// The marker file that `systemctl reboot` creates.
 const TOLD: &str = "/run/told-to-reboot";
-/// Programs that lie over those of /usr/bin.
+/// The directory of programs that overlay /usr/bin.
 const BIN: &str = "/run/bin";
-/// What systemd-logind writes for `shutdown +10`.
+/// The file that systemd-logind writes for `shutdown +10`.
 const SCHEDULED: &str = "/run/systemd/shutdown/scheduled";
 const BOOT_ID: &str = "/run/boot-id";
 
-/// Must be done before anything else runs in the container.
+/// Sets up the simulation. Must run before anything else in the container.
 pub(super) fn play(container: &Container, plan: &Plan, number: usize) -> Result<()> {
     write(container, PATH, SYSTEMCTL)?;
     let executable = std::fs::Permissions::from_mode(0o755);
@@ -54,8 +56,8 @@ pub(super) fn is_told_to_reboot(container: &Container) -> bool {
     container.path(TOLD).exists()
 }
 
-/// Puts a program into /usr/bin, which is everybody's: over it, for this container alone. The systemctl that was there lies below
-/// that, and is put there again.
+/// Adds a program to the shared /usr/bin, through an overlay in this container only. The overlay
+/// hides the fake systemctl, so that is linked again.
 pub(super) fn install(container: &Container, program: &Path) -> Result<()> {
     let bin = container.path(BIN);
     std::fs::create_dir_all(&bin)?;
@@ -104,7 +106,7 @@ fn interfaces(plan: &Plan, number: usize) -> String {
 
 fn write(container: &Container, path: &str, text: &str) -> Result<()> {
     let path = container.path(path);
-    // A Debian in a container may have no /etc/network.
+    // A Debian container might have no /etc/network.
     path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
     std::fs::write(&path, text).with_context(|| format!("{} cannot be written", path.display()))
 }

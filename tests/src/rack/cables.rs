@@ -1,4 +1,4 @@
-//! Cables and switches of a rack, what can happen to them, and who reaches whom because of it.
+//! A rack's cables and switches: their faults, and the resulting reachability.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,8 @@ use super::{Rack, ip_batch, port};
 use crate::cable::Cable;
 
 impl Rack {
-    /// Pulls a cable at the switch: the card loses its carrier. That of a node without power is pulled when it gets it.
+    /// Pulls a cable at the switch, so the card loses its carrier. For a node without power, this
+    /// applies at power-on.
     pub fn cut_cable(&mut self, node: &str, link: usize) -> Result<()> {
         let port = self.port(node, link)?;
         self.cut.insert((node.to_owned(), link));
@@ -29,12 +30,12 @@ impl Rack {
         ip_batch(&self.fabric, &format!("link set {port} up\n"))
     }
 
-    /// A cable to be pulled many times, and without delay.
+    /// Returns a handle for pulling a cable often and without delay.
     pub fn cable(&self, node: &str, link: usize) -> Result<Cable> {
         Cable::new(self.fabric.init(), &self.port(node, link)?)
     }
 
-    /// Two cards of a node change their places at the switches.
+    /// Swaps the switch ports of two cards of a node.
     pub fn swap_cables(&self, node: &str, one: usize, other: usize) -> Result<()> {
         let number = self.node(node)?.number;
         let mut batch = String::new();
@@ -49,13 +50,14 @@ impl Rack {
         ip_batch(&self.fabric, &batch)
     }
 
-    /// The largest packet that a switch passes on to this node.
+    /// Sets the largest packet that the switch forwards to this node.
     pub fn set_switch_mtu(&self, node: &str, link: usize, bytes: u32) -> Result<()> {
         let port = self.port(node, link)?;
         ip_batch(&self.fabric, &format!("link set {port} mtu {bytes}\n"))
     }
 
-    /// What the switch sends to a node over this cable is lost; what the node sends passes.
+    /// Drops all packets from the switch to the node on this cable. The other direction still
+    /// works.
     pub fn deafen(&self, node: &str, link: usize) -> Result<()> {
         self.traffic_control(&["qdisc", "add"], node, link, &["root", "blackhole"])
     }
@@ -74,20 +76,22 @@ impl Rack {
         Ok(())
     }
 
-    /// A switch loses its power: every card on it loses its carrier. Those of the second halves come behind the links.
+    /// Cuts a switch's power, so every card on it loses its carrier. Switches of the second halves
+    /// are numbered after those of the first.
     pub fn kill_switch(&mut self, switch: usize) -> Result<()> {
         self.dead.insert(switch);
         self.set_switch(switch, "down")
     }
 
-    /// Ends what [`Rack::kill_switch`] and [`Rack::mute_switch`] did.
+    /// Undoes [`Rack::kill_switch`] and [`Rack::mute_switch`].
     pub fn revive_switch(&mut self, switch: usize) -> Result<()> {
         self.dead.remove(&switch);
         self.mute.remove(&switch);
         self.set_switch(switch, "up")
     }
 
-    /// A switch forwards nothing, but its ports are lit: no card notices. [`Rack::revive_switch`] ends it.
+    /// Stops a switch from forwarding while its ports stay up, so no card notices.
+    /// [`Rack::revive_switch`] undoes this.
     pub fn mute_switch(&mut self, switch: usize) -> Result<()> {
         self.check_switch(switch)?;
         self.mute.insert(switch);
@@ -129,7 +133,8 @@ impl Rack {
         ip_batch(&self.fabric, &batch)
     }
 
-    /// Whether what one node sends over a link arrives at the other, from what was cut, killed and stopped.
+    /// Returns whether packets from one node reach another over a link, based on the injected
+    /// faults.
     pub fn reaches_over(&self, one: &str, other: &str, link: usize) -> Result<bool> {
         let (one, other) = (self.node(one)?, self.node(other)?);
         let (here, there) = (
@@ -144,7 +149,7 @@ impl Rack {
         Ok(is_cabled(one) && is_cabled(other) && passes(here) && passes(there) && is_joined)
     }
 
-    /// The same over any link.
+    /// Returns whether one node reaches another over any link.
     pub fn reaches(&self, one: &str, other: &str) -> Result<bool> {
         for link in 0..self.plan.links {
             if self.reaches_over(one, other, link)? {

@@ -1,4 +1,4 @@
-//! A failure: what is asked of it, and how it is done to a rack and mended.
+//! A failure: how to ask about it, inject it into a rack, and undo it.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ pub(crate) enum RackFault {
     Node(String),
     Cable(String, usize),
     Switch(usize),
-    /// Its carriers stay.
+    /// The switch forwards nothing, but its ports keep their carrier.
     Mute(usize),
 }
 
@@ -30,7 +30,7 @@ impl fmt::Display for RackFault {
     }
 }
 
-/// As collector.toml declares it.
+/// Returns the switch's name in collector.toml.
 pub fn switch_name(switch: usize) -> String {
     format!("sw-{switch}")
 }
@@ -46,7 +46,7 @@ impl RackFault {
         }
     }
 
-    /// One of these makes nothing of the other.
+    /// Returns whether two faults can be combined without one masking the other.
     pub(crate) fn goes_with(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Switch(one) | Self::Mute(one), Self::Switch(other) | Self::Mute(other)) => {
@@ -60,7 +60,7 @@ impl RackFault {
         matches!(self, Self::Mute(_))
     }
 
-    /// At the terminal all is dark or all is mute.
+    /// Returns whether all faults are mute or none is. The command line cannot mix them.
     pub(crate) fn are_of_one_manner(faults: &[Self]) -> bool {
         faults.iter().all(Self::is_mute) || !faults.iter().any(Self::is_mute)
     }
@@ -80,7 +80,7 @@ impl RackFault {
         }
     }
 
-    /// Its place among the arguments of `quorate what-if`, which go kind by kind.
+    /// Returns the sort key among the arguments of `quorate what-if`, which are grouped by kind.
     pub(crate) fn place(&self) -> u8 {
         match self {
             Self::Node(_) => 0,
@@ -89,7 +89,7 @@ impl RackFault {
         }
     }
 
-    /// The same as arguments of `quorate what-if`.
+    /// Returns the fault as arguments of `quorate what-if`.
     pub(crate) fn arguments(&self) -> Vec<String> {
         match self {
             Self::Node(node) => vec!["--down".to_owned(), node.clone()],
@@ -112,7 +112,7 @@ impl RackFault {
         }
     }
 
-    /// A node gets its power back, and nothing runs in it but corosync.
+    /// Undoes the fault. A node that is powered on again runs only corosync.
     pub(crate) fn mend(&self, rack: &mut Rack) -> Result<()> {
         match self {
             Self::Node(node) => rack.start_node(node),

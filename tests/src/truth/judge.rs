@@ -1,4 +1,4 @@
-//! What was foretold, held against what came.
+//! Compares a prediction with the real outcome.
 
 use anyhow::{Context as _, Result};
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::rack::Rack;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Judgement {
     Agreed,
-    /// The real cluster is no clique, and that is what was said.
+    /// There was no prediction, which is correct because the real nodes are not a clique.
     NotForetold,
     Disagreed(Vec<String>),
 }
@@ -39,7 +39,8 @@ pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgeme
         };
         for node in &nodes {
             let members = real.members(node);
-            // How nodes fall apart that do not all reach each other cannot be told; that all are too few can.
+            // If the nodes do not all reach each other, their split is unpredictable. A lack of
+            // votes is still predictable.
             if is_clear && members != nodes {
                 wrong.push(format!(
                     "{node} was to be with {nodes:?}, and is with {members:?}"

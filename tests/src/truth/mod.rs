@@ -1,8 +1,8 @@
-//! Truth: `what-if` is asked before a failure, then the failure is done to a real cluster, and what corosync makes of it on
-//! every node is held against what was foretold.
+//! Checks `what-if` against reality: asks before a failure, injects it into a real cluster, and
+//! compares each node's corosync with the prediction.
 //!
-//! By one seed everything is drawn; racks of different plans play side by side. That nothing could be foretold counts as
-//! agreement only where the real nodes do not all reach each other.
+//! One seed determines everything, and racks with different plans run in parallel. "No prediction"
+//! counts as agreement only if the real nodes do not all reach each other.
 
 mod fault;
 mod judge;
@@ -22,16 +22,17 @@ pub use fault::switch_name;
 use judge::Judgement;
 pub use stage::{Stage, UNHURRIED, declaration};
 
-/// Shorter than corosync's own, so that a failure takes seconds; a node that is not scheduled for so long is lost.
+/// Shorter than corosync's default, so that a failure takes seconds. A node that is not scheduled
+/// for this long drops out.
 const TOKEN_MS: u32 = 2_000;
-/// A rack takes longer to build than a failure to play.
+/// Building a rack takes longer than running a failure, so each rack runs several.
 const FAILURES_OF_A_RACK: usize = 4;
 
-/// What came of it.
+/// The results of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     pub agreed: usize,
-    /// The real cluster was no clique, and nothing was foretold.
+    /// The number of failures without a prediction, where the real nodes were not a clique.
     pub not_foretold: usize,
     pub disagreements: Vec<String>,
 }
@@ -49,8 +50,10 @@ impl fmt::Display for Tally {
     }
 }
 
-/// The racks, those that differ most first. None has last_man_standing: once a node came back to such a cluster of five,
-/// its corosyncs (3.1.7) did nothing but form anew, until both cores were theirs.
+/// Returns the rack plans, the most different ones first.
+///
+/// None uses last_man_standing: after a node returned to such a cluster of five, its corosyncs
+/// (3.1.7) formed new memberships endlessly and used up both cores.
 fn plans() -> Vec<(&'static str, Plan)> {
     let plan = |nodes, links| Plan::new(nodes, links).token_ms(TOKEN_MS);
     vec![
@@ -78,7 +81,7 @@ fn plans() -> Vec<(&'static str, Plan)> {
     ]
 }
 
-/// Plays so many failures on so many racks at once; `say` is told of each as it comes.
+/// Runs `failures` failures on `at_once` racks in parallel, and passes each result to `say`.
 pub fn run(
     seed: u64,
     failures: usize,

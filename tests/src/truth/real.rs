@@ -1,5 +1,5 @@
-//! What the real cluster is: who reaches whom, from what was done to the rack, and what each corosync says once it has
-//! settled.
+//! The real state of the cluster: reachability from the injected faults, and each corosync's view
+//! once it has settled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -12,21 +12,21 @@ use crate::corosync::{Membership, node_name};
 use crate::rack::Rack;
 
 const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
-/// What holds still for so many token time-outs has settled.
+/// A state that is stable for this many token timeouts has settled.
 const TOKENS_OF_QUIET: u32 = 4;
-/// Of a corosync that has its own time-out.
+/// corosync's default token timeout.
 const DEFAULT_TOKEN_MS: u32 = 3_000;
 
 pub(crate) type Names = BTreeSet<String>;
 
-/// What each running node says.
+/// The membership that each running node reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Real {
     pub(crate) of: BTreeMap<String, Membership>,
 }
 
 impl Real {
-    /// The members that a node names.
+    /// Returns the members that a node reports.
     pub(crate) fn members(&self, node: &str) -> Names {
         let said = self.of.get(node).map(|said| said.members.as_slice());
         let ids = said.into_iter().flatten();
@@ -39,7 +39,7 @@ impl Real {
     }
 }
 
-/// The nodes that reach each other directly or over others, with this one.
+/// Returns the nodes connected to `node`, directly or indirectly, including itself.
 pub(crate) fn component(rack: &Rack, node: &str) -> Result<Names> {
     let running: Vec<&str> = rack.running().collect();
     let mut found = Names::from([node.to_owned()]);
@@ -55,7 +55,7 @@ pub(crate) fn component(rack: &Rack, node: &str) -> Result<Names> {
     Ok(found)
 }
 
-/// Whether they all reach each other directly.
+/// Returns whether all nodes reach each other directly.
 pub(crate) fn is_clique(rack: &Rack, nodes: &Names) -> Result<bool> {
     for one in nodes {
         for other in
@@ -69,11 +69,11 @@ pub(crate) fn is_clique(rack: &Rack, nodes: &Names) -> Result<bool> {
     Ok(true)
 }
 
-/// Nodes that do not all reach each other may form anew without end: so long they are looked at.
+/// How long to observe nodes that are not a clique. They can form new memberships endlessly.
 const NO_CLIQUE: Duration = Duration::from_secs(30);
 
-/// Waits until memberships are what they may be at all (nobody names a member that it cannot reach, or one who says
-/// something else), and stay so. Of nodes that are no clique nothing is waited for but quiet.
+/// Waits until the memberships are plausible and stable: no node lists a member that it cannot
+/// reach, or one that disagrees. Nodes that are not a clique do not have to agree.
 pub(crate) fn settle(rack: &Rack) -> Result<Real> {
     let token_ms = rack.plan().token_ms.unwrap_or(DEFAULT_TOKEN_MS);
     let quiet = Duration::from_millis(u64::from(TOKENS_OF_QUIET * token_ms));
@@ -115,7 +115,7 @@ fn all_are_cliques(rack: &Rack) -> Result<bool> {
     Ok(true)
 }
 
-/// `None` where one does not answer.
+/// Returns all memberships, or `None` if a node does not answer.
 fn look(rack: &Rack) -> Result<Option<Real>> {
     let mut of = BTreeMap::new();
     for node in rack.running() {

@@ -1,4 +1,4 @@
-//! One rack with its agents and its collector, on which failures are asked about and then done.
+//! A rack with its agents and collector, on which failures are predicted and then injected.
 
 use std::fmt::Write as _;
 
@@ -26,23 +26,24 @@ pub struct Stage {
     pub agents: Vec<Agent>,
 }
 
-/// One failure, or two at once.
+/// The result of one failure, or of two at once.
 #[derive(Debug)]
 pub(crate) struct Played {
     pub(crate) what: String,
     pub(crate) judgement: Judgement,
-    /// What was foretold, for whom it was not true.
+    /// The prediction, to show if it was wrong.
     pub(crate) trace: Vec<String>,
 }
 
 impl Stage {
-    /// A rack of this plan with an agent on every node, and a collector that knows the switches by `[[switch]]`.
+    /// Builds a rack with an agent on every node, and a collector that knows the switches from
+    /// `[[switch]]`.
     pub fn declared(plan: Plan) -> Result<Self> {
         let toml = declaration(&plan);
         Self::set(plan, &toml)
     }
 
-    /// The same with this text as collector.toml.
+    /// Like `declared`, with this text as collector.toml.
     pub fn set(plan: Plan, toml: &str) -> Result<Self> {
         let links = plan.links;
         let mut rack = Rack::build(plan)?;
@@ -66,8 +67,8 @@ impl Stage {
         Ok(stage)
     }
 
-    /// Waits until the collector sees the cluster as it is: every node that runs is heard, and hears the others over the
-    /// links that there are.
+    /// Waits until the collector's view matches the rack: every running agent is connected, and its
+    /// node reaches its peers over all working links.
     pub fn wait_until_seen(&self) -> Result<()> {
         let mut behind = String::new();
         let seen = wait_until("the collector to see the cluster as it is", TIMEOUT, || {
@@ -83,7 +84,8 @@ impl Stage {
         agents.any(|agent| agent.node() == node && agent.program().is_ok())
     }
 
-    /// What the collector does not see yet; empty if all.
+    /// Describes the first difference between the collector's view and the rack. Empty if there is
+    /// none.
     fn behind(&self, status: &v1::ClusterStatus) -> Result<String> {
         let running: Vec<&str> = self.rack.running().collect();
         for name in &running {
@@ -117,7 +119,7 @@ impl Stage {
         Ok(String::new())
     }
 
-    /// Draws failures, asks, strikes, compares and mends.
+    /// Picks random failures, asks for a prediction, injects them, compares, and undoes them.
     pub(crate) fn play(&mut self, random: &mut Rng, at_the_terminal: bool) -> Result<Played> {
         let standing = self.draw_standing(random);
         let faults = self.draw(random);
@@ -155,7 +157,7 @@ impl Stage {
         })
     }
 
-    /// One time in four something has failed before.
+    /// One time in four, picks an uplink that has already failed, if the plan allows it.
     fn draw_standing(&self, random: &mut Rng) -> Option<usize> {
         let plan = self.rack.plan();
         let is_drawn = random.u32(0..4) == 0;
@@ -172,7 +174,7 @@ impl Stage {
                 faults.push(other);
             }
         }
-        // The terminal tells the collector of them in this order, and the sentence follows it.
+        // The command line sends the faults in this order, and the answer's sentence follows it.
         faults.sort_by_key(RackFault::place);
         faults
     }
@@ -194,7 +196,7 @@ impl Stage {
         Ok(outcome)
     }
 
-    /// An agent went with its node.
+    /// Forgets the agents of nodes without power.
     pub fn bury_agents(&mut self) {
         let running: Vec<String> = self.rack.running().map(str::to_owned).collect();
         for agent in &mut self.agents {
@@ -204,7 +206,7 @@ impl Stage {
         }
     }
 
-    /// A node loses its power and gets it again, and its agent with it.
+    /// Power-cycles a node and restarts its agent.
     pub fn restart(&mut self, node: &str) -> Result<()> {
         self.rack.stop_node(node)?;
         self.bury_agents();
@@ -212,7 +214,7 @@ impl Stage {
         self.start_agents()
     }
 
-    /// Waits until all is as it was before.
+    /// Restarts the agents, and waits until the cluster is healthy again.
     pub(crate) fn recover(&mut self) -> Result<()> {
         self.start_agents()?;
         self.rack.wait_for_cluster()?;
@@ -229,8 +231,8 @@ impl Stage {
     }
 }
 
-/// How quick this machine is, is no part of any story: neither latency nor what a delayed message makes of a clock. The
-/// table is the collector's; more of it may follow.
+/// Thresholds that make tests independent of this machine's speed, which affects latency and
+/// apparent clock skew. More keys of the collector's table can be appended.
 pub const UNHURRIED: &str = "[thresholds]\nlatency_warning_us = 60000000\nlatency_critical_us = 60000000\n\
                            clock_skew_ms = 60000\nretransmits = 1000000\n";
 

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: what Quorate costs and how fast it is.
+//! `cargo xtask bench`: measures Quorate's resource usage and speed.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! `cargo xtask demo`: a cluster on this machine with an agent on every node and a collector, and one incident from before it
-//! happens until it is over.
+//! `cargo xtask demo`: runs a local cluster with agents and a collector, and shows one incident
+//! from start to finish.
 
 /// Shows Quorate on a cluster of eight nodes on this machine, while you look on; Ctrl-C ends it at any time
 #[derive(Debug, clap::Args)]

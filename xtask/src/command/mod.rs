@@ -1,4 +1,4 @@
-//! The one table of all commands. `quorate-lab` reads the same words by it.
+//! The definition of all commands. `quorate-lab` uses it to parse the same arguments.
 
 pub mod bench;
 pub mod demo;

@@ -1,4 +1,4 @@
-//! `cargo xtask pictures`: how the pages look, in a real browser.
+//! `cargo xtask pictures`: takes screenshots of the pages in a real browser.
 
 use std::path::PathBuf;
 

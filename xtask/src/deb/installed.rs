@@ -1,5 +1,5 @@
-//! Installs, upgrades, removes and purges the packages in a plain Debian of each release that they are for: the steps are in
-//! `xtask/deb/installed.sh`.
+//! Installs, upgrades, removes and purges the packages in a plain Debian of each supported release.
+//! The steps are in `xtask/deb/installed.sh`.
 
 use std::collections::hash_map::DefaultHasher;
 use std::fs;
@@ -15,7 +15,8 @@ use crate::shell;
 const RECIPE: &str = "xtask/deb/build-base.sh";
 const STEPS: &str = "xtask/deb/installed.sh";
 
-/// Tries the packages in `this`, with those in `next` as the version after them; says where.
+/// Tests the packages in `this`, with those in `next` as the upgrade. Returns a summary that names
+/// the releases.
 pub(super) fn check(this: &Path, next: &Path) -> Result<String> {
     ensure!(
         shell::is_root(),
@@ -58,7 +59,8 @@ fn remove(root: &Path) -> Result<()> {
     )
 }
 
-/// Runs the steps in the root, with a /proc of its own; whatever they start or mount ends with them.
+/// Builds the command that runs the steps in `root`, with its own /proc. Processes and mounts end
+/// with it.
 fn inside(root: &Path) -> Command {
     let mut inside = Command::new("unshare");
     inside.args(["--mount", "--pid", "--ipc", "--uts", "--net", "--fork"]);
@@ -78,7 +80,7 @@ fn put(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Built once for each recipe.
+/// Returns the base image, which is built once for each version of the recipe.
 fn base(suite: &str) -> Result<PathBuf> {
     let mut hasher = DefaultHasher::new();
     hasher.write(&fs::read(RECIPE).with_context(|| format!("cannot read {RECIPE}"))?);

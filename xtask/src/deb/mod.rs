@@ -1,7 +1,8 @@
-//! `cargo xtask deb`: the Debian packages, for Debian 12 and 13 (Proxmox VE 8 and 9) from one build on Debian 12.
+//! `cargo xtask deb`: builds the packages for Debian 12 and 13 (Proxmox VE 8 and 9) in one build on
+//! Debian 12.
 //!
-//! What is in them stands in `debian/`, the units in `systemd/`, the configurations in `packaging/`. Here the programs are built, and
-//! debhelper puts them together.
+//! Their contents are defined in `debian/`, the units in `systemd/`, and the configuration files in
+//! `packaging/`. This module builds the programs, and debhelper assembles the packages.
 
 mod installed;
 mod packed;
@@ -19,9 +20,9 @@ use packed::Packed;
 use programs::Programs;
 
 const OUT: &str = "target/deb";
-/// What comes after this version.
+/// A version that sorts after the current one.
 pub const NEXT: &str = concat!(env!("CARGO_PKG_VERSION"), "+next");
-/// What a package is made of, besides the programs.
+/// The directories that go into a package, besides the programs.
 const SOURCES: [&str; 3] = ["debian", "packaging", "systemd"];
 pub(crate) const TOOLS: &[(&str, &str)] = &[
     ("dpkg-buildpackage", "dpkg-dev"),
@@ -51,7 +52,8 @@ pub struct Deb {
 }
 
 impl Deb {
-    /// What a kept result was made by. `--record` changes nothing of it, and does not go with `--debug`.
+    /// Returns the command to store with a recorded result. Omits `--record`, which does not affect
+    /// the result, and `--debug`, which conflicts with it.
     fn command(&self) -> String {
         let mut words = vec!["cargo xtask deb".to_owned()];
         words.extend(self.version.iter().map(|to| format!("--version {to}")));
@@ -94,7 +96,7 @@ pub fn run(args: &Deb) -> Result<()> {
     Ok(())
 }
 
-/// The packages of the debug build, of this version and of the next one: the same programs under two numbers.
+/// Packs the debug build twice: as this version and as the next one.
 pub fn debug_and_next(out: &Path) -> Result<[Vec<PathBuf>; 2]> {
     Release::of_this_machine().fits()?;
     shell::need(TOOLS)?;
@@ -106,7 +108,7 @@ pub fn debug_and_next(out: &Path) -> Result<[Vec<PathBuf>; 2]> {
     ])
 }
 
-/// Packages of these programs, put into `out`; `version` is another one than that of the changelog.
+/// Packs these programs into `out`. `version` overrides the changelog's version.
 fn pack(built: &Programs, version: Option<&str>, out: &Path) -> Result<Vec<Packed>> {
     let work = out.join("work");
     let source = copy_sources(&work.join("source"))?;
@@ -114,7 +116,8 @@ fn pack(built: &Programs, version: Option<&str>, out: &Path) -> Result<Vec<Packe
         rename_version(&source.join("debian/changelog"), version)?;
     }
     let mut pack = Command::new("dpkg-buildpackage");
-    // Rust is not Debian's own, so that it cannot be looked up as a build dependency; the libraries are checked by the link.
+    // Rust does not come from Debian, so it cannot be checked as a build dependency. Linking checks
+    // the libraries.
     pack.args(["--build=binary", "--no-sign", "--no-check-builddeps", "-tc"])
         .current_dir(&source)
         .env("DEB_BUILD_OPTIONS", "noautodbgsym")
@@ -137,7 +140,7 @@ fn copy_sources(to: &Path) -> Result<PathBuf> {
     Ok(to.to_owned())
 }
 
-/// The first line of the changelog is what dpkg takes the version from.
+/// Sets the version in the changelog's first line, where dpkg reads it.
 fn rename_version(changelog: &Path, version: &str) -> Result<()> {
     let text = std::fs::read_to_string(changelog)?;
     let (_, after) = text
@@ -165,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_names_all_that_was_asked_for() {
+    fn recorded_command_includes_all_options() {
         let plain = Deb::default();
         assert_eq!(plain.command(), "cargo xtask deb");
         let all = Deb {

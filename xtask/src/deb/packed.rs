@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-/// What a package may weigh, in bytes.
+/// The size limit of each package, in bytes.
 const LIMITS: [(&str, u64); 3] = [
     ("quorate-agent", 4_000_000),
     ("quorate-collector", 10_000_000),
@@ -21,7 +21,7 @@ pub(super) struct Packed {
     limit: u64,
 }
 
-/// Takes the packages out of the folder that dpkg left them in; what an earlier build left there goes.
+/// Moves the packages from dpkg's output directory to `to`, and removes those of an earlier build.
 pub(super) fn take(from: &Path, to: &Path) -> Result<Vec<Packed>> {
     for path in packages(to)? {
         fs::remove_file(path)?;
@@ -82,7 +82,7 @@ impl fmt::Display for Packed {
     }
 }
 
-/// Are they the same, byte for byte?
+/// Checks that two builds are identical, byte for byte.
 pub(super) fn compare(one: &[Packed], other: &[Packed]) -> Result<String> {
     for (one, other) in one.iter().zip(other) {
         let is_same = fs::read(&one.path)? == fs::read(&other.path)?;

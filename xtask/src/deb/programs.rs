@@ -1,4 +1,4 @@
-//! The programs, and their manual.
+//! Builds the programs and their manual.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,14 +9,14 @@ use super::sbom;
 use crate::{programs, shell};
 
 const DEBUG: &str = "target/debug";
-/// Package, profile: the agent has a profile of its own, which keeps it small.
+/// Each package and its build profile. The agent has its own profile, which keeps it small.
 const SHIPPED: [(&str, &str); 3] = [
     ("quorate-agent", "agent"),
     ("quorate-collector", "release"),
     ("quorate", "release"),
 ];
 
-/// Where they are, and the folder with their manual pages, completions and lists of crates.
+/// The directory of the programs, and that of their manual pages, completions and crate lists.
 #[derive(Debug)]
 pub(super) struct Programs {
     pub(super) is_debug: bool,
@@ -24,7 +24,7 @@ pub(super) struct Programs {
     pub(super) manual: PathBuf,
 }
 
-/// Builds them once; they can be packed under any number.
+/// Builds the programs once. They can then be packed under any version.
 pub(super) fn build(is_debug: bool, work: &Path) -> Result<Programs> {
     programs::build_workspace()?;
     let dir = if is_debug {
@@ -42,7 +42,8 @@ pub(super) fn build(is_debug: bool, work: &Path) -> Result<Programs> {
     })
 }
 
-/// Built so that nothing of this machine is in them: where the sources lay would be in every message of a panic.
+/// Builds the release programs with remapped paths. Otherwise every panic message would contain
+/// this machine's source paths.
 fn shipped(target: &Path) -> Result<PathBuf> {
     let here = std::env::current_dir()?;
     let cargo_home = cargo_home()?;
@@ -92,7 +93,7 @@ fn cargo_home() -> Result<PathBuf> {
     Ok(PathBuf::from(home).join(".cargo"))
 }
 
-/// Pages and completions say what the programs say, by whichever profile they were built.
+/// Writes the manual pages and completions. They do not depend on the build profile.
 fn write_manual(dir: &Path) -> Result<()> {
     if dir.exists() {
         std::fs::remove_dir_all(dir)?;

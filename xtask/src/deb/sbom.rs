@@ -1,5 +1,8 @@
-//! Which crates are in each program: a software bill of materials, in the JSON of CycloneDX 1.5 (<https://cyclonedx.org>).
-//! Scanners such as grype and trivy read it. It holds no time and no number of its own, so that packages stay reproducible.
+//! Lists the crates in each program as a software bill of materials, in CycloneDX 1.5 JSON
+//! (<https://cyclonedx.org>).
+//!
+//! Scanners such as grype and trivy read it. It has no timestamp or serial number, so that packages
+//! stay reproducible.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::shell;
 
-/// Writes `PROGRAM.cdx.json` for each.
+/// Writes `PROGRAM.cdx.json` for each program.
 pub(super) fn write<'a>(dir: &Path, programs: impl Iterator<Item = &'a str>) -> Result<()> {
     std::fs::create_dir_all(dir)?;
     for program in programs {
@@ -24,7 +27,8 @@ pub(super) fn write<'a>(dir: &Path, programs: impl Iterator<Item = &'a str>) -> 
     Ok(())
 }
 
-/// Of lines such as `prost v0.14.4|Apache-2.0`; a crate of ours has its folder behind the version.
+/// Builds the bill from lines such as `prost v0.14.4|Apache-2.0`. Workspace crates have their
+/// directory after the version.
 fn bill(program: &str, tree: &str) -> Result<Value> {
     let crates: BTreeSet<&str> = tree.lines().collect();
     let components = crates.into_iter().map(|line| {
@@ -59,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_crate_is_named_once_with_its_version_and_licence() {
+    fn lists_crates_once_with_version_and_licence() {
         let tree = "quorate v0.1.0 (/src/cli)|MIT OR Apache-2.0\nlog v0.4.35|MIT/Apache-2.0\nlog v0.4.35|MIT/Apache-2.0\n";
         let bill = bill("quorate", tree).unwrap();
         let log = json!({

@@ -1,4 +1,4 @@
-//! The tests as cargo builds them, and a job for each that is to be run.
+//! Builds the test binaries with cargo, and creates the jobs that run them.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,26 +10,27 @@ use serde_json::Value;
 use super::side_by_side::{Job, Kind};
 use crate::shell;
 
-/// The program whose tests build whole clusters, each in a process of its own. To build it takes minutes.
+/// The test binary whose tests build whole clusters, each in its own process. It takes minutes to
+/// compile.
 const CLUSTERS: &str = "clusters";
-/// Elsewhere, tests in a module of this name need root.
+/// In other binaries, tests in a module of this name need root.
 const ROOT_MODULE: &str = "as_root";
 
-/// One program with tests in it.
+/// A compiled test binary.
 pub(super) struct TestBinary {
     package: String,
     target: String,
     program: PathBuf,
-    /// Tests are run there, as by cargo.
+    /// The working directory for the tests, the same as cargo uses.
     dir: PathBuf,
 }
 
-/// Builds all tests, with cargo's progress to be seen.
+/// Builds all tests, with cargo's progress visible.
 pub(super) fn build_all() -> Result<Vec<TestBinary>> {
     build(&[])
 }
 
-/// Builds those that make no cluster and are in none of these packages.
+/// Builds all tests except the cluster tests and those of the packages in `left_out`.
 pub(super) fn build_quick(left_out: &[&str]) -> Result<Vec<TestBinary>> {
     let mut which = vec!["--lib".to_owned(), "--bins".to_owned()];
     which.extend(
@@ -50,7 +51,7 @@ pub(super) fn build_quick(left_out: &[&str]) -> Result<Vec<TestBinary>> {
     build(&which)
 }
 
-/// What `cargo metadata` says of the workspace.
+/// The output of `cargo metadata`.
 #[derive(Deserialize)]
 struct Metadata {
     packages: Vec<Package>,
@@ -101,7 +102,8 @@ fn test_binary(message: &Value) -> Option<TestBinary> {
     })
 }
 
-/// `path+file:///home/anna/quorate/cli#quorate@0.1.0`; the name is left out where the folder has it.
+/// Extracts the name from an id like `path+file:///home/anna/quorate/cli#quorate@0.1.0`. The id
+/// omits the name if it equals the directory's.
 fn package_name(id: &str, dir: &Path) -> Option<String> {
     let (_, behind) = id.rsplit_once('#')?;
     match behind.split_once('@') {
@@ -121,7 +123,7 @@ impl TestBinary {
         command
     }
 
-    /// All of its tests that need no root, in one process.
+    /// Returns one job for all tests that need no root.
     pub(super) fn without_root(&self, left_out: &[&str]) -> Option<Job> {
         if self.builds_clusters() {
             return None;
@@ -137,7 +139,7 @@ impl TestBinary {
         })
     }
 
-    /// Each of the others, in a process of its own.
+    /// Returns a separate job for each test that needs root.
     pub(super) fn as_root(&self) -> Result<Vec<Job>> {
         let mut list = self.command();
         let listed = shell::output(list.args(["--list", "--format", "terse"]))?;
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_package_has_the_name_of_its_id_or_of_its_folder() {
+    fn package_name_comes_from_id_or_directory() {
         let dir = Path::new("/home/anna/quorate/cli");
         let named = package_name("path+file:///home/anna/quorate/cli#quorate@0.1.0", dir);
         assert_eq!(named.as_deref(), Some("quorate"));
@@ -177,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_needs_root_by_the_module_it_is_in() {
+    fn module_name_marks_tests_that_need_root() {
         assert!(is_as_root("journal::tests::as_root::a_gap_is_told"));
         assert!(!is_as_root("journal::tests::as_rooted"));
     }

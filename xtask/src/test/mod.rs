@@ -1,4 +1,4 @@
-//! `cargo xtask test`: everything that a change can break and that needs no root. With `--all`, everything.
+//! `cargo xtask test`: runs all checks that need no root. With `--all`, runs everything.
 
 mod binaries;
 mod needs;
@@ -26,12 +26,12 @@ pub struct Test {
     plain: bool,
 }
 
-/// What the tests print, a file each.
+/// The directory for the tests' output, one file per job.
 const LOGS: &str = "target/test";
-/// What draws its cases draws a third of them where a person waits.
+/// Makes randomised tests run a third of their cases, because a person is waiting.
 const QUICK: &str = "QUORATE_QUICK";
 
-/// The plain Debian, which stays to be looked at.
+/// The directory of the plain Debian, which is kept for inspection.
 const PLAIN: &str = "target/plain";
 
 pub(crate) fn run(args: &Test) -> Result<()> {
@@ -100,12 +100,12 @@ fn without_root(tests: &[TestBinary], left_out: &[&str]) -> Vec<Job> {
     jobs.collect()
 }
 
-/// What takes longest begins first.
+/// Returns all jobs, the longest first.
 fn all(tests: &[TestBinary]) -> Result<Vec<Job>> {
     let mut jobs = vec![
         lab("emulated machine", Kind::Calculates, "lab agent"),
         lints(),
-        // Asks cargo, which waits for the lints.
+        // Runs cargo, which waits for the lints.
         lab("packages", Kind::Calculates, "deb --debug --install"),
         lab("power cuts", Kind::Calculates, "lab power --cuts 2"),
         lab("fuzzers", Kind::Calculates, "fuzz --debug --seconds 3"),
@@ -126,7 +126,7 @@ fn all(tests: &[TestBinary]) -> Result<Vec<Job>> {
     Ok(jobs)
 }
 
-/// One of the commands of `cargo xtask`, with all that it needs built already.
+/// Creates a job for a `cargo xtask` command whose programs are already built.
 fn lab(name: &str, kind: Kind, words: &str) -> Job {
     let mut command = Command::new("target/debug/quorate-lab");
     command.args(words.split(' '));
@@ -137,9 +137,10 @@ fn lab(name: &str, kind: Kind, words: &str) -> Job {
     }
 }
 
-/// Beside the tests: clippy and rustdoc leave a processor free for most of their time.
+/// Creates the lint job. It runs beside the tests, because clippy and rustdoc leave a processor
+/// free most of the time.
 fn lints() -> Job {
-    // By its place: the program that runs was replaced by the build.
+    // Use the path, because the build has replaced the running executable.
     let mut command = Command::new("target/debug/xtask");
     command.arg("lint");
     Job {

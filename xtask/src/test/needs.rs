@@ -1,5 +1,5 @@
-//! Everything that the tests run, with the Debian package that has it. There is no other list, and a plain Debian has proven it
-//! (`cargo xtask test --plain`).
+//! Every program that the tests run, with its Debian package. This is the only list;
+//! `cargo xtask test --plain` verifies it in a plain Debian.
 
 use anyhow::Result;
 
@@ -12,10 +12,10 @@ const PROGRAMS: &[(&str, &str, &str)] = &[
     ("age", "age", "encrypted_backup"),
     ("ovs-vswitchd", "openvswitch-switch", "source::ovs::"),
 ];
-/// What is linked with corosync's libraries.
+/// The packages that link against corosync's libraries.
 const LINKED: &[&str] = &["quorate-agent", "quorate-manual", "quorate-tests"];
 
-/// For `--all`, besides: real counterparts of what the product speaks to, and what its packages are made with.
+/// Additional programs for `--all`: the real counterparts of the product, and the packaging tools.
 const PROGRAMS_OF_ALL: &[(&str, &str)] = &[
     ("git", "git"),
     ("ps", "procps"),
@@ -45,10 +45,10 @@ const PROGRAMS_OF_ALL: &[(&str, &str)] = &[
     ("qemu-system-x86_64", "qemu-system-x86"),
 ];
 
-/// What the programs in Python (a client, Ansible, a mail server, a homeserver) are installed with.
+/// The modules needed to install the Python tools (a client, Ansible, a mail server, a homeserver).
 const PYTHON_MODULES: &[(&str, &str)] = &[("venv", "python3-venv"), ("ensurepip", "python3-venv")];
 
-/// What is missing and only root can install, and what is not tested without it.
+/// The packages and tests that are skipped because only root can install their requirements.
 #[derive(Default)]
 pub(super) struct LeftOut {
     pub(super) packages: &'static [&'static str],
@@ -72,7 +72,8 @@ pub(super) fn for_quick() -> Result<LeftOut> {
 }
 
 impl LeftOut {
-    /// Root installs what is missing: where that fails, something is wrong.
+    /// Records a skipped item. For root this is an error, because the installation should have
+    /// worked.
     fn leave(&mut self, what: &str, error: anyhow::Error) -> Result<()> {
         if shell::is_root() {
             return Err(error);

@@ -1,5 +1,7 @@
-//! Runs many commands side by side. Most of them wait for a real cluster most of the time; those that calculate have what is left
-//! of the machine, so that no cluster falls apart because of them.
+//! Runs many commands in parallel.
+//!
+//! Most of them mainly wait for a real cluster. CPU-bound ones run at a lower priority, so that
+//! they cannot make a cluster fall apart.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -10,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 
-/// So many lines of a failed one are shown.
+/// The number of log lines shown for a failed job.
 const SHOWN_LINES: usize = 60;
-/// Nothing takes a quarter as long on an idle machine.
+/// The time limit for a job. On an idle machine, none takes a quarter of it.
 const LIMIT: Duration = Duration::from_secs(45 * 60);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
 
@@ -24,14 +26,14 @@ pub(super) struct Job {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Keeps a processor busy all the time, and may be late.
+    /// CPU-bound, and tolerates delays.
     Calculates,
-    /// Has clocks that run, and needs a processor now and then, but soon.
+    /// Mostly idle, but has running timeouts and needs the processor promptly.
     Waits,
 }
 
 impl Kind {
-    /// So many run at once.
+    /// Returns how many jobs of this kind run at once.
     fn most(self) -> usize {
         static PROCESSORS: LazyLock<usize> =
             LazyLock::new(|| available_parallelism().map_or(1, usize::from));
@@ -43,12 +45,12 @@ impl Kind {
     }
 }
 
-/// How one ended.
+/// The result of a job.
 pub(super) struct Outcome {
     pub(super) name: String,
     pub(super) has_passed: bool,
     pub(super) seconds: f64,
-    /// For so long it kept a processor busy, with all children that it waited for.
+    /// The CPU time, including all children that the job waited for.
     busy_seconds: f64,
     log: PathBuf,
 }
@@ -62,8 +64,8 @@ struct Running {
     busy_seconds: f64,
 }
 
-/// Runs all of them, in their order and as many at once as the machine carries, and says how each ended. What they print goes
-/// to a file each in `logs`.
+/// Runs all jobs in order, as many at once as the machine allows, and prints each result. Each
+/// job's output goes to a file in `logs`.
 pub(super) fn run(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Outcome>> {
     fs::create_dir_all(logs).with_context(|| format!("cannot make {}", logs.display()))?;
     let all = jobs.len();
@@ -88,14 +90,15 @@ pub(super) fn run(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Outcome>> {
     Ok(ended)
 }
 
-/// The first of a kind that has room.
+/// Takes the first waiting job whose kind has a free slot.
 fn next(waiting: &mut Vec<Job>, running: &[Running]) -> Option<Job> {
     let has_room = |kind| running.iter().filter(|job| job.kind == kind).count() < kind.most();
     let index = waiting.iter().rposition(|job| has_room(job.kind))?;
     Some(waiting.remove(index))
 }
 
-/// The same command, that leaves most of the processors to all others. It must get on all the same: the emulated machine has a clock.
+/// Wraps a command in `nice`. It must still make progress, because the emulated machine has
+/// timeouts.
 fn at_leisure(command: &Command) -> Command {
     let mut nice = Command::new("nice");
     nice.args(["-n", "10"]);
@@ -117,7 +120,7 @@ impl Running {
             job.command = at_leisure(&job.command);
         }
         job.command
-            // What a test says of its failure is not to be looked for between frames.
+            // A backtrace would bury the test's failure message.
             .env("RUST_BACKTRACE", "0")
             .stdin(Stdio::null())
             .stdout(file.try_clone()?)
@@ -136,7 +139,7 @@ impl Running {
 
     fn outcome(&mut self) -> Result<Option<Outcome>> {
         let took = self.begun.elapsed();
-        // Once it is waited for, nobody knows any more.
+        // Read the CPU time first: it is gone once the process is reaped.
         self.busy_seconds = busy_seconds(self.child.id()).unwrap_or(self.busy_seconds);
         let has_passed = match self.child.try_wait()? {
             Some(status) => status.success(),
@@ -168,7 +171,7 @@ impl Outcome {
         }
     }
 
-    /// The end of what it printed.
+    /// Prints the end of the job's log.
     fn explain(&self) -> Result<()> {
         let log = fs::read(&self.log)?;
         let log = String::from_utf8_lossy(&log);
@@ -181,7 +184,8 @@ impl Outcome {
     }
 }
 
-/// proc_pid_stat(5): the four times behind the name, which may hold blanks, are in hundredths of a second.
+/// Returns a process's CPU time. See proc_pid_stat(5): the four times follow the name, which can
+/// contain spaces, and are in hundredths of a second.
 fn busy_seconds(process: u32) -> Option<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     let (_, behind_name) = stat.rsplit_once(')')?;
@@ -190,7 +194,8 @@ fn busy_seconds(process: u32) -> Option<f64> {
     Some(f64::from(ticks) / 100.0)
 }
 
-/// What took longest, how many passed, and why the others did not: whoever looks at the end of a log finds it there.
+/// Prints the slowest jobs, the logs of the failed ones and the totals, so that they are at the end
+/// of the output.
 pub(super) fn summarize(mut outcomes: Vec<Outcome>) -> Result<()> {
     outcomes.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
     println!("\nwhat took longest, and how much of it a processor was busy:");
@@ -218,7 +223,7 @@ pub(super) fn summarize(mut outcomes: Vec<Outcome>) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// Below target/, which is of whoever runs the tests.
+    /// Returns a log directory below target/, which belongs to the user who runs the tests.
     fn logs() -> PathBuf {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/test/own");
         fs::create_dir_all(&dir).unwrap();
@@ -234,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_waits_passes_one_that_has_no_processor() {
+    fn waiting_job_overtakes_blocked_cpu_job() {
         let calculates = |name| job(name, Kind::Calculates, "true");
         let mut waiting = vec![job("cluster", Kind::Waits, "true"), calculates("late")];
         let start = |_| Running::start(calculates("first"), &logs()).unwrap();
@@ -245,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_fails_is_a_failure() {
+    fn failed_command_fails_the_run() {
         let outcomes = run(
             vec![
                 job("good", Kind::Calculates, "true"),
