@@ -1,5 +1,6 @@
-//! What every request passes before a service sees it: the table of [`crate::access::role`], and on the way back a look whether
-//! it was refused for its size, which tonic does without asking anybody.
+//! Middleware that checks each request against the table in [`crate::access::role`].
+//!
+//! It also inspects the response, because tonic rejects oversized messages without notice.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::access::quota::{QuotaPermit, Quotas};
 use crate::access::refusal::{RefusalReason, Refusals};
 use crate::access::role;
 
-/// Puts itself around all services of a door.
+/// The layer that wraps all services of a listener.
 #[derive(Debug, Clone)]
 pub(crate) struct AuthLayer {
     refusals: Arc<Refusals>,
@@ -24,7 +25,7 @@ pub(crate) struct AuthLayer {
 }
 
 impl AuthLayer {
-    /// Before whoever has a certificate.
+    /// Creates the layer for clients with a certificate.
     pub(crate) fn for_peers(refusals: Arc<Refusals>) -> Self {
         Self {
             refusals,
@@ -33,7 +34,7 @@ impl AuthLayer {
         }
     }
 
-    /// Before those who want one: there is nothing there but enrolment.
+    /// Creates the layer for unauthenticated clients. Their listener serves only enrolment.
     pub(crate) fn for_strangers(refusals: Arc<Refusals>) -> Self {
         Self {
             refusals,
@@ -42,7 +43,7 @@ impl AuthLayer {
         }
     }
 
-    /// Puts into the request who asks it, or says why it is not to be answered.
+    /// Attaches the caller's identity and quota permit to the request, or rejects it.
     fn admit(&self, request: &mut Request<Body>) -> Result<(), Status> {
         if !self.by_role {
             return Ok(());
@@ -80,7 +81,7 @@ impl<S> Layer<S> for AuthLayer {
     }
 }
 
-/// Services behind a [`AuthLayer`].
+/// A service wrapped by an [`AuthLayer`].
 #[derive(Debug, Clone)]
 pub(crate) struct AuthService<S> {
     inner: S,
@@ -126,7 +127,8 @@ where
     }
 }
 
-/// tonic's answer to a message beyond the limit, which no service gives by itself.
+/// Returns whether this is tonic's response to an oversized message. No service returns that
+/// status.
 fn is_too_large(response: &Response<Body>) -> bool {
     let status = Status::from_header_map(response.headers());
     status.is_some_and(|status| {

@@ -1,4 +1,4 @@
-//! So much of something at the same time, of each certificate: whoever holds many things open keeps only himself waiting.
+//! A concurrency limit per certificate, so that a busy client delays only itself.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 #[derive(Debug)]
 pub(crate) struct ConcurrencyLimit {
     most: usize,
-    /// Only those who have something open.
+    /// Contains only callers that hold a permit.
     by_caller: Mutex<BTreeMap<String, Arc<Semaphore>>>,
 }
 
@@ -21,7 +21,7 @@ impl ConcurrencyLimit {
         }
     }
 
-    /// It is open as long as the permit lives; `None`: this caller has too many.
+    /// Acquires a permit. Returns `None` if the caller has reached its limit.
     pub(crate) fn open(&self, caller: &Identity) -> Option<OwnedSemaphorePermit> {
         let by_caller = self.by_caller.lock();
         let mut by_caller = by_caller.unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! Who is at the other end, what he may do, and what is refused him.
+//! Access control: client identities, permissions, limits and refusals.
 
 pub(crate) mod auth_layer;
 pub(crate) mod concurrency_limit;

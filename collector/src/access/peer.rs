@@ -1,6 +1,6 @@
-//! Who is at the other end of a connection: known from its certificate before a byte of a request is read.
+//! The client of a connection, identified by its certificate before any request is read.
 //!
-//! The doors of [`crate::tls`] put it into the extensions of every request, and nothing else does.
+//! Only the listeners of [`crate::tls`] put it into the request extensions, and they always do.
 
 use std::net::SocketAddr;
 
@@ -8,24 +8,24 @@ use facts::identity::Identity;
 use proto::token::Fingerprint;
 use tonic::{Request, Status};
 
-/// A client with a living certificate.
+/// A client with a valid certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     pub identity: Identity,
-    /// Of its certificate, in hex digits as identity.db has it.
+    /// The certificate's serial number in hex, as stored in identity.db.
     pub serial: String,
-    /// The fingerprint of the CA that signed it.
+    /// The fingerprint of the CA that signed the certificate.
     pub ca: Fingerprint,
     pub address: SocketAddr,
 }
 
-/// A client of the enrolment listener: nothing is known but where it is.
+/// An unauthenticated client, as on the enrolment listener. Only its address is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stranger {
     pub address: SocketAddr,
 }
 
-/// Whose request this is. That it is nobody's cannot happen behind a door that asks for a certificate.
+/// Returns the client of a request. Cannot fail on a listener that requires a certificate.
 pub fn peer<T>(request: &Request<T>) -> Result<Peer, Status> {
     let peer = request.extensions().get::<Peer>();
     peer.cloned()

@@ -1,5 +1,6 @@
-//! How much one certificate may ask for. A viewer may look at everything, and must not keep
-//! others waiting. docs/collector.md has the same table, and a test holds them together.
+//! Request quotas per certificate. A viewer can read everything, but must not delay others.
+//!
+//! docs/collector.md has the same table; a test compares the two.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,12 +13,12 @@ use tonic::{Request, Status};
 use super::concurrency_limit::ConcurrencyLimit;
 use super::rate_limit::RateLimit;
 
-/// A method or a whole service, how many of it are answered at the same time, and how many a minute.
+/// A method or service, its limit of concurrent requests, and its limit of requests per minute.
 pub type Row = (&'static str, usize, u32);
 
 pub const QUOTAS: &[Row] = &[
     ("quorate.v1.Gate/Check", 32, 3_000),
-    // Each is an entry of the audit log, which holds the newest alone.
+    // Each call adds an entry to the audit log, which keeps only the newest entries.
     ("quorate.v1.Gate/End", 8, 60),
     ("quorate.v1.Gate/AddNote", 8, 60),
     ("quorate.v1.Query/WhatIf", 8, 600),
@@ -48,18 +49,18 @@ pub const QUOTAS: &[Row] = &[
     ("grpc.reflection.v1alpha.ServerReflection", 32, 6_000),
 ];
 
-/// A question is being answered as long as one of these lives: also where nobody waits for the answer any more.
+/// A request counts as running while any clone of this exists, even if the caller has gone.
 #[derive(Debug, Clone)]
 pub(crate) struct QuotaPermit(
     #[allow(dead_code, reason = "it is there to be dropped")] Arc<OwnedSemaphorePermit>,
 );
 
-/// Whose turn this request is, for who works on where the caller has gone.
+/// Returns the request's permit, for work that continues after the caller has gone.
 pub(crate) fn turn<T>(request: &Request<T>) -> Option<QuotaPermit> {
     request.extensions().get::<QuotaPermit>().cloned()
 }
 
-/// How much of one thing everybody may ask for.
+/// The limits of one method or service, applied to each caller separately.
 #[derive(Debug)]
 pub(crate) struct Quota {
     row: Row,
@@ -79,7 +80,8 @@ impl Default for Quotas {
 }
 
 impl Quotas {
-    /// `None`: there is no such method. The path is that of HTTP/2: `/SERVICE/METHOD`.
+    /// Acquires a permit for the HTTP/2 path `/SERVICE/METHOD`. Returns `None` for an unknown
+    /// method.
     pub(crate) fn turn(
         &self,
         caller: &Identity,

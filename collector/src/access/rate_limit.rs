@@ -1,17 +1,17 @@
-//! Who tried too often of late: this keeps strangers, and whoever has a certificate, from making the collector work.
+//! A rate limit per source, which bounds the work that clients can cause, authenticated or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 const WINDOW: Duration = Duration::from_secs(60);
-/// Sources that are remembered; the one whose attempts began first is forgotten for a new one.
+/// The maximum number of tracked sources. A new one evicts the one whose window began first.
 const REMEMBERED: usize = 4_096;
 
-/// By what whoever tries is known.
+/// Counts attempts per source. `K` identifies a source.
 #[derive(Debug)]
 pub(crate) struct RateLimit<K = IpAddr> {
-    /// Of one source within [`WINDOW`]; whoever has so many is not listened to until it is over.
+    /// The attempts allowed per source in one [`WINDOW`]. Further ones are refused until it ends.
     most: u32,
     by_source: BTreeMap<K, (Instant, u32)>,
     by_age: BTreeSet<(Instant, K)>,
@@ -59,7 +59,7 @@ mod tests {
     const MOST: u32 = 30;
 
     #[test]
-    fn whoever_tries_too_often_is_not_listened_to_for_a_while() {
+    fn blocks_a_source_until_its_window_ends() {
         let mut attempts = RateLimit::new(MOST);
         let (bad, good) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         let begun = Instant::now();
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_addresses_are_remembered() {
+    fn number_of_tracked_sources_is_bounded() {
         let mut attempts = RateLimit::new(MOST);
         let begun = Instant::now();
         for number in 0..2 * REMEMBERED as u32 {

@@ -1,16 +1,18 @@
-//! What was refused, to whom, and why: one line in the log each, and a count. A flood fills neither the log nor the
-//! memory: of each reason so many lines are said in a while, and then how many there were besides.
+//! Logs and counts refusals, with the client and the reason.
+//!
+//! A flood fills neither the log nor memory. Each reason gets a limited number of lines per window,
+//! followed by the number of suppressed lines.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Of one reason, within [`WINDOW`].
+/// The maximum number of log lines per reason in one [`WINDOW`].
 const MOST_LINES: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// Makes of one table the reasons, their names and their sentences.
+/// Generates the refusal reasons, their labels and their log messages from one table.
 macro_rules! reasons {
     ($($(#[$doc:meta])* $name:ident $word:literal = $sentence:literal,)+) => {
         /// The reason why somebody was refused.
@@ -22,14 +24,14 @@ macro_rules! reasons {
         impl RefusalReason {
             pub const ALL: &[Self] = &[$(Self::$name),+];
 
-            /// As it is counted under.
+            /// Returns the label used in metrics.
             pub fn label(self) -> &'static str {
                 match self {
                     $(Self::$name => $word,)+
                 }
             }
 
-            /// As it stands in the log.
+            /// Returns the text used in the log.
             pub fn sentence(self) -> &'static str {
                 match self {
                     $(Self::$name => $sentence,)+
@@ -77,7 +79,7 @@ reasons! {
     Backlog "backlog" = "too many responses are unread; closed the connection that waited longest",
 }
 
-/// Of one reason.
+/// The counters of one reason.
 #[derive(Debug, Default, Clone)]
 struct Count {
     total: u64,
@@ -87,7 +89,7 @@ struct Count {
 }
 
 impl Count {
-    /// How many were not said in the window that is over.
+    /// Ends the window if it has expired, and returns the number of suppressed lines, if any.
     fn turn(&mut self, now: Instant) -> Option<u64> {
         let is_over = |began| now.saturating_duration_since(began) >= WINDOW;
         if !self.began.is_some_and(is_over) {
@@ -99,7 +101,7 @@ impl Count {
         (unsaid > 0).then_some(unsaid)
     }
 
-    /// Whether this one is to be said.
+    /// Counts a refusal and returns whether to log it.
     fn add(&mut self, now: Instant) -> bool {
         self.total += 1;
         self.began.get_or_insert(now);
@@ -131,7 +133,8 @@ impl Default for Refusals {
 }
 
 impl Refusals {
-    /// Counts it, and says it unless too many were said of late. `more` says who or what; it may be empty.
+    /// Counts a refusal and logs it, subject to the rate limit. `more` adds details and can be
+    /// empty.
     pub fn refuse(&self, reason: RefusalReason, address: SocketAddr, more: impl Display) {
         let now = Instant::now();
         let mut is_said = false;
@@ -148,13 +151,13 @@ impl Refusals {
         }
     }
 
-    /// Says what was held back, once its window is over. To be called now and then.
+    /// Logs the number of suppressed lines for each expired window. Call this periodically.
     pub fn flush(&self) {
         let now = Instant::now();
         self.each(|reason, count| say_unsaid(reason, count.turn(now)));
     }
 
-    /// How often it came since the collector started.
+    /// Returns the number of refusals for this reason since the collector started.
     pub fn count(&self, reason: RefusalReason) -> u64 {
         let mut total = 0;
         self.each(|counted, count| {
@@ -165,7 +168,7 @@ impl Refusals {
         total
     }
 
-    /// How often each came, all at one moment.
+    /// Returns a consistent snapshot of the counts of all reasons.
     pub fn counts(&self) -> Vec<(RefusalReason, u64)> {
         let mut counts = Vec::with_capacity(RefusalReason::ALL.len());
         self.each(|reason, count| counts.push((reason, count.total)));
@@ -195,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_is_counted_and_not_said_line_by_line() {
+    fn flood_is_counted_but_not_fully_logged() {
         let begun = Instant::now();
         let mut count = Count::default();
         let said = (0..5_000).filter(|_| count.add(begun)).count();

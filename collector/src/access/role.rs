@@ -1,6 +1,7 @@
-//! Who may do what: the roles of callers, and a table of every method. Looked at before a service hears of a request.
+//! Roles and the permission table, which is checked before a request reaches a service.
 //!
-//! The same table stands in docs/architecture.md, and a test holds them together. What is not in the table is nobody's.
+//! Methods that are not in the table are denied. docs/architecture.md has the same table; a test
+//! compares the two.
 
 use facts::identity::{ClusterId, Role};
 use facts::name::NodeName;
@@ -10,10 +11,10 @@ use tonic::codegen::http::HeaderMap;
 
 use crate::access::peer::Peer;
 
-/// In which role somebody calls.
+/// The role of a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Caller {
-    /// An agent for itself.
+    /// An agent acting on its own behalf.
     Agent,
     /// root on a node, through its agent.
     NodeOperator,
@@ -43,11 +44,11 @@ impl Caller {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     No,
-    /// The node of the certificate alone.
+    /// Only the node of the certificate.
     OwnNode,
-    /// The cluster of the certificate, or all if it is for all.
+    /// The cluster of the certificate, or all clusters if the certificate is not limited to one.
     OwnCluster,
-    /// It is about no cluster.
+    /// Allowed; the method concerns no cluster.
     Yes,
 }
 
@@ -64,7 +65,7 @@ impl Scope {
 
 use Scope::{No, OwnCluster, OwnNode, Yes};
 
-/// One row: a method, or a service with all it has, and the scopes in the order of [`Caller::ALL`].
+/// A method or a whole service, and its scopes in the order of [`Caller::ALL`].
 pub type Row = (&'static str, [Scope; 4]);
 
 pub const MATRIX: &[Row] = &[
@@ -138,7 +139,7 @@ pub const MATRIX: &[Row] = &[
     ),
 ];
 
-/// Who calls, in which role, and for what it may: in the extensions of every request that a service sees.
+/// An authorised caller with its role and scope. Every request that reaches a service carries one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asker {
     pub peer: Peer,
@@ -146,7 +147,7 @@ pub struct Asker {
     scope: Scope,
 }
 
-/// Who asks this.
+/// Returns the authorised caller of a request.
 pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
     let asker = request.extensions().get::<Asker>();
     asker
@@ -155,12 +156,12 @@ pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
 }
 
 impl Asker {
-    /// Whether it may hear of this cluster.
+    /// Returns whether the caller has access to this cluster.
     pub fn may_see(&self, cluster: &ClusterId) -> bool {
         self.scope != No && self.peer.identity.belongs_to(cluster)
     }
 
-    /// Refuses what is about another cluster or node than it may ask for.
+    /// Rejects a request for a cluster or node outside the caller's scope.
     pub fn check(&self, cluster: &ClusterId, nodes: &[NodeName]) -> Result<(), Status> {
         let own = self.peer.identity.name();
         if !self.may_see(cluster) {
@@ -169,7 +170,7 @@ impl Asker {
                 self.peer.identity
             )));
         }
-        // What is of no node is of the whole cluster.
+        // A request that names no node concerns the whole cluster.
         if self.scope == OwnNode && nodes.is_empty() {
             return Err(Status::permission_denied(format!(
                 "{} can do this only for itself, not for the whole cluster",
@@ -186,7 +187,7 @@ impl Asker {
         }
     }
 
-    /// As it is named in the log and as the owner of a lease.
+    /// Returns the name used in the log and as the owner of a lease.
     pub fn name(&self) -> String {
         match self.caller {
             Caller::NodeOperator => format!("root@{}", self.peer.identity.name().as_str()),
@@ -195,7 +196,7 @@ impl Asker {
     }
 }
 
-/// What somebody with this certificate may call this method for. The path is that of HTTP/2: `/SERVICE/METHOD`.
+/// Authorises a call of the HTTP/2 path `/SERVICE/METHOD` and determines its scope.
 pub fn judge(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Asker, Status> {
     let caller = caller(peer, headers)?;
     let called = path.trim_start_matches('/');
