@@ -1,4 +1,4 @@
-//! Backups that only the holder of a key can read, by the program `age` (Debian has it).
+//! Backup encryption with the program `age`, which Debian packages.
 
 use std::fs::File;
 use std::io;
@@ -6,15 +6,15 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// The first bytes of what `age` encrypts.
+/// The first bytes of a file encrypted by `age`.
 pub(super) const MAGIC: &[u8] = b"age-encryption.org/";
 
-/// `age` at work. Only when it has ended well its output is whole.
+/// A running `age` process. Its output is complete only if it exits successfully.
 #[derive(Debug)]
 pub(super) struct Age(Child);
 
 impl Age {
-    /// What is written into the pipe stands in `to`, encrypted for this recipient.
+    /// Returns a pipe whose input is encrypted for `recipient` and written to `to`.
     pub(super) fn encrypt(recipient: &str, to: &File) -> io::Result<(Self, File)> {
         let mut age = Command::new("age");
         age.args(["--encrypt", "--recipient", recipient]);
@@ -23,7 +23,7 @@ impl Age {
         Ok((Self(child), pipe.ok_or_else(no_pipe)?.into()))
     }
 
-    /// What can be read from the pipe is `from`, decrypted with the key in this file.
+    /// Returns a pipe that yields `from`, decrypted with the key in the file `identity`.
     pub(super) fn decrypt(identity: &Path, from: File) -> io::Result<(Self, File)> {
         let mut age = Command::new("age");
         age.args(["--decrypt", "--identity"]).arg(identity);
@@ -32,7 +32,7 @@ impl Age {
         Ok((Self(child), pipe.ok_or_else(no_pipe)?.into()))
     }
 
-    /// The pipe must be closed, or read to its end.
+    /// Waits for `age` to exit. Close the pipe or read it to the end first.
     pub(super) fn end(mut self) -> io::Result<()> {
         match self.0.wait()? {
             status if status.success() => Ok(()),

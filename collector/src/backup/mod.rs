@@ -1,8 +1,8 @@
-//! A copy of all that a collector must not lose, as one file: its CA, `identity.db`, and the ledger.
+//! Backups of the collector's CA, `identity.db` and ledger in one file.
 //!
-//! It is a tar archive of what lies in the state directory. The databases are copied by SQLite's own online backup, each
-//! as it stood at one moment, while the collector goes on writing. Reports of nodes are not in it: nodes tell them again.
-//! The file holds the CA's key: whoever reads it can be any node and anybody.
+//! A backup is a tar archive. SQLite's online backup takes a consistent copy of each database while
+//! the collector keeps writing. Reports are not included, because nodes send them again. The file
+//! contains the CA's key: anyone who reads it can impersonate any node or person.
 
 mod age;
 pub mod restore;
@@ -23,17 +23,17 @@ use self::age::Age;
 use crate::identity::{CA_DIR, DATABASE as IDENTITY};
 use crate::ledger::LEDGER;
 
-/// Pages that are copied between two words about how far it is.
+/// The number of pages copied between two progress reports.
 const PAGES_A_STEP: std::ffi::c_int = 4_096;
-/// Another one that holds a lock of the database is waited for so long.
+/// How long to wait for another process that has locked the database.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
-/// For its owner alone.
+/// Accessible only to the owner.
 const FILE_MODE: u32 = 0o600;
 const DIR_MODE: u32 = 0o700;
 const OTHERS_WRITE: u32 = 0o022;
 const STICKY: u32 = 0o1000;
-/// Where the databases are copied to if the backup is written into a directory of somebody else.
+/// The directory for temporary database copies if another user controls the backup's directory.
 const OF_NOBODY_ELSE: &str = "/var/tmp";
 
 #[derive(Debug, thiserror::Error)]
@@ -64,8 +64,9 @@ pub struct BackupProgress<'a> {
     pub percent: u64,
 }
 
-/// Copies what `state_dir` holds into the file `to`, which must not be there; gives its size. With a recipient only the holder of
-/// its key can read it.
+/// Backs up `state_dir` to the new file `to` and returns its size.
+///
+/// With a `recipient`, the backup is encrypted for that key.
 pub fn write(
     state_dir: &Path,
     to: &Path,
@@ -89,7 +90,7 @@ pub fn write(
     };
     let parent = to.parent().filter(|parent| !parent.as_os_str().is_empty());
     let beside = parent.unwrap_or(Path::new("."));
-    // Both are for their owner alone, and are taken away if this breaks off.
+    // Both temporaries are private to their owner and are deleted on failure.
     let mut temporary = tempfile::Builder::new();
     let temporary = temporary.prefix(".quorate-backup-");
     let copies_in = if is_ours(beside) {
@@ -99,7 +100,7 @@ pub fn write(
     };
     let work = temporary.tempdir_in(copies_in).map_err(failed)?;
     let archive = temporary.tempfile_in(beside).map_err(failed)?;
-    // The CA's keys reach that disk only through `age`.
+    // With a recipient, the CA's keys reach that disk only encrypted.
     let (age, mut pipe) = match recipient {
         None => (None, archive.as_file().try_clone().map_err(failed)?),
         Some(recipient) => {
@@ -107,10 +108,11 @@ pub fn write(
             (Some(age), pipe)
         }
     };
-    // Before and after identity.db: keys of CAs come and go, and all that it names then are in it.
+    // CA keys can be added or deleted meanwhile. Reading them both before and after identity.db
+    // captures every key that the copy refers to.
     let before = read_ca(state_dir)?;
     let mut tar = tar::Builder::new(&mut pipe);
-    // Who may speak is copied last: what the ledger tells of a node, its certificate is there for.
+    // Copy the identities last, so that every node in the ledger has its certificate.
     for name in [LEDGER, IDENTITY] {
         let (from, copy) = (state_dir.join(name), work.path().join(name));
         if from.exists() {
@@ -149,8 +151,9 @@ pub fn write(
     Ok(bytes)
 }
 
-/// Whether nobody but root and this user can put something else in the place of a directory in it: in another one's home, a link
-/// would lead root anywhere.
+/// Returns whether only root and the current user can replace a directory inside `dir`.
+///
+/// In another user's home directory, a symlink could redirect root's writes anywhere.
 fn is_ours(dir: &Path) -> bool {
     let Ok(dir) = dir.canonicalize() else {
         return false;
@@ -164,7 +167,7 @@ fn is_ours(dir: &Path) -> bool {
         .all(|dir| fs::metadata(dir).is_ok_and(is_safe))
 }
 
-/// The files of the CAs, by their names in the archive.
+/// Reads the CA files, keyed by their names in the archive.
 fn read_ca(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
     let dir = state_dir.join(CA_DIR);
     let failed = |source| BackupError::Read {
@@ -182,7 +185,7 @@ fn read_ca(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
                 let name = format!("{CA_DIR}/{}", entry.file_name().to_string_lossy());
                 files.insert(name, bytes);
             }
-            // Its CA was retired this moment.
+            // The CA has just been retired.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(source) => return Err(failed(source)),
         }
@@ -219,7 +222,7 @@ fn header(size: u64, now: Timestamp) -> tar::Header {
     header
 }
 
-/// As it stands at one moment: the reading is one transaction, and whoever writes meanwhile is not waited for.
+/// Copies a consistent snapshot in one read transaction, without waiting for writers.
 fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<(), BackupError> {
     let failed = |source| BackupError::Copy {
         path: from.to_owned(),
@@ -232,7 +235,7 @@ fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Resul
         .execute_batch("BEGIN; SELECT COUNT(*) FROM sqlite_schema;")
         .map_err(failed)?;
     let mut copy = Connection::open(to).map_err(failed)?;
-    // It is synced as part of the archive, and begun anew if this breaks off.
+    // The copy is synced as part of the archive, and an interrupted backup starts over.
     copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;")
         .map_err(failed)?;
     let backup = Backup::new(&source, &mut copy).map_err(failed)?;
@@ -253,7 +256,7 @@ fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Resul
         progress(done * 100 / u64::try_from(all.pagecount).unwrap_or(1).max(1));
     }
     drop(backup);
-    // One file, without a log beside it.
+    // Make the copy a single file, without a write-ahead log.
     copy.query_row("PRAGMA journal_mode = DELETE", [], |_| Ok(()))
         .map_err(failed)?;
     let health: String = copy

@@ -1,8 +1,8 @@
-//! A collector as it was when a backup was made, put into a state directory that holds none.
+//! Restores a backup into an empty state directory.
 //!
-//! What happened since is not known to it. So that nothing given since is given a second time, its epoch is a higher one
-//! (if the one that it was copied from still runs, agents tell that one that it is not the one that decides any more),
-//! and the numbers of incidents begin behind a gap.
+//! The restored collector does not know what happened after the backup. To avoid reusing numbers,
+//! it gets a higher epoch and skips a range of incident numbers. If the original collector still
+//! runs, agents tell it that it is no longer the authority.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _};
@@ -17,7 +17,7 @@ use crate::identity::{CA_DIR, DATABASE as IDENTITY, Identities, IdentityError};
 use crate::ledger::sql::leave_a_gap;
 use crate::ledger::{LEDGER, LedgerError};
 
-/// More incidents than are opened between two backups.
+/// The number of incident numbers to skip: more than are used between two backups.
 pub const GAP: u64 = 1_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -38,27 +38,28 @@ pub enum RestoreError {
     Identity(#[source] IdentityError),
 }
 
-/// A file that may hold a collector.
+/// An opened backup file, not yet validated.
 #[derive(Debug)]
 pub struct Archive {
     path: PathBuf,
     file: File,
-    /// It is encrypted, and this reads it.
+    /// The decrypting process, if the backup is encrypted.
     age: Option<Age>,
     member: Option<String>,
 }
 
 impl Archive {
-    /// To set up another member than the one that it was copied from.
+    /// Restores the backup as this member instead of the one that made it.
     #[must_use]
     pub fn for_member(self, member: Option<String>) -> Self {
         Self { member, ..self }
     }
 }
 
-/// Apart from [`restore`]: root can read it, and the user that writes the state directory may not.
+/// Opens a backup. `identity` is the key file for an encrypted one.
 ///
-/// `identity`: the file with the key that an encrypted one is for.
+/// This is separate from [`restore`], because the file may be readable by root but not by the owner
+/// of the state directory.
 pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive, RestoreError> {
     let opened = File::open(path).and_then(|mut file| {
         let mut first = Vec::new();
@@ -89,8 +90,10 @@ pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive, RestoreErro
     }
 }
 
-/// Puts the collector of a backup into `state_dir`, as the user that it is to belong to: another process of that user can change
-/// what lies there at any moment, and must not lead root anywhere.
+/// Restores a backup into `state_dir`.
+///
+/// Call this as the directory's owner. Another process of that user can change the directory at any
+/// time, and must not be able to redirect root's writes.
 pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), RestoreError> {
     for what in [IDENTITY, LEDGER, CA_DIR] {
         if state_dir.join(what).symlink_metadata().is_ok() {
@@ -116,7 +119,7 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
         what: error.to_string(),
     })?;
     prepare_restored_state(work.path(), from.member.as_deref(), now)?;
-    // With identity.db it is a collector's directory: that comes last.
+    // identity.db marks the directory as a collector's, so it comes last.
     for what in [CA_DIR, LEDGER, IDENTITY] {
         let place = work.path().join(what);
         if place.exists() {
@@ -135,7 +138,7 @@ fn prepare_restored_state(
     now: Timestamp,
 ) -> Result<(), RestoreError> {
     let identities = Identities::open(dir).map_err(RestoreError::Identity)?;
-    // A member catches up from the store: nothing is given twice.
+    // A member catches up from the store, so no number is reused.
     if let Some(name) = member {
         return identities
             .become_member(name)
@@ -155,7 +158,7 @@ fn prepare_restored_state(
     Ok(())
 }
 
-/// Only what a backup holds.
+/// Unpacks the archive, and rejects entries that do not belong in a backup.
 fn unpack(archive: File, into: &Path) -> io::Result<()> {
     make_dir(&into.join(CA_DIR))?;
     let mut archive = tar::Archive::new(archive);
@@ -177,7 +180,7 @@ fn unpack(archive: File, into: &Path) -> io::Result<()> {
         io::copy(&mut entry, &mut file)?;
         file.sync_all()?;
     }
-    // What stands behind the last file: a pipe must be read to its end.
+    // Drain what follows the last file: a pipe must be read to the end.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
     File::open(into.join(CA_DIR))?.sync_all()
 }
@@ -198,7 +201,7 @@ fn place(path: &Path) -> Option<PathBuf> {
     }
 }
 
-/// A directory that only its owner reads; one that is there stays as it is.
+/// Creates a directory that only its owner can read. Leaves an existing one unchanged.
 fn make_dir(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new()
         .recursive(true)

@@ -47,7 +47,7 @@ fn decision(number: u64) -> Arc<Decision> {
     })
 }
 
-/// Appends until it is told to end; gives the last revision.
+/// Appends until `is_over` is set, and returns the last revision.
 async fn append(ledger: &SqlLedger, from: Revision, is_over: &AtomicBool) -> Revision {
     let mut at = from;
     while !is_over.load(Ordering::Relaxed) {
@@ -78,7 +78,7 @@ async fn numbers(ledger: &SqlLedger) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_is_made_while_events_arrive_and_what_is_put_back_has_all_up_to_it() {
+async fn backup_during_writes_restores_consistently() {
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     let identities = made(&state);
@@ -136,7 +136,7 @@ fn put_back(from: &Path, state_dir: &Path, now: Timestamp) -> Result<(), Restore
 }
 
 #[test]
-fn a_file_that_is_there_is_not_written_over_and_neither_is_a_collector() {
+fn existing_file_or_collector_is_not_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
@@ -150,14 +150,14 @@ fn a_file_that_is_there_is_not_written_over_and_neither_is_a_collector() {
     write(&state, &file, None, now(), |_| {}).unwrap();
     let error = put_back(&file, &state, now()).unwrap_err();
     assert!(matches!(error, RestoreError::There { .. }), "{error}");
-    // A collector that never ran has no ledger, and can be put back all the same.
+    // A collector that never ran has no ledger, but can still be restored.
     let again = dir.path().join("again");
     put_back(&file, &again, now()).unwrap();
     Identities::open(&again).unwrap();
 }
 
 #[test]
-fn what_is_no_backup_is_refused_and_leaves_nothing_behind() {
+fn invalid_backup_is_rejected_without_leftovers() {
     let dir = tempfile::tempdir().unwrap();
     let (file, into) = (dir.path().join("file"), dir.path().join("state"));
     let check = |what: &str| {
@@ -185,15 +185,15 @@ fn what_is_no_backup_is_refused_and_leaves_nothing_behind() {
     }
 }
 
-/// Its owner could put a link in the place of the copies.
+/// The directory's owner could replace the temporary copies with a symlink.
 #[test]
-fn in_a_home_of_somebody_else_there_is_nothing_but_the_archive() {
+fn untrusted_directory_gets_only_the_archive() {
     let dir = tempfile::tempdir().unwrap();
     let (state, home) = (dir.path().join("state"), dir.path().join("home"));
     made(&state);
     let ledger = SqlLedger::open(&state.join(LEDGER)).unwrap();
     drop(ledger);
-    // The copy is looked at between two steps: one must not be enough.
+    // The check runs between two steps of the copy, so the ledger must need more than one.
     let ledger = rusqlite::Connection::open(state.join(LEDGER)).unwrap();
     let fill = "CREATE TABLE filler (bytes BLOB); INSERT INTO filler VALUES (zeroblob(33554432));";
     ledger.execute_batch(fill).unwrap();
@@ -211,7 +211,7 @@ fn in_a_home_of_somebody_else_there_is_nothing_but_the_archive() {
 }
 
 #[test]
-fn a_damaged_ledger_is_not_backed_up_as_if_it_were_good() {
+fn damaged_ledger_fails_the_backup() {
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     made(&state);
@@ -221,7 +221,7 @@ fn a_damaged_ledger_is_not_backed_up_as_if_it_were_good() {
 }
 
 #[test]
-fn an_encrypted_backup_is_opened_by_its_key_alone() {
+fn encrypted_backup_needs_its_key() {
     let dir = tempfile::tempdir().unwrap();
     let key = |name: &str| {
         let file = dir.path().join(name);

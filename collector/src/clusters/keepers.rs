@@ -1,4 +1,4 @@
-//! The keepers of all clusters of this collector: one each, started when it is first needed.
+//! The collector's keepers: one per cluster, started on first use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
@@ -49,12 +49,12 @@ impl From<KeepersError> for Status {
     }
 }
 
-/// A dead member's clusters have another decider by then.
+/// Long enough for another member to take over a dead member's clusters.
 const DECIDER_TIMEOUT: Duration = Duration::from_secs(10);
 const SPREAD_MS: u64 = 10_000;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Which collector this is for a cluster; asked when the cluster's keeper is started.
+/// Returns this collector's role for a cluster. Called when the cluster's keeper starts.
 pub type OwnOf = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
 
 pub struct Keepers {
@@ -62,22 +62,23 @@ pub struct Keepers {
     last_heard: Option<LastHeardFiles>,
     version: &'static str,
     own: Box<OwnOf>,
-    /// `None`: this collector is alone, and keeps all clusters.
+    /// `None` for a standalone collector, which handles all clusters.
     placement: Option<watch::Sender<Arc<ClusterPlacement>>>,
     writer: u64,
     declared: Declarations,
     verdicts: Verdicts,
     policy: Mutex<Arc<Policy>>,
-    /// Announces that a cluster has other alerts.
+    /// Signals that a cluster's pending alerts changed.
     alert_news: watch::Sender<OwingClusters>,
-    /// Announces that a member has other clusters.
+    /// Signals that this member gained or lost a cluster.
     moves: watch::Sender<()>,
     pub(crate) redirects: Mutex<RedirectCounts>,
     /// Announces that a member was added or removed.
     other_members: watch::Sender<()>,
-    /// Not a mutex: thousands of agents that come at once would each wait for a turn of all tasks.
+    /// Not a mutex: if thousands of agents connected at once, each would wait a full scheduler
+    /// round.
     keepers: RwLock<BTreeMap<ClusterId, Keeper>>,
-    /// Of the collector.
+    /// The time of the collector's newest backup.
     newest_backup: watch::Sender<Option<Timestamp>>,
 }
 
@@ -88,7 +89,7 @@ impl std::fmt::Debug for Keepers {
 }
 
 impl Keepers {
-    /// `writer`: random, made at every start of the collector.
+    /// `writer` is a random number, generated at each start of the collector.
     pub fn new(
         ledger: Arc<dyn Ledger>,
         last_heard: Option<LastHeardFiles>,
@@ -115,19 +116,19 @@ impl Keepers {
         }
     }
 
-    /// The same with what the operator declared.
+    /// Sets the operator's declarations.
     #[must_use]
     pub fn declaring(self, declared: Declarations) -> Self {
         Self { declared, ..self }
     }
 
-    /// The same, where verdicts are kept.
+    /// Sets the store for verdicts.
     #[must_use]
     pub fn keeping(self, verdicts: Verdicts) -> Self {
         Self { verdicts, ..self }
     }
 
-    /// The same of a member, which has no cluster until it takes one.
+    /// Sets whether this collector is a member. A member has no cluster until it takes one over.
     #[must_use]
     pub fn of_a_member(self, is_member: bool) -> Self {
         let trouble = Some("it has not answered yet".to_owned());
@@ -169,13 +170,13 @@ impl Keepers {
         self.keepers.read().await.get(cluster).cloned()
     }
 
-    /// The keeper of a cluster that somebody enrolled in; it is started if it does not run yet.
+    /// Returns the keeper of an enrolled cluster, and starts it if necessary.
     pub async fn keeper(&self, cluster: &ClusterId) -> Result<Keeper, KeepersError> {
         if let Some(keeper) = self.running(cluster).await {
             return Ok(keeper);
         }
         let member_epoch = self.member_epoch(cluster)?;
-        // Other clusters do not wait for this.
+        // Load before locking, so that other clusters do not wait.
         let (snapshot, remembered) = (
             self.ledger.snapshot(cluster).await,
             self.remembered(cluster).await,
@@ -197,7 +198,7 @@ impl Keepers {
             ledger: Arc::clone(&self.ledger),
             last_heard: self.last_heard.clone(),
             clock: CollectorClock::start(),
-            // A cluster that comes back counts its decisions anew.
+            // A cluster that returns to this member restarts its decision counter.
             writer: self.writer.wrapping_add(member_epoch.unwrap_or_default()),
             alert_news: self.alert_news.clone(),
             declared: self.declared.clone(),
@@ -211,7 +212,8 @@ impl Keepers {
         Ok(keeper)
     }
 
-    /// The same for an agent. It is sent only to a member that showed life after it came: it may come because that one died.
+    /// Like `keeper`, for an agent. Redirects only to a member that showed it was alive after the
+    /// agent connected, because the agent may be here after that member died.
     pub(crate) async fn keeper_or_living_decider(
         &self,
         cluster: &ClusterId,
@@ -246,7 +248,8 @@ impl Keepers {
         Some(Arc::clone(&self.placement.as_ref()?.borrow()))
     }
 
-    /// The epoch at which this member took a cluster. `None`: this collector is alone.
+    /// Returns the epoch at which this member took over a cluster; `None` for a standalone
+    /// collector.
     pub(crate) fn member_epoch(&self, cluster: &ClusterId) -> Result<Option<u64>, KeepersError> {
         let Some(placement) = self.placement() else {
             return Ok(None);
@@ -258,7 +261,7 @@ impl Keepers {
         }
     }
 
-    /// Changes who decides, and stops the keepers of clusters that this member has lost.
+    /// Updates the placement, and stops the keepers of clusters that this member has lost.
     pub(crate) async fn place(&self, change: impl FnOnce(&mut ClusterPlacement)) {
         let Some(placement) = &self.placement else {
             return;
@@ -282,7 +285,8 @@ impl Keepers {
         }
     }
 
-    /// Asks the store whether this keeper still decides: a member that stood still has missed what others granted.
+    /// Asks the store whether this keeper still decides. A stalled member may have missed leases
+    /// that others granted.
     pub(crate) async fn confirm(&self, view: &ClusterView) -> Result<(), &'static str> {
         const AWAY: &str = "the collector's database does not answer";
         let Some(placement) = self.placement() else {
@@ -298,9 +302,9 @@ impl Keepers {
         }
     }
 
-    /// Who is told what, from now on, in all clusters.
+    /// Sets the alert policy of all clusters.
     pub async fn alert_by(&self, policy: Arc<Policy>) {
-        // In this order, as a keeper is started: none begins with the old one and is not told of the new.
+        // Lock in the same order as `keeper`, so that a starting keeper cannot miss the new policy.
         let keepers = self.keepers.read().await;
         *self.policy.lock().await = Arc::clone(&policy);
         for keeper in keepers.values() {
@@ -321,7 +325,8 @@ impl Keepers {
         self.alert_news.subscribe()
     }
 
-    /// Ready some seconds after the members changed: not for all streams at once.
+    /// Resolves a random few seconds after the members change, so that streams do not all react at
+    /// once.
     pub(crate) fn members_change(&self) -> impl Future<Output = ()> + use<> {
         let mut changes = self.other_members.subscribe();
         async move {
@@ -336,7 +341,7 @@ impl Keepers {
         self.moves.subscribe()
     }
 
-    /// Those that run, in the order of their ids.
+    /// Returns the running keepers, ordered by cluster id.
     pub async fn all(&self) -> Vec<(ClusterId, Keeper)> {
         let keepers = self.keepers.read().await;
         let all = keepers.iter();
@@ -344,7 +349,8 @@ impl Keepers {
             .collect()
     }
 
-    /// Those that run; nothing while one is just being started, which can take as long as the disk takes.
+    /// Like `all`, but returns `None` instead of waiting while a keeper starts, which can take as
+    /// long as the disk does.
     pub fn at_hand(&self) -> Option<Vec<(ClusterId, Keeper)>> {
         let keepers = self.keepers.try_read().ok()?;
         let all = keepers.iter();

@@ -1,9 +1,10 @@
-//! Who belongs to a cluster: the nodelist of /etc/pve/corosync.conf on which more than half of its nodes agree.
+//! Tracks cluster membership: the nodelist in /etc/pve/corosync.conf that a majority agrees on.
 //!
-//! Only nodes that are in the last such nodelist have a vote on the next one, so that names that somebody invents, or
-//! enrols with a stolen token, decide nothing. Who is new in it can join by the join file at once. Who is not in it any
-//! more has left after a minute: he is not heard, and gets neither certificate nor token. A day later he is revoked; until
-//! then a corosync.conf that was edited by mistake can be put right. What stands in the way of a new nodelist is said.
+//! Only nodes in the last agreed nodelist vote on the next one, so invented names and nodes
+//! enrolled with a stolen token decide nothing. A new node can use the join file at once. A removed
+//! node counts as departed after a minute: it is ignored and gets no certificate or token. It is
+//! revoked a day later; until then, a mistake in corosync.conf can be undone. A new nodelist
+//! without a majority is logged.
 
 mod agreement;
 
@@ -25,12 +26,13 @@ use crate::keeper::Now;
 
 /// How often the votes are counted.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// The answer must have been the same for so long before anything is done or said.
+/// How long a result must stay unchanged before it is acted on or logged.
 const SETTLED_AFTER_MS: u64 = 60_000;
-/// What stands in the way is said when it is something else than before, and not more often than this.
+/// The minimum interval between warnings about a missing majority. An unchanged one is not
+/// repeated.
 const SAY_EVERY_MS: u64 = 600_000;
 
-/// An answer, and since when it is the same.
+/// A value and the time since which it has been unchanged.
 #[derive(Debug)]
 struct StableValue<T> {
     same: Option<(T, u64)>,
@@ -43,7 +45,7 @@ impl<T> Default for StableValue<T> {
 }
 
 impl<T: Clone + PartialEq> StableValue<T> {
-    /// The answer, once it was no other one for long enough.
+    /// Records `answer`, and returns it once it has been unchanged for long enough.
     fn settled(&mut self, answer: Option<T>, now: Now) -> Option<T> {
         let Some(answer) = answer else {
             self.same = None;
@@ -61,7 +63,7 @@ impl<T: Clone + PartialEq> StableValue<T> {
     }
 }
 
-/// The agreement of one cluster's nodes, from one look to the next.
+/// The voting state of one cluster between polls.
 #[derive(Debug, Default)]
 struct ClusterAgreement {
     agreed: StableValue<BTreeSet<NodeName>>,
@@ -70,7 +72,7 @@ struct ClusterAgreement {
 }
 
 impl ClusterAgreement {
-    /// What is to be said now.
+    /// Returns the warning to log now, if any.
     fn news(&mut self, too_few: Option<TooFew>, now: Now) -> Option<TooFew> {
         let settled = self.too_few.settled(too_few, now)?;
         let is_said = self.said.as_ref().is_some_and(|(said, at_ms)| {
@@ -84,7 +86,7 @@ impl ClusterAgreement {
     }
 }
 
-/// Looks after all clusters of the collector.
+/// Tracks the membership of all clusters of the collector.
 #[derive(Debug)]
 pub struct MembershipTracker {
     identities: Arc<Identities>,
@@ -101,7 +103,7 @@ impl MembershipTracker {
         }
     }
 
-    /// Never ends.
+    /// Runs forever.
     pub async fn run(mut self) {
         let mut tick = tokio::time::interval(LOOK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -160,7 +162,7 @@ impl MembershipTracker {
         }
     }
 
-    /// On a thread that may wait for the disk.
+    /// Runs `ask` on a blocking thread, and logs its error.
     async fn ask<T: Send + 'static>(
         &self,
         ask: impl FnOnce(&Identities) -> Result<T, IdentityError> + Send + 'static,

@@ -1,4 +1,4 @@
-//! All clusters of this collector: who keeps each, who belongs to it, and who has left.
+//! The collector's clusters: their keepers, their deciders and their nodes.
 
 pub mod keepers;
 pub mod membership;

@@ -1,4 +1,4 @@
-//! Which member decides for which cluster, as this member saw it last.
+//! This member's latest view of which member decides for which cluster.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub(crate) struct ClusterPlacement {
     pub(crate) own: String,
     pub(crate) members: BTreeMap<String, MemberState>,
     pub(crate) clusters: BTreeMap<ClusterId, PlacedCluster>,
-    /// Why the store cannot be used. All else is from before then.
+    /// The error, if the store is unavailable. The other fields then date from before the error.
     pub(crate) trouble: Option<String>,
     /// PostgreSQL's `synchronous_standby_names`.
     pub(crate) standbys: String,
@@ -24,17 +24,17 @@ pub(crate) struct ClusterPlacement {
 pub(crate) struct MemberState {
     pub(crate) member: CollectorMember,
     pub(crate) is_alive: bool,
-    /// It raised its counter after this moment.
+    /// The member incremented its counter after this instant.
     pub(crate) lived_after: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlacedCluster {
     pub(crate) name: String,
-    /// A member's name; empty before the first one takes it.
+    /// The deciding member's name; empty until a member takes the cluster.
     pub(crate) decider: String,
     pub(crate) epoch: u64,
-    /// This run of this member took it at this epoch.
+    /// Whether this process took the cluster at this epoch.
     pub(crate) is_own: bool,
 }
 
@@ -44,13 +44,13 @@ impl ClusterPlacement {
         placed.is_own.then_some(placed.epoch)
     }
 
-    /// The other member that decides.
+    /// Returns the cluster's decider, if that is another member.
     pub(crate) fn decider(&self, cluster: &ClusterId) -> Option<&MemberState> {
         let name = &self.clusters.get(cluster)?.decider;
         self.members.get(name).filter(|_| *name != self.own)
     }
 
-    /// For `quorate status`. `is_wanted` is asked with a cluster's id and name.
+    /// Builds the data for `quorate status`. `is_wanted` filters clusters by id and name.
     pub(crate) fn status(&self, is_wanted: impl Fn(&ClusterId, &str) -> bool) -> v1::StoreStatus {
         let wanted = || {
             self.clusters

@@ -1,4 +1,6 @@
-//! Nodes that were sent to the deciding member and came back again and again: that member has the store, but they do not reach it.
+//! Detects nodes that keep returning after a redirect to the deciding member.
+//!
+//! That member reaches the store, but these nodes cannot reach it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,10 +10,10 @@ use facts::name::NodeName;
 use tokio::time::Instant;
 
 const TIMES: u32 = 3;
-/// An agent tries at least every half minute; one that stays away for longer has arrived.
+/// An agent retries at least every 30 seconds. If it stays away longer, it has reached the decider.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(75);
 
-/// How often and when last, by cluster, its epoch, and node.
+/// The number of redirects and the time of the last one, by cluster, epoch and node.
 #[derive(Debug, Default)]
 pub(crate) struct RedirectCounts(BTreeMap<(ClusterId, u64, NodeName), (u32, Instant)>);
 

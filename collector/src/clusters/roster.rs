@@ -1,5 +1,4 @@
-//! Which nodes there are, and which CAs: tells the keepers who is enrolled, revoked or gone, and whom agents are to trust,
-//! whenever identity.db changes.
+//! Sends the keepers each node's standing and the trusted CAs whenever identity.db changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,9 +19,10 @@ use crate::identity::rotation::Trust;
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::handle::Keeper;
 
-/// Time alone changes what ends soon.
+/// The refresh interval without changes: expiry warnings depend on time alone.
 const EVERY: Duration = Duration::from_hours(1);
-/// Each round lists all nodes. While thousands enrol, it takes many changes together.
+/// The pause after a round, per cluster. Each round lists all nodes, so the pause batches changes
+/// while thousands enrol.
 const REST_PER_CLUSTER: Duration = Duration::from_millis(2);
 
 #[derive(Debug, thiserror::Error)]
@@ -34,10 +34,10 @@ pub enum RosterError {
     BrokeOff,
 }
 
-/// What identity.db says that concerns the keepers.
+/// The data in identity.db that the keepers need.
 type Known = (Vec<KnownNode>, Trust, Vec<Expiry>, Option<Timestamp>);
 
-/// The nodes as the keepers were told last.
+/// The state last sent to the keepers.
 #[derive(Debug)]
 pub struct Roster {
     identities: Arc<Identities>,
@@ -46,7 +46,7 @@ pub struct Roster {
     moves: watch::Receiver<()>,
 }
 
-/// What one keeper was told.
+/// The state last sent to one keeper.
 #[derive(Debug, Default)]
 struct ClusterRoster {
     member_epoch: Option<u64>,
@@ -66,7 +66,7 @@ impl Roster {
         }
     }
 
-    /// Tells all that is known now, and from then on what `changes` announces. Never ends while that goes on.
+    /// Updates the keepers after each change, until `changes` is closed.
     pub async fn run(mut self, mut changes: watch::Receiver<u64>) {
         loop {
             tokio::select! {
@@ -83,12 +83,13 @@ impl Roster {
         }
     }
 
-    /// Once at the start, before anybody is answered: whoever was revoked is known then.
+    /// Sends the keepers what has changed. Call this once before serving, so that revocations are
+    /// known.
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
         let (nodes, trust, endings, backup) = self.known().await?;
         self.keepers.was_backed_up(backup);
         for node in nodes {
-            // Another member has it.
+            // Another member decides for this cluster.
             let Ok(keeper) = self.keepers.keeper(&node.cluster.id).await else {
                 self.told.remove(&node.cluster.id);
                 continue;

@@ -1,4 +1,4 @@
-//! What the nodes' reports add up to: the nodelist that most of them agree on, and what stands in the way of one.
+//! Counts the nodelists that nodes report, to find the majority's or explain why there is none.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,9 +12,9 @@ use crate::identity::nodelist::{MOST_NODES, Nodelist};
 use crate::keeper::Now;
 use crate::keeper::view::{ClusterView, NodeView};
 
-/// That a node is quorate is not believed for longer. The agent reads it every half a minute at least.
+/// The maximum age of a node's quorate state. The agent reads it at least every 30 seconds.
 const QUORATE_FOR_MS: u64 = 60_000;
-/// Nor what its corosync.conf says. The agent reads it every five minutes at least.
+/// The maximum age of a node's corosync.conf. The agent reads it at least every five minutes.
 const CONF_FOR_MS: u64 = 600_000;
 
 /// The result of counting the nodelists that nodes report.
@@ -25,8 +25,7 @@ pub struct NodelistVotes {
     pub too_few: Option<TooFew>,
 }
 
-/// Another nodelist than the one that was agreed on last, reported by too few: they may be right, or lie, or be left
-/// behind.
+/// A changed nodelist without a majority. The nodes that report it may be right, lying or outdated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TooFew {
     missing: Vec<NodeName>,
@@ -72,10 +71,10 @@ pub(super) fn list(names: &[NodeName]) -> String {
     names.join(", ")
 }
 
-/// What the nodes report now, counted.
+/// Counts the current votes.
 ///
-/// A vote is the config_version and the nodelist of a voter that is heard, is quorate, and stands in that nodelist. Of one
-/// that is silent, or says something else, it is not asked why: it only does not count.
+/// A vote is the `config_version` and nodelist of a voter that is connected, quorate and listed in
+/// that nodelist. Other voters do not count, whatever the reason.
 pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
     let mut votes: BTreeMap<(u64, BTreeSet<NodeName>), Vec<NodeName>> = BTreeMap::new();
     for name in &known.voters {
@@ -125,7 +124,7 @@ fn is_quorate(node: &NodeView, now: Now) -> bool {
     }
 }
 
-/// The config_version and the names that stand in the node's /etc/pve/corosync.conf.
+/// Returns the `config_version` and the node names in the node's /etc/pve/corosync.conf.
 fn nodelist(node: &NodeView, now: Now) -> Option<(u64, BTreeSet<NodeName>)> {
     let aged = node.facts.get(&Family::CorosyncConf)?;
     if aged.age_ms(now) > CONF_FOR_MS {
@@ -140,7 +139,7 @@ fn nodelist(node: &NodeView, now: Now) -> Option<(u64, BTreeSet<NodeName>)> {
     let conf = value.cluster.as_ref().filter(|_| problems.is_empty())?;
     let said = facts::corosync_conf::node_names(conf)?;
     let names: BTreeSet<NodeName> = said.iter().cloned().collect();
-    // Two with the same name: the list is not understood.
+    // A list with duplicate names is invalid.
     let is_understood = (1..=MOST_NODES).contains(&names.len()) && names.len() == said.len();
     is_understood.then_some((conf.totem.config_version?, names))
 }

@@ -47,7 +47,7 @@ fn read<T>(value: T) -> Reading<T> {
     }
 }
 
-/// What one node reports.
+/// The report of one node.
 #[derive(Clone)]
 struct Says {
     hearing: Hearing,
@@ -149,7 +149,7 @@ fn view(nodes: &[(&str, Says)]) -> ClusterView {
     }
 }
 
-/// These were agreed on last, and are all enrolled.
+/// Builds an agreed nodelist whose nodes are all enrolled.
 fn known(names: &[&str]) -> Nodelist {
     Nodelist {
         names: set(names),
@@ -158,7 +158,7 @@ fn known(names: &[&str]) -> Nodelist {
     }
 }
 
-/// pve-03 was removed, and is not quorate any more; this is what the other two say.
+/// Counts the votes of pve-01 and pve-02, after pve-03 was removed and lost quorum.
 fn after(first: Says, second: Says) -> NodelistVotes {
     let mut gone = says(3, &ALL);
     gone.quorate = Some(false);
@@ -179,7 +179,7 @@ fn one_vote() -> TooFew {
 }
 
 #[test]
-fn the_nodelist_is_the_one_that_most_nodes_have() {
+fn majority_determines_the_nodelist() {
     let counted = after(says(4, &LEFT), says(4, &LEFT));
     assert_eq!(counted.agreed, Some(set(&LEFT)));
     assert_eq!(counted.too_few, None);
@@ -188,7 +188,7 @@ fn the_nodelist_is_the_one_that_most_nodes_have() {
 }
 
 #[test]
-fn a_node_that_is_not_quorate_is_not_asked() {
+fn inquorate_node_has_no_vote() {
     for quorate in [Some(false), None] {
         let mut minority = says(4, &LEFT);
         minority.quorate = quorate;
@@ -197,7 +197,7 @@ fn a_node_that_is_not_quorate_is_not_asked() {
 }
 
 #[test]
-fn what_is_old_or_from_a_node_that_is_silent_does_not_count() {
+fn stale_or_silent_node_has_no_vote() {
     let change: [fn(&mut Says); 4] = [
         |says| says.quorate_age_ms = 60_001,
         |says| says.conf_age_ms = 600_001,
@@ -213,13 +213,13 @@ fn what_is_old_or_from_a_node_that_is_silent_does_not_count() {
 }
 
 #[test]
-fn nodes_that_do_not_agree_change_nothing_and_it_is_said() {
+fn disagreement_is_reported_and_changes_nothing() {
     let more = says(4, &["pve-01", "pve-02", "pve-03", "pve-04"]);
     let cases = [
         one_vote(),
         too_few(says(3, &ALL), says(4, &LEFT)),
         too_few(more, says(3, &ALL)),
-        // One that is of another version says another thing.
+        // The same list with another version is a different vote.
         too_few(says(4, &LEFT), says(5, &LEFT)),
     ];
     expect![[r#"
@@ -230,7 +230,7 @@ fn nodes_that_do_not_agree_change_nothing_and_it_is_said() {
 }
 
 #[test]
-fn a_file_that_was_not_wholly_understood_does_not_count() {
+fn malformed_config_has_no_vote() {
     let mut broken = says(4, &LEFT);
     broken.problems = vec![Problem::whole("/etc/pve/corosync.conf", "cut off")];
     assert_eq!(
@@ -244,9 +244,9 @@ fn a_file_that_was_not_wholly_understood_does_not_count() {
     assert_eq!(after(nobody.clone(), nobody), NodelistVotes::default());
 }
 
-/// One that lies, or whose agent was left behind: whatever it says, the others go on.
+/// One node lies or has an outdated agent. The others decide regardless.
 #[test]
-fn one_liar_neither_sends_anybody_away_nor_keeps_anybody() {
+fn one_liar_cannot_remove_or_retain_nodes() {
     const FOUR: [&str; 4] = ["pve-01", "pve-02", "pve-03", "pve-04"];
     const FIVE: [&str; 5] = ["pve-01", "pve-02", "pve-03", "pve-04", "pve-05"];
     const THREE: [&str; 3] = ["pve-02", "pve-03", "pve-04"];
@@ -270,7 +270,7 @@ fn one_liar_neither_sends_anybody_away_nor_keeps_anybody() {
 }
 
 #[test]
-fn one_liar_that_is_heard_alone_changes_nothing() {
+fn liar_among_silent_nodes_changes_nothing() {
     let mut silent = says(3, &ALL);
     silent.hearing = Hearing::Silent;
     for others in [&["pve-02"][..], &["pve-02", "pve-03"]] {
@@ -287,9 +287,9 @@ fn one_liar_that_is_heard_alone_changes_nothing() {
     }
 }
 
-/// However many names somebody enrols: they have no vote before those who have one agree on them.
+/// Newly enrolled names have no vote until the existing voters agree on them.
 #[test]
-fn names_that_are_not_in_the_nodelist_have_no_vote() {
+fn unlisted_names_have_no_vote() {
     let made_up = ["pve-01", "pve-81", "pve-82", "pve-83", "pve-84"];
     let mut nodes = made_up.map(|name| (name, says(9, &made_up))).to_vec();
     nodes.extend(["pve-02", "pve-03"].map(|name| (name, says(3, &ALL))));
@@ -298,13 +298,13 @@ fn names_that_are_not_in_the_nodelist_have_no_vote() {
 }
 
 #[test]
-fn nodes_that_are_not_in_the_list_do_not_speak_for_it() {
+fn voter_must_be_in_its_own_list() {
     let others = says(4, &["pve-07", "pve-08"]);
     assert_eq!(after(others.clone(), others), NodelistVotes::default());
 }
 
 #[test]
-fn nobody_has_left_before_the_answer_was_the_same_for_a_minute() {
+fn result_settles_after_a_minute() {
     let at = |seconds: u64| Now {
         mono_ms: seconds * 1_000,
         ..now()
@@ -314,7 +314,7 @@ fn nobody_has_left_before_the_answer_was_the_same_for_a_minute() {
     let mut settling = StableValue::default();
     assert_eq!(settling.settled(one.clone(), at(0)), None);
     assert_eq!(settling.settled(one.clone(), at(59)), None);
-    // A doubt, or another answer, and it begins anew.
+    // No result or a different one restarts the wait.
     assert_eq!(settling.settled(None, at(60)), None);
     assert_eq!(settling.settled(one, at(70)), None);
     assert_eq!(settling.settled(two.clone(), at(130)), None);
@@ -323,7 +323,7 @@ fn nobody_has_left_before_the_answer_was_the_same_for_a_minute() {
 }
 
 #[test]
-fn what_is_in_the_way_is_said_once() {
+fn missing_majority_is_logged_once() {
     let at = |seconds: u64| Now {
         mono_ms: seconds * 1_000,
         ..now()
@@ -338,7 +338,7 @@ fn what_is_in_the_way_is_said_once() {
         .filter(|seconds| looked.news(says("pve-03"), at(*seconds)).is_some())
         .collect();
     assert_eq!(said, [60]);
-    // Who says another thing each minute does not fill the log.
+    // A result that changes every minute does not flood the log.
     let said = (200..1_000).filter(|look| {
         let what = format!("pve-{}", look / 8);
         looked.news(says(&what), at(look * 10)).is_some()

@@ -1,4 +1,4 @@
-//! The whole way, in virtual time: reports over streams, identity.db on disk, and the stream of whoever has left.
+//! End-to-end tests in virtual time, with reports over streams and identity.db on disk.
 
 use expect_test::expect;
 use facts::identity::Identity;
@@ -31,7 +31,7 @@ fn cluster() -> ClusterId {
     ClusterId::new(CLUSTER).unwrap()
 }
 
-/// As an operator lets nodes in, an hour ago.
+/// Enrols nodes with an operator's token, dated an hour ago.
 fn enrol(identities: &Identities, names: &[&str]) -> Vec<Peer> {
     let then = Timestamp::now() - Duration::from_secs(3_600);
     let lifetime = Duration::from_secs(7_200);
@@ -141,12 +141,12 @@ impl Agent {
         };
         let arrived = self.intake.take(message, keeper.now()).unwrap();
         self.letters.send(arrived, 1).await;
-        // What it is told meanwhile fits into the way to it.
+        // Drain the collector's messages, so that the channel does not fill up.
         while self.heard.try_recv().is_ok() {}
     }
 }
 
-/// All tell for so long what they say.
+/// Lets time pass while all agents keep reporting.
 async fn pass(seconds: u64, keeper: &Keeper, agents: &mut [(Agent, Says)]) {
     const EVERY_S: u64 = 5;
     for _ in 0..seconds / EVERY_S {
@@ -158,7 +158,7 @@ async fn pass(seconds: u64, keeper: &Keeper, agents: &mut [(Agent, Says)]) {
     }
 }
 
-/// A collector that counts votes, without its doors.
+/// A collector that counts votes, without listeners.
 struct Counting {
     _dir: tempfile::TempDir,
     identities: Arc<Identities>,
@@ -174,7 +174,7 @@ impl Drop for Counting {
 }
 
 impl Counting {
-    /// With these nodes enrolled.
+    /// Starts a collector with these nodes enrolled.
     async fn begin(names: &[&str]) -> (Self, Vec<Peer>) {
         let dir = tempfile::tempdir().unwrap();
         let identities = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
@@ -220,13 +220,13 @@ impl Counting {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_was_removed_is_not_heard_and_a_day_later_revoked_whatever_one_other_says() {
+async fn removed_node_is_revoked_despite_a_liar() {
     let (mut house, _) = Counting::begin(&FIVE).await;
-    // As it was called when it joined: nobody has spoken yet.
+    // The name comes from enrolment: no agent has connected yet.
     let mut views = house.keeper.views();
     views.wait_for(|view| view.name == "pve").await.unwrap();
 
-    // It lies, or was left behind in another world.
+    // pve-01 lies, or has an outdated configuration.
     let liar = says(99, &["pve-01", "pve-02"]);
     let honest = says(3, &FIVE);
     let mut agents = house.agents(&FIVE.map(|node| (node, &honest))).await;
@@ -238,7 +238,7 @@ async fn a_node_that_was_removed_is_not_heard_and_a_day_later_revoked_whatever_o
     for (_, said) in &mut agents[1..4] {
         *said = says(4, &FOUR);
     }
-    // Not at once: what is known is young.
+    // The new list has not settled yet.
     pass(45, &house.keeper, &mut agents).await;
     assert_eq!(house.standings(), all);
     pass(60, &house.keeper, &mut agents).await;
@@ -259,7 +259,7 @@ async fn a_node_that_was_removed_is_not_heard_and_a_day_later_revoked_whatever_o
     assert_eq!(house.keeper.view().nodes.len(), 4);
     assert_eq!(house.keeper.view().findings, []);
 
-    // It was a mistake.
+    // The removal was a mistake and is undone.
     for (_, said) in &mut agents[1..4] {
         *said = says(5, &FIVE);
     }
@@ -277,9 +277,10 @@ async fn a_node_that_was_removed_is_not_heard_and_a_day_later_revoked_whatever_o
     assert_eq!(house.standings(), expect);
 }
 
-/// Whoever has the key of pve-01 invents nodes to outvote the others, while the agent of pve-02 is silent, and wants its name.
+/// An attacker with the key of pve-01 invents nodes to outvote the others, and claims the name of
+/// the silent pve-02.
 #[tokio::test(start_paused = true)]
-async fn a_stolen_key_neither_enrols_invented_nodes_nor_gets_the_name_of_another() {
+async fn stolen_key_cannot_invent_or_impersonate_nodes() {
     const INVENTED: [&str; 6] = ["pve-01", "pve-81", "pve-82", "pve-83", "pve-84", "pve-85"];
     let (house, peers) = Counting::begin(&FIVE).await;
     let ask = |names: &[&str]| {
@@ -304,7 +305,7 @@ async fn a_stolen_key_neither_enrols_invented_nodes_nor_gets_the_name_of_another
             .assert_eq(why.replace(node, "NODE").split(':').next().unwrap());
     }
 
-    // Even with the token of an operator they have no vote.
+    // Even with an operator's token, the invented nodes have no vote.
     enrol(&house.identities, &INVENTED[1..]);
     let (lie, honest) = (says(99, &INVENTED), says(3, &FIVE));
     let mut said: Vec<(&str, &Says)> = INVENTED.iter().map(|node| (*node, &lie)).collect();
