@@ -1,5 +1,5 @@
-//! `quorate-collector alert-test`: sends one receiver a message that says it is a test, and shows what went out and what came back,
-//! without any secret.
+//! `quorate-collector alert-test`: sends a test message to one receiver, and prints the request and
+//! the response with secrets masked.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use crate::notify::{
     Transport,
 };
 
-/// How long the sample's incident has lasted where it is not new.
+/// The age of the sample incident, unless the message reports it as opened.
 const LASTED: Duration = Duration::from_secs(425);
 
 /// Sends a test alert; without RECEIVER, lists the receivers
@@ -104,7 +104,7 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
     let now_unix_ms = message.at_unix_ms;
     let sending = OutgoingMessage {
         message,
-        // Every test is a message of its own; all of one sample are one thread.
+        // Each test is a separate message; tests of the same sample share a thread.
         key: &format!("alert-test-{now_unix_ms}"),
         thread: &format!("alert-test-{}", message.rule),
         first,
@@ -152,7 +152,7 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
     conclude(opened.chat.read(&sending, &answer), &mask)
 }
 
-/// Says how the answer is understood; only what was delivered is no error.
+/// Prints the outcome. Anything but a delivery is an error.
 fn conclude(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
     match outcome {
         DeliveryOutcome::Delivered {
@@ -221,7 +221,7 @@ fn by_mail(mail: &Mail) -> String {
         MailSecurity::None => "in the clear",
     });
     if let Some((user, _)) = &server.login {
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(shown, ", as {user} with password ***");
     }
     let _ = writeln!(shown, "\nfrom {}", mail.from);
@@ -247,7 +247,7 @@ fn came(answer: &ChatAnswer) -> String {
     shown
 }
 
-/// JSON with a line for each field; anything else as it is, without what controls a terminal.
+/// Pretty-prints JSON. In other text, replaces control characters with spaces.
 fn pretty(body: &str) -> String {
     let json: Option<Json> = serde_json::from_str(body).ok();
     let json = json.and_then(|json| serde_json::to_string_pretty(&json).ok());

@@ -1,4 +1,4 @@
-//! `quorate-collector audit`: what was done to identities, leases and silences.
+//! `quorate-collector audit`: lists changes to identities, leases and silences.
 
 use std::time::Duration;
 

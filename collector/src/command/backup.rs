@@ -11,7 +11,7 @@ use crate::backup::{self, restore};
 use crate::exit::{note, print};
 use crate::identity::Identities;
 
-/// How often it is said how far it is.
+/// The interval between progress reports.
 const SAY_EVERY: Duration = Duration::from_secs(1);
 
 /// Saves the CA, the identities and the ledger in one file, also while the collector runs. The file holds the CA's key:
@@ -57,7 +57,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
             }
         },
     )?;
-    // It is good all the same: of a collector on a disk that failed, too.
+    // The backup is valid even if it cannot be recorded, for example on a failed disk.
     let kept = args.place.open().and_then(|(_, identities)| {
         identities.backed_up(Timestamp::now())?;
         Ok(())
@@ -86,7 +86,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
 }
 
 pub(crate) fn restore(args: &Restore) -> anyhow::Result<()> {
-    // Whoever asks can read the backup; what is written is the collector's.
+    // Open the backup as the calling user, then write as the collector's user.
     let backup = restore::open(&args.file, args.identity.as_deref())?;
     let config = args.place.read_as_owner()?;
     restore::restore(

@@ -1,4 +1,6 @@
-//! `quorate-collector ca show|rotate|switch|retire`: another CA, while the nodes stay enrolled. docs/operate.md, "The CA".
+//! `quorate-collector ca show|rotate|switch|retire`: replaces the CA while the nodes stay enrolled.
+//!
+//! See docs/operate.md, "The CA".
 
 use anyhow::bail;
 use jiff::Timestamp;
@@ -100,7 +102,7 @@ pub(crate) fn run(command: &CaCommand) -> anyhow::Result<()> {
     }
 }
 
-/// Names who is in the way, and what to do about each.
+/// Builds an error that lists who would lose access, with a remedy for each.
 fn refused(error: RotationError, step: &str) -> anyhow::Error {
     let RotationError::Lost { lost } = error else {
         return anyhow::Error::new(error);
@@ -168,7 +170,7 @@ fn hex(ca: &KnownCa) -> String {
     to_hex(&ca.fingerprint)
 }
 
-/// A CA, as it is shown.
+/// A CA in the output of `ca show`.
 #[derive(Serialize)]
 struct CaJson {
     fingerprint: String,
@@ -176,9 +178,9 @@ struct CaJson {
     since: Timestamp,
     not_before: Timestamp,
     not_after: Timestamp,
-    /// Nodes that are known to trust it.
+    /// The number of nodes known to trust this CA.
     trusted_by_nodes: usize,
-    /// Nodes that speak with a certificate of it.
+    /// The number of nodes that use a certificate from this CA.
     nodes_with_certificates: usize,
 }
 
@@ -186,7 +188,7 @@ struct CaJson {
 struct CaOverviewJson {
     cas: Vec<CaJson>,
     nodes: usize,
-    /// Who is in the way of the next step.
+    /// The nodes and people that block the next step.
     not_ready: Vec<LostDependent>,
     next: &'static str,
 }
@@ -288,7 +290,6 @@ mod tests {
     use super::*;
     use crate::identity::Identities;
 
-    /// What is said at each step of a collector that has an operator and no node.
     #[test]
     fn each_step_names_the_next_one() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,5 +1,5 @@
-//! `quorate-collector check-config`: reads the configuration, and the secrets that it names, and says what it comes to, without
-//! running.
+//! `quorate-collector check-config`: validates the configuration and its secrets, and prints a
+//! summary.
 
 use super::ConfigArg;
 use crate::exit::print;
@@ -13,7 +13,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let config = args.place.read_as_owner()?;
-    // A secret that cannot be read is found here, and not when something is to be said.
+    // Find unreadable secrets now, not when an alert is due.
     let receivers = config.receivers.open()?;
     let site = config.site();
     print(format!(

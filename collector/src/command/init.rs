@@ -1,4 +1,4 @@
-//! `quorate-collector init`: makes the collector's identity, and shows the one command to run on the nodes.
+//! `quorate-collector init`: creates the collector's identity, and prints the join command.
 
 use anyhow::Context as _;
 use jiff::Timestamp;
@@ -66,7 +66,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     ))
 }
 
-/// The command that a token is for.
+/// Returns the `quorate-agent join` command for a token.
 pub(super) fn join_command(
     config: &Config,
     identities: &Identities,

@@ -1,4 +1,5 @@
-//! `quorate-collector key add|list|revoke`: keys for screens and programs, which open what a viewer sees without a login.
+//! `quorate-collector key add|list|revoke`: keys that give screens and programs read access without
+//! a login.
 
 use anyhow::bail;
 use facts::identity::{ClusterId, Identity, Role};
@@ -107,7 +108,8 @@ fn add(args: &Add) -> anyhow::Result<()> {
     ))
 }
 
-/// An address that names its cluster goes on meaning it when another one joins.
+/// Formats `uses` for each cluster. Each URL names its cluster, so it keeps its meaning when
+/// another cluster joins.
 fn of_each(clusters: &[KnownCluster], uses: impl Fn(&str) -> String) -> String {
     match clusters {
         [] => uses("cluster="),

@@ -1,8 +1,8 @@
-//! How long something is good, as it is written on the command line: `90s`, `30m`, `24h`, `7d`.
+//! Parses lifetimes on the command line: `90s`, `30m`, `24h`, `7d`.
 
 use std::time::Duration;
 
-/// A token that is good for longer is forgotten before it ends.
+/// The maximum lifetime. Nobody would remember a token that is valid for longer.
 const LONGEST: Duration = Duration::from_secs(366 * 86_400);
 
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_and_a_unit_are_a_lifetime_and_nothing_else_is() {
+    fn lifetime_needs_a_number_and_a_unit() {
         assert_eq!(parse("90s"), Ok(Duration::from_secs(90)));
         assert_eq!(parse("24h"), Ok(Duration::from_secs(86_400)));
         assert_eq!(parse("7d"), Ok(Duration::from_secs(604_800)));

@@ -1,4 +1,4 @@
-//! `quorate-collector member add | remove`: several collectors as one.
+//! `quorate-collector member add|remove`: manages the machines that form one collector.
 
 use std::path::PathBuf;
 
@@ -62,7 +62,7 @@ fn add(args: &AddMemberArgs) -> Result<()> {
         Identities::has_store(&config.state_dir),
         "members need PostgreSQL: stop this collector, and run `quorate-collector move --to postgres://…` first"
     );
-    // Before root becomes the collector's user. The new member reads of itself in the store.
+    // Write the file before dropping root. The new member finds its own entry in the store.
     backup::write(&config.state_dir, &args.out, None, now, |_| {})?;
     args.place.open()?.1.add_member(&member, now)?;
     let (name, file) = (&member.name, args.out.display());
@@ -86,7 +86,8 @@ fn remove(args: &RemoveMemberArgs) -> Result<()> {
     ))
 }
 
-/// The key of a new CA never goes through the database: a person copies it.
+/// Checks that all members have the newest CA's key. A person must copy it: it never passes through
+/// the database.
 pub(super) fn check_ca_keys(identities: &Identities) -> Result<()> {
     let Some((own, store)) = identities.membership() else {
         return Ok(());

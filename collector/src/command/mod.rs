@@ -40,7 +40,7 @@ impl ConfigArg {
         Config::read(self.config.as_deref())
     }
 
-    /// As the user that the collector runs as, if root asks.
+    /// Reads the configuration. If run as root, then switches to the collector's user.
     fn read_as_owner(&self) -> anyhow::Result<Config> {
         let config = self.read()?;
         owner::take_on(&config.state_dir).with_context(|| {
@@ -52,7 +52,8 @@ impl ConfigArg {
         Ok(config)
     }
 
-    /// What root does in the state directory is done as the user that the collector runs as, for good.
+    /// Reads the configuration and opens the identities. Root first switches to the collector's
+    /// user, permanently.
     fn open(&self) -> anyhow::Result<(Config, Identities)> {
         let config = self.read_as_owner()?;
         let identities = Identities::open(&config.state_dir);
@@ -67,7 +68,7 @@ impl ConfigArg {
     }
 }
 
-/// Adds what to do to an error of the database.
+/// Adds a hint to a database error caused by missing permissions.
 fn explain(error: IdentityError) -> anyhow::Error {
     let is_denied = matches!(
         &error,

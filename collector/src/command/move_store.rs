@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     ))
 }
 
-/// A database that answers.
+/// A reachable PostgreSQL database to move to.
 pub(super) struct TargetStore {
     url: String,
     server: Postgres,

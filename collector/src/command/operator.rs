@@ -1,4 +1,4 @@
-//! `quorate-collector operator add|list|revoke`: certificates of people, and of programs that look.
+//! `quorate-collector operator add|list|revoke`: certificates for operators and viewers.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -74,7 +74,7 @@ pub(crate) struct RevokeOperator {
 }
 
 pub(super) fn name(text: &str) -> Result<NodeName, String> {
-    // The rules are the same; the sentence of the error speaks of nodes.
+    // Node names follow the same rules, but their error message mentions nodes.
     NodeName::new(text).map_err(|_| "expected 1 to 63 letters, digits, '-', '_' or '.'".to_owned())
 }
 
@@ -95,7 +95,7 @@ pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
     }
 }
 
-/// The file, as `quorate` reads it.
+/// The credentials file that `quorate` reads.
 #[derive(Serialize)]
 struct Credentials {
     addresses: Vec<String>,
@@ -105,7 +105,7 @@ struct Credentials {
 }
 
 fn add(args: &AddOperator) -> anyhow::Result<()> {
-    // The file is made first, by who asks: a certificate that nobody gets is not given out.
+    // Create the file first, as the calling user, so that no certificate is issued and then lost.
     let file = args.out.as_deref().map(make).transpose()?;
     let (config, identities) = args.place.open()?;
     let role = match args.role {
@@ -126,12 +126,12 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
             .map(|ca| pem(ca))
             .collect(),
     })?;
-    // The file is worth having without it.
+    // The credentials are useful even without a login link.
     let login = login(&config, &identities, &issued.serial)
         .unwrap_or_else(|error| format!("no link to the page: {}", error_chain(error.as_ref())));
     match file {
         None => {
-            // Standard output is the file.
+            // The credentials go to standard output, so the link must not.
             note(login);
             print(text)
         }
@@ -147,7 +147,7 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
     }
 }
 
-/// How to see the page; empty where there is none.
+/// Returns login instructions for the page, or an empty string if the page is disabled.
 fn login(config: &Config, identities: &Identities, serial: &str) -> anyhow::Result<String> {
     let Some(page) = config.page(identities)? else {
         return Ok(String::new());

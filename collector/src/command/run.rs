@@ -1,4 +1,4 @@
-//! `quorate-collector run`: the collector, until it is told to end.
+//! `quorate-collector run`: runs the collector until it is signalled to stop.
 
 use std::future::pending;
 use std::hash::{BuildHasher as _, RandomState};
@@ -51,10 +51,11 @@ use crate::web::Web;
 pub const RELOADED: &str =
     "reloaded receivers, routes and the heartbeat; other settings need a restart";
 
-/// At the end: for messages that are on their way, and until their arrival is on the disk.
+/// How long shutdown waits for alerts in flight. `WRITTEN_DOWN` then allows for recording their
+/// delivery.
 const LAST_WORD: Duration = Duration::from_secs(3);
 const WRITTEN_DOWN: Duration = Duration::from_millis(100);
-/// Below the state directory.
+/// Relative to the state directory.
 const LAST_HEARD: &str = "last-heard";
 
 /// Runs the collector until SIGTERM
@@ -77,7 +78,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let systemd = Arc::new(Systemd::of_the_environment());
     systemd.status("Reading the ledger");
     let ended = signals(Arc::clone(&systemd)).context("cannot install the signal handlers")?;
-    // Before anybody can hear that the collector is there: a SIGHUP that nobody waits for ends a program.
+    // Install the handler before announcing readiness: an unhandled SIGHUP terminates the process.
     let hangup = signal(SignalKind::hangup()).context("cannot install the SIGHUP handler")?;
     let (orders, transport) = (config.orders()?, Transport::new()?);
     let ledger = Arc::new(open_ledger(config, &identities).await?);
@@ -131,8 +132,8 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
             () = health::follow(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
             () = ledger.retain_for_ever(Retention::default()) => bail!("the task that maintains the ledger stopped"),
         };
-    // Nobody gives orders any more. A message that is on its way arrives, and that it did is written down; what takes longer
-    // goes out again with the next start.
+    // The configuration channel is closed now. Let alerts in flight arrive and be recorded. Slower
+    // ones are sent again after the next start.
     if timeout(LAST_WORD, delivery).await.is_ok() {
         sleep(WRITTEN_DOWN).await;
     }
@@ -146,7 +147,7 @@ async fn open_ledger(config: &Config, identities: &Identities) -> anyhow::Result
     })
 }
 
-/// A collector that is alone waits for ever.
+/// Runs the tasks of a member. Never completes on a standalone collector.
 async fn be_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: &LedgerStore) {
     tokio::select! {
         () = pulse::run(identities, &keepers, ledger) => {}
@@ -172,7 +173,8 @@ async fn services(
     .await?)
 }
 
-/// A second collector on this machine, or anybody else, may have that port: it is no reason not to watch.
+/// Binds the port for health and metrics. Another process may have it; that must not stop
+/// monitoring.
 fn open_http(listen: SocketAddr) -> Option<HttpListener> {
     match HttpListener::bind(listen) {
         Ok(http) => Some(http),
@@ -186,7 +188,7 @@ fn open_http(listen: SocketAddr) -> Option<HttpListener> {
     }
 }
 
-/// As little as that.
+/// Opens the page. As with `open_http`, a failure is only logged.
 fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> Option<Web> {
     let opened = config.page(&collector.identities()).and_then(|settings| {
         let open = |settings| Web::open(settings, &config.state_dir, transport.clone());
@@ -204,7 +206,7 @@ fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> O
     }
 }
 
-/// The page asks the same services as everybody.
+/// Serves the page, which calls the same services as all other clients.
 fn serve_page(
     page: Option<Web>,
     collector: &Collector,
@@ -228,7 +230,7 @@ fn serve_page(
     (services, serving)
 }
 
-/// What programs on this machine may ask for.
+/// Collects the sources for the local health and metrics endpoints.
 fn sources(
     config: &Config,
     collector: &Collector,
@@ -247,7 +249,7 @@ fn sources(
     }
 }
 
-/// Where it is off, nothing is waited for.
+/// Serves health and metrics. Never completes if they are disabled.
 async fn answer_http(door: Option<HttpListener>, sources: MetricSources) {
     match door {
         Some(door) => door.serve(sources).await,
@@ -271,7 +273,7 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
         .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))
 }
 
-/// What the operator declared, and the machine that this runs on.
+/// Returns the operator's declarations, plus the identity of this machine.
 fn declared(config: &Config) -> Declarations {
     let site = Site {
         machine: machine::this(),
@@ -284,7 +286,7 @@ fn declared(config: &Config) -> Declarations {
     }
 }
 
-/// With every SIGHUP the receivers, routes and the heartbeat are read again. A file that is no good changes nothing.
+/// Reloads the receivers, routes and heartbeat on each SIGHUP. An invalid file changes nothing.
 async fn reload(
     mut hangup: Signal,
     place: &ConfigArg,
@@ -312,12 +314,12 @@ async fn reload(
     Ok(())
 }
 
-/// Of this run of the collector: no two runs have the same.
+/// Returns a random id for this run of the collector.
 fn writer() -> u64 {
     RandomState::new().hash_one(std::process::id())
 }
 
-/// Ready when the collector is told to end.
+/// Returns a future that resolves on SIGTERM or SIGINT.
 fn signals(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -331,8 +333,9 @@ fn signals(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Every agent takes a descriptor, and a shell's limit is 1,024. Where it cannot be raised, the door says when there
-/// are no more.
+/// Raises the limit of open files: each agent needs a descriptor, and a shell's limit is 1,024.
+///
+/// If this fails, the listener logs when it runs out.
 fn raise_descriptors() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));

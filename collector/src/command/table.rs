@@ -1,4 +1,4 @@
-//! Lists for the terminal: columns as wide as they must be.
+//! Tables for the terminal, with columns sized to their content.
 
 pub(crate) fn table<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = heads.map(|head| head.chars().count());
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_stand_below_each_other() {
+    fn columns_are_aligned() {
         let rows = [["pve-01".to_owned(), "x".to_owned()]];
         assert_eq!(table(["NODE", "STATE"], &rows), "NODE    STATE\npve-01  x");
     }

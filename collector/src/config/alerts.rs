@@ -1,4 +1,4 @@
-//! Who is told what, and when: `[alerts]` and `[[route]]`.
+//! Alert routing: `[alerts]` and `[[route]]`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use settings::{KeyConflict, Taken, Value};
 use super::Config;
 use crate::notify::{DeliveryConfig, Heartbeat, SecretError};
 
-/// The longest wait for what one thing broke to arrive.
+/// The upper limit of `alerts.settle_ms`, the wait for all effects of one failure to arrive.
 const MAX_SETTLE_MS: u32 = 60_000;
 const MAX_REPEAT_H: u32 = 24 * 365;
 const DAYS: [(&str, Weekday); 7] = [
@@ -48,14 +48,14 @@ settings::keys! {
     "resolved" => resolved: bool = true, yes_or_no;
 }
 
-/// Minutes since midnight.
+/// A daily time range, in minutes since midnight.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Hours {
     from_min: i32,
     to_min: i32,
 }
 
-/// A time zone by its name; UTC where none is named.
+/// A named time zone; UTC by default.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Zone(TimeZone);
 
@@ -66,8 +66,9 @@ impl Default for Zone {
 }
 
 impl Config {
-    /// Without any route everything that is worse than worth knowing goes to everybody.
-    /// Whom to tell, and what; secrets are read now.
+    /// Builds the delivery configuration and reads its secrets.
+    ///
+    /// Without routes, all receivers get every warning and critical alert.
     pub(crate) fn orders(&self) -> anyhow::Result<DeliveryConfig> {
         Ok(DeliveryConfig {
             receivers: self.receivers.open()?,
@@ -103,7 +104,7 @@ impl Config {
         }
     }
 
-    /// `None`: nobody waits for one.
+    /// Returns `None` if no heartbeat is configured.
     pub(crate) fn heartbeat(&self) -> Result<Option<Heartbeat>, SecretError> {
         if !self.heartbeat_url.is_set() {
             return Ok(None);
@@ -149,7 +150,7 @@ impl RouteRow {
     }
 }
 
-/// Who is named and is nobody, and who is somebody and is never told anything.
+/// Finds routes with unknown receivers, and receivers that are in no route.
 pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     let receivers = config.receivers.named();
     let names: Vec<&str> = receivers
@@ -194,7 +195,7 @@ pub(super) fn settle(value: &Value<'_>) -> Taken<u32> {
     whole_number(value, "milliseconds", &(0..=MAX_SETTLE_MS))
 }
 
-/// "" stands for none.
+/// Parses the page's URL. An empty string means none.
 pub(super) fn page(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "an address that begins with https:// or http://, in quotes";
     let page = text(value, ALLOWED)?;
@@ -232,7 +233,7 @@ fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     Ok(patterns)
 }
 
-/// A rule that is misspelt would leave its alerts unsent for ever.
+/// Rejects patterns that match no rule: a typo would silently suppress that rule's alerts.
 fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     let patterns = patterns(value)?;
     let is_known = |pattern: &&Pattern| rule::ALL.iter().any(|rule| pattern.fits(rule.name));
@@ -285,7 +286,7 @@ fn zone(value: &Value<'_>) -> Taken<Zone> {
     const ALLOWED: &str =
         "the name of a time zone that this system knows, such as \"Europe/Vienna\" or \"UTC\"";
     let name = text(value, ALLOWED)?;
-    // It needs no file of the system's.
+    // UTC works without the system's time zone database.
     if name == "UTC" {
         return Ok(Zone::default());
     }

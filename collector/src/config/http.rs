@@ -1,4 +1,4 @@
-//! Where health and metrics are answered.
+//! The listen address for health and metrics.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,8 @@ use settings::{Taken, Value};
 
 use super::value::socket_address;
 
-/// "" stands for none. Who is not on this machine would have to log in, and by TLS.
+/// Parses a loopback address; remote clients would need a login and TLS. An empty string means
+/// none.
 pub(super) fn listen(value: &Value<'_>) -> Taken<Option<SocketAddr>> {
     const ALLOWED: &str = "a loopback address such as \"127.0.0.1:7463\" or \"[::1]:7463\", because this port has no login and no TLS";
     if value.as_str() == Some("") {

@@ -1,6 +1,8 @@
-//! The collector's configuration, `/etc/quorate/collector.toml`. It works without one; a file that says something
-//! unknown or impossible is an error that names file, line, key and what is allowed, all of them at once.
-//! `packaging/collector.toml` is the documented example, and is held against this table by a test.
+//! The collector's optional configuration file, `/etc/quorate/collector.toml`.
+//!
+//! All unknown keys and invalid values are reported at once, each with its file, line, key and
+//! allowed values. `packaging/collector.toml` is the documented example; a test compares it with
+//! this table.
 
 mod alerts;
 mod http;
@@ -24,7 +26,7 @@ use site::{DependencyRow, OverrideRow, SwitchRow, ThresholdTable};
 use value::{addresses, socket_address};
 
 const DEFAULT_FILE: &str = "/etc/quorate/collector.toml";
-/// As the model has it for those who say nothing.
+/// The same as the model's default.
 const SETTLE_MS: u32 = 300;
 pub(crate) const FLEET_PORT: u16 = 7460;
 pub(crate) const ENROLMENT_PORT: u16 = 7461;
@@ -82,7 +84,7 @@ fn contradictions(config: &Config) -> Vec<KeyConflict> {
     found
 }
 
-/// On Linux `[::]` takes IPv4 as well.
+/// Returns the wildcard address. On Linux, `[::]` also accepts IPv4.
 fn everywhere(port: u16) -> SocketAddr {
     (Ipv6Addr::UNSPECIFIED, port).into()
 }
@@ -113,7 +115,7 @@ impl Config {
         ))
     }
 
-    /// Reads the file that `--config` names, which must be there, or else the default one, which need not.
+    /// Reads the file given by `--config`, which must exist, or else the optional default file.
     pub(crate) fn read(named: Option<&Path>) -> Result<Self, SettingsError> {
         let mut config: Self = settings::read(DEFAULT_FILE, named)?;
         config.receivers.or_root();

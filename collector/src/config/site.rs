@@ -1,5 +1,6 @@
-//! What the operator declares of the site, and the thresholds of the rules: for all clusters of this collector. Patterns and
-//! overrides name nodes, whichever cluster these are in.
+//! Site declarations and rule thresholds.
+//!
+//! Both apply to all clusters of this collector: patterns and overrides match nodes in any cluster.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +13,9 @@ use settings::{KeyConflict, Settings, Taken, Value};
 use super::Config;
 use super::value::node;
 
-/// The longest name of a switch; it stands in sentences.
+/// The maximum length of a switch name, which appears in messages.
 const MAX_NAME_CHARS: usize = 100;
-/// No threshold is of use beyond it.
+/// No larger threshold is useful.
 const MAX_THRESHOLD: u32 = 1_000_000_000;
 
 settings::keys! {
@@ -125,7 +126,7 @@ impl Config {
     }
 }
 
-/// What each row alone is right about, and all together are not.
+/// Finds conflicts between rows that are each valid on their own.
 pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     let mut named = BTreeMap::new();
@@ -230,7 +231,7 @@ fn interface(value: &Value<'_>) -> Taken<IfaceName> {
     IfaceName::new(text(value, ALLOWED)?).map_err(|bad| format!("must be {ALLOWED}: {bad}"))
 }
 
-/// The unit is in the name.
+/// Parses a threshold. The key's suffix gives the unit.
 fn threshold(key: &str, value: &Value<'_>) -> Taken<u32> {
     let unit = match key.rsplit('_').next() {
         Some("us") => "microseconds".to_owned(),

@@ -11,20 +11,20 @@ fn parse(text: &str) -> Result<Config, SettingsError> {
     settings::parse(Path::new("collector.toml"), text)
 }
 
-/// What is said of a text, all of it.
+/// Checks the full error for an invalid configuration.
 #[track_caller]
 fn check_wrong(text: &str, expect: &Expect) {
     expect.assert_eq(&format!("{}\n", parse(text).unwrap_err()));
 }
 
-/// The line that is named, and with it the key.
+/// Checks the start of the error, which names the line and the key.
 #[track_caller]
 fn check_names(text: &str, expect: &str) {
     let said = parse(text).unwrap_err().to_string();
     assert!(said.starts_with(expect), "{said}");
 }
 
-/// The example with the settings that it shows as comments: a `#` with no blank behind it.
+/// Returns the example with its commented-out settings enabled. Those have no space after the `#`.
 fn uncommented() -> String {
     let lines = EXAMPLE.lines().map(|line| match line.strip_prefix('#') {
         Some(setting) if !setting.is_empty() && !setting.starts_with(' ') => setting,
@@ -34,7 +34,7 @@ fn uncommented() -> String {
 }
 
 #[test]
-fn the_example_holds_every_key_with_its_default() {
+fn example_has_every_key_with_its_default() {
     let keys = |is_shown: fn(&settings::TableKeys) -> bool| {
         let tables = Config::TABLES.iter().filter(move |table| is_shown(table));
         let inner =
@@ -58,7 +58,7 @@ fn the_example_holds_every_key_with_its_default() {
 }
 
 #[test]
-fn what_the_example_shows_as_comments_is_good_too() {
+fn commented_example_settings_are_valid() {
     let config = parse(&uncommented()).unwrap();
     let site = config.site();
     assert_eq!(site.switches.len(), 2);
@@ -67,7 +67,7 @@ fn what_the_example_shows_as_comments_is_good_too() {
         Some(&ServicePlace::External)
     );
     assert_eq!(config.thresholds().overrides.len(), 1);
-    // Three of them are shown in two ways.
+    // The example shows three kinds of receiver twice.
     let receivers = config.receivers.named();
     assert_eq!(receivers.len(), ReceiverTables::TABLES.len() + 3);
 }
@@ -96,7 +96,7 @@ fn declarations_and_thresholds_are_read() {
 }
 
 #[test]
-fn every_mistake_in_a_declaration_is_named_at_once_with_its_line() {
+fn reports_all_declaration_errors_with_lines() {
     check_wrong(
         "[[switch]]\n\
          name = ''\n\
@@ -154,7 +154,7 @@ fn every_mistake_in_a_declaration_is_named_at_once_with_its_line() {
 }
 
 #[test]
-fn every_receiver_that_the_page_on_alerts_shows_is_good() {
+fn documented_receivers_are_valid() {
     let page = include_str!("../../../docs/alerts.md");
     let shown: Vec<&str> = page
         .split("```toml\n")
@@ -175,7 +175,7 @@ fn every_receiver_that_the_page_on_alerts_shows_is_good() {
 }
 
 #[test]
-fn without_a_route_everybody_is_told_and_with_routes_who_stands_in_one() {
+fn alerts_follow_routes_or_go_to_all() {
     let receivers = "[[receiver.ntfy]]\nname = 'oncall'\ntopic = 't'\n[[receiver.ntfy]]\nname = 'team'\ntopic = 'u'\n";
     let policy = parse(receivers).unwrap().policy();
     assert_eq!(policy.routes.len(), 1);
@@ -192,7 +192,7 @@ fn without_a_route_everybody_is_told_and_with_routes_who_stands_in_one() {
 }
 
 #[test]
-fn routes_to_nobody_of_rules_that_are_none_and_receivers_that_are_never_told_are_named() {
+fn reports_invalid_routes_and_unrouted_receivers() {
     check_wrong(
         "[[receiver.ntfy]]\nname = 'oncall'\ntopic = 't'\n\
          [[route]]\nto = ['nobody']\nrules = ['bond-degarded']\nhours = '8-18'\nzone = 'Mars/Olympus'\n\
@@ -211,7 +211,7 @@ fn routes_to_nobody_of_rules_that_are_none_and_receivers_that_are_never_told_are
 }
 
 #[test]
-fn every_mistake_in_a_receiver_is_named_at_once_with_its_line_and_no_secret_is() {
+fn reports_receiver_errors_without_secrets() {
     check_wrong(
         "[[receiver.slack]]\n\
          name = 'Ops'\n\
@@ -241,7 +241,7 @@ fn every_mistake_in_a_receiver_is_named_at_once_with_its_line_and_no_secret_is()
 }
 
 #[test]
-fn nothing_said_is_the_default_and_what_is_said_is_taken() {
+fn given_values_override_defaults() {
     assert_eq!(parse("").unwrap(), Config::default());
     let text = "state_dir = '/srv/q'\nlisten = '192.0.2.1:7000'\naddresses = ['a.example', '[::1]:7000']\n\
                 enrolment.listen = '[::1]:0'\n";
@@ -256,7 +256,7 @@ fn nothing_said_is_the_default_and_what_is_said_is_taken() {
 }
 
 #[test]
-fn health_and_metrics_are_for_this_machine_alone() {
+fn http_listens_only_on_loopback() {
     let listens = |text: &str| parse(text).unwrap().http_listen;
     let at = |address: &str| Some(address.parse().unwrap());
     assert_eq!(listens(""), at("127.0.0.1:7463"));
@@ -279,7 +279,7 @@ fn health_and_metrics_are_for_this_machine_alone() {
 }
 
 #[test]
-fn every_wrong_key_and_value_is_named_at_once_with_its_line() {
+fn reports_all_invalid_keys_and_values() {
     check_wrong(
         "lsiten = 'x'\n\
          state_dir = 'relative'\n\
@@ -308,7 +308,7 @@ fn every_wrong_key_and_value_is_named_at_once_with_its_line() {
 }
 
 #[test]
-fn the_default_file_need_not_be_there_but_a_named_one_must() {
+fn only_the_default_file_is_optional() {
     let dir = tempfile::tempdir().unwrap();
     let named = dir.path().join("collector.toml");
     let error = Config::read(Some(&named)).unwrap_err();

@@ -1,4 +1,4 @@
-//! The values that only the collector's configuration has: each is taken, or refused with what is allowed.
+//! Parsers for values specific to the collector's configuration. Their errors say what is allowed.
 
 use std::net::SocketAddr;
 

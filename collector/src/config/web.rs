@@ -1,4 +1,4 @@
-//! Where the page for people is served, and what stands before it.
+//! Settings of the web page: listener, reverse proxy and login.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,7 +15,7 @@ use crate::web::{OidcSettings, PageSettings, ProxyLogin};
 const MAX_CHARS: usize = 100;
 
 impl Config {
-    /// `None`: there is no page. The proxy's secret is read now.
+    /// Returns the page's settings, or `None` if it is disabled. Reads the secrets.
     pub(crate) fn page(&self, identities: &Identities) -> anyhow::Result<Option<PageSettings>> {
         let Some(listen) = self.web_listen else {
             return Ok(None);
@@ -62,7 +62,7 @@ impl Config {
     }
 }
 
-/// "" stands for none.
+/// An empty string disables the page.
 pub(super) fn listen(value: &Value<'_>) -> Taken<Option<SocketAddr>> {
     match value.as_str() {
         Some("") => Ok(None),
@@ -111,7 +111,7 @@ pub(super) fn proxies(value: &Value<'_>) -> Taken<Vec<IpAddr>> {
     texts(value, ALLOWED)?.into_iter().map(address).collect()
 }
 
-/// "" stands for none.
+/// Parses a header name. An empty string means none.
 pub(super) fn header(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "the name of a header in quotes, such as \"Remote-User\"";
     let name = text(value, ALLOWED)?;
@@ -123,7 +123,9 @@ pub(super) fn header(value: &Value<'_>) -> Taken<String> {
     }
 }
 
-/// "" stands for none. Without TLS anybody on the way could log in as anybody.
+/// Parses the issuer's URL. An empty string means none.
+///
+/// A remote issuer needs TLS, or an attacker on the path could log in as anyone.
 pub(super) fn issuer(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str =
         "the address of an OpenID provider, such as \"https://login.example/realms/home\"";
@@ -143,7 +145,7 @@ pub(super) fn word(value: &Value<'_>) -> Taken<String> {
     text(value, ALLOWED).map(str::to_owned)
 }
 
-/// "" stands for none.
+/// Parses the role for unknown users. An empty string means none.
 pub(super) fn newcomers(value: &Value<'_>) -> Taken<Option<Role>> {
     const ALLOWED: &str = "\"viewer\", \"operator\" or \"\"";
     match text(value, ALLOWED)? {
