@@ -13,7 +13,8 @@ pub(crate) enum DatabaseEngine {
 }
 
 impl DatabaseEngine {
-    /// Does all of the work or nothing. After an error of the commit nobody knows which. Blocks.
+    /// Runs `work` in a blocking transaction. If the commit returns an error, the outcome is
+    /// unknown.
     pub(crate) fn transaction<T>(
         &self,
         access: SqlAccess,

@@ -1,7 +1,8 @@
-//! Connections to the primary of a PostgreSQL. All calls block.
+//! Connections to a PostgreSQL primary. All calls block.
 //!
-//! A commit whose wait for the standby is cancelled is visible, but on one disk only. So nothing is cancelled here: a slow
-//! connection is dropped. And each read commits a change of its own, which reaches the standby after all that was read.
+//! If a commit's wait for the standby is cancelled, the commit is visible but on one disk only. So
+//! this module never cancels a statement; it drops a slow connection instead. Each read also
+//! commits a change of its own, which reaches the standby after everything that was read.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -20,11 +21,12 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::sql::{DatabaseError, Sql, SqlAccess, SqlResult, SqlRow};
 
-/// For one statement, and for finding the primary.
+/// The timeout for one statement, and for finding the primary.
 const TIMEOUT: Duration = Duration::from_secs(6);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_IDLE: usize = 4;
-/// A member that stands still in a transaction loses its locks before the others want its clusters.
+/// Session settings. A member that stalls in a transaction loses its locks before the others take
+/// over its clusters.
 const SESSION: &str = "SET synchronous_commit = on; SET statement_timeout = 0;
     SET idle_in_transaction_session_timeout = '4s'; SET tcp_user_timeout = '4s'";
 const END_OF_READ: &str = "INSERT INTO barrier VALUES (1); DELETE FROM barrier; COMMIT";
@@ -39,7 +41,7 @@ static DRIVER: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
         .build()
 });
 
-/// A database, and the connections to it that are not in use.
+/// A database with a pool of idle connections.
 #[derive(Debug)]
 pub struct Postgres {
     config: tokio_postgres::Config,
@@ -68,7 +70,7 @@ impl Postgres {
             .ssl_mode(mode)
             .application_name("quorate-collector")
             .connect_timeout(CONNECT_TIMEOUT)
-            // One host that hangs does not hide the others each time.
+            // In random order, a hanging host does not block every attempt to reach the others.
             .load_balance_hosts(LoadBalanceHosts::Random)
             .target_session_attrs(TargetSessionAttrs::ReadWrite);
         Ok(Self {
@@ -97,7 +99,7 @@ impl Postgres {
         let done = done.and_then(|done| connection.script(end).map(|()| done));
         let mut idle = self.idle();
         if done.is_err() {
-            // They lead to the same server.
+            // The idle connections lead to the same server.
             idle.clear();
         } else if idle.len() < MAX_IDLE {
             idle.push(connection);
@@ -171,7 +173,7 @@ impl Sql for PostgresConnection {
         wait_for(async move { client.batch_execute(&text).await })
     }
 
-    /// Its files do not shrink when rows go.
+    /// Returns `None`: PostgreSQL's files do not shrink when rows are deleted.
     fn used_bytes(&self) -> SqlResult<Option<u64>> {
         Ok(None)
     }

@@ -1,4 +1,6 @@
-//! An open transaction of either engine. Values are SQLite's: integers, texts and bytes. Parameters are `?1`, `?2`.
+//! An open transaction on either engine.
+//!
+//! Values use SQLite's integer, text and blob types. Parameters are written `?1`, `?2`.
 
 use rusqlite::ToSql;
 use rusqlite::types::{FromSql, Value};
@@ -30,7 +32,7 @@ pub(crate) type SqlResult<T> = Result<T, DatabaseError>;
 /// The kind of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SqlAccess {
-    /// It sees one moment, and only what is safe on the disks.
+    /// Sees one consistent snapshot, with only durable data.
     Read,
     Write,
 }
@@ -38,23 +40,24 @@ pub(crate) enum SqlAccess {
 pub(crate) trait Sql {
     fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>>;
 
-    /// Several statements without parameters.
+    /// Runs several statements without parameters.
     fn script(&self, statements: &str) -> SqlResult<()>;
 
-    /// The bytes that are in use, where the engine can tell.
+    /// Returns the number of bytes in use, if the engine can tell.
     fn used_bytes(&self) -> SqlResult<Option<u64>>;
 
     fn execute(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<()> {
         self.query(statement, parameters).map(drop)
     }
 
-    /// The first column of the first row; 0 if there is none.
+    /// Returns the first column of the first row, or 0 if there is no row.
     fn count(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<u64> {
         let rows = self.query(statement, parameters)?;
         rows.first().map_or(Ok(0), |row| row.count(0))
     }
 
-    /// Adds rows with few statements, of few shapes: each is a round trip, and each shape is kept prepared.
+    /// Inserts rows in batches of a few fixed sizes: each statement costs a round trip, and each
+    /// size stays prepared.
     fn insert(&self, table: &str, mut rows: &[SqlRow]) -> SqlResult<()> {
         let columns = rows.first().map_or(0, |row| row.0.len());
         for size in [64, 8, 1] {
@@ -92,7 +95,7 @@ impl SqlRow {
         T::column_result(value.into()).map_err(DatabaseError::row)
     }
 
-    /// NULL is 0.
+    /// Reads a column as a count. NULL counts as 0.
     pub(crate) fn count(&self, column: usize) -> SqlResult<u64> {
         let number: Option<i64> = self.get(column)?;
         u64::try_from(number.unwrap_or_default()).map_err(DatabaseError::row)
@@ -103,7 +106,7 @@ impl SqlRow {
     }
 }
 
-/// Numbers of SQL have a sign; ours never reach it.
+/// Converts a count to SQL's signed integer. Our counts never reach its limit.
 pub(crate) fn number(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

@@ -9,7 +9,7 @@ use rusqlite::{Connection, OpenFlags, ToSql, TransactionBehavior};
 
 use super::sql::{Sql, SqlAccess, SqlResult, SqlRow};
 
-/// How long a lock of the file is waited for: a backup may hold one.
+/// How long to wait for a file lock, which a backup may hold.
 pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl TryFrom<&rusqlite::Row<'_>> for SqlRow {
     }
 }
 
-/// Without this SQLite compiles a cached statement again for each new parameter.
+/// Stops SQLite from recompiling a cached statement for each new parameter value.
 pub(crate) fn keep_query_plans(connection: &Connection) -> rusqlite::Result<()> {
     connection
         .set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)

@@ -5,7 +5,7 @@ use std::process::Command;
 
 const SCRIPT: &str = include_str!("testing.sh");
 
-/// The instances, numbered from 1. They end with this.
+/// The instances, numbered from 1. Dropping this destroys them.
 #[derive(Debug)]
 pub struct PostgresTrio {
     shell: Command,
@@ -14,7 +14,8 @@ pub struct PostgresTrio {
 }
 
 impl PostgresTrio {
-    /// `shell` runs `sh` where they are to live. Without an address they have only sockets.
+    /// Starts the instances. `shell` must run `sh` on their host. With an empty `address`, they
+    /// listen only on Unix sockets.
     pub fn start(shell: Command, address: &str) -> io::Result<Self> {
         let mut trio = Self {
             shell,
@@ -26,7 +27,7 @@ impl PostgresTrio {
         Ok(trio)
     }
 
-    /// Names all three.
+    /// Returns a URL that lists all three instances.
     pub fn url(&self) -> String {
         let host = match self.address.as_str() {
             "" => self.dir.replace('/', "%2F"),
@@ -35,7 +36,7 @@ impl PostgresTrio {
         format!("postgres://quorate@{host}:5441,{host}:5442,{host}:5443/quorate?sslmode=disable")
     }
 
-    /// Runs functions of testing.sh, and gives what they print.
+    /// Runs functions of testing.sh and returns their output.
     pub fn run(&self, line: &str) -> io::Result<String> {
         let script = format!(
             "cd {}; address={}\n{SCRIPT}\n{line}",
@@ -61,7 +62,7 @@ impl PostgresTrio {
 
 impl Drop for PostgresTrio {
     fn drop(&mut self) {
-        // Their container may be gone, and they with it.
+        // Their container may be gone already.
         let _ = self.run("destroy");
     }
 }

@@ -1,4 +1,4 @@
-//! Whether the collector lives, and whether it can do its work: the same as `grpc.health.v1` says of it ([`crate::health`]).
+//! Liveness and readiness. They match the status in `grpc.health.v1` ([`crate::health`]).
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use axum::response::Response;
 use super::listener::line;
 use super::metrics::MetricsHandler;
 
-/// Whoever reads this was answered.
+/// Liveness: any response shows that the collector runs.
 pub(super) async fn healthz() -> Response {
     line(StatusCode::OK, "alive: the collector answers")
 }
 
-/// A collector that cannot write still watches, and is not ready: nothing that it says is kept.
+/// Readiness: a collector with an unwritable ledger still monitors, but persists nothing.
 pub(super) async fn readyz(State(handler): State<Arc<MetricsHandler>>) -> Response {
     if handler.can_write() {
         return line(StatusCode::OK, "ready: the ledger can be written");

@@ -1,5 +1,4 @@
-//! The listener, how much of it anybody may hold, and what there is behind it. It is HTTP/1.1 without TLS, and a connection is for
-//! one request.
+//! The HTTP listener with its limits and routes: HTTP/1.1 without TLS, one request per connection.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use crate::tls::connections::Connections;
 use crate::tls::handshakes::source;
 use crate::tls::listener::{PAUSE, bind, is_of_one_connection};
 
-/// Together, and of one address.
+/// The connection limit in total. `MOST_OF_ONE` is the limit per address.
 const MOST_CONNECTIONS: usize = 64;
 const MOST_OF_ONE: usize = 8;
 const MOST_HEAD_BYTES: usize = 8 << 10;
@@ -31,7 +30,7 @@ const MOST_HEADERS: usize = 32;
 const LONGEST_HEAD: Duration = Duration::from_secs(5);
 const LONGEST: Duration = Duration::from_secs(20);
 
-/// Listens, and does not answer yet.
+/// A bound listener that does not serve yet.
 #[derive(Debug)]
 pub(crate) struct HttpListener {
     listener: TcpListener,
@@ -39,7 +38,7 @@ pub(crate) struct HttpListener {
 }
 
 impl HttpListener {
-    /// Binds, and fails before anybody was answered.
+    /// Binds the address, so that errors show before serving starts.
     pub(crate) fn bind(address: SocketAddr) -> Result<Self, ServeError> {
         let bound = bind(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
         let (bound, listener) = bound.map_err(|source| ServeError::Bind {
@@ -53,7 +52,7 @@ impl HttpListener {
         })
     }
 
-    /// Answers as long as it is polled.
+    /// Serves requests for as long as the future is polled.
     pub(crate) async fn serve(self, sources: MetricSources) {
         tracing::info!("health and metrics are on http://{}", self.address);
         let refusals = Arc::clone(&sources.refusals);
@@ -88,7 +87,6 @@ impl HttpListener {
     }
 }
 
-/// One connection.
 struct HttpConnection {
     address: SocketAddr,
     connections: Arc<Connections>,
@@ -118,7 +116,7 @@ impl HttpConnection {
                 Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
                 Err(error) if error.is_parse_too_large() => refuse(RefusalReason::TooLarge, "its head"),
                 Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "the request is not HTTP/1.1"),
-                // Whoever hung up will ask again.
+                // A client that hung up will retry.
                 Ok(()) | Err(_) => {}
             },
             _ = closed => {}
@@ -138,7 +136,7 @@ pub(super) fn routes(handler: Arc<MetricsHandler>) -> Router {
         .with_state(handler)
 }
 
-/// One line of text, which is true now and no longer.
+/// Builds an uncacheable response with one line of text.
 pub(super) fn line(status: StatusCode, words: &str) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/plain; charset=utf-8"),

@@ -1,5 +1,6 @@
-//! `/metrics`: what the collector counts, in Prometheus' text. What each metric means is in the [`table`],
-//! and in docs/metrics.md, which a test holds against it.
+//! `/metrics` in the Prometheus text format.
+//!
+//! The [`table`] describes each metric. So does docs/metrics.md; a test compares the two.
 
 mod cluster;
 mod family;
@@ -28,13 +29,13 @@ use crate::services::tally::AnswerCounts;
 use crate::tls::connections::Connections;
 use snapshot::{ClusterMetrics, MetricsSnapshot};
 
-/// The places where all of it is published.
+/// The shared state that the metrics are read from.
 pub(crate) struct MetricSources {
     pub(crate) keepers: Arc<Keepers>,
     /// The ledger's file.
     pub(crate) ledger: PathBuf,
     pub(crate) can_write: watch::Receiver<bool>,
-    /// Of agents and people.
+    /// The connections of agents and people.
     pub(crate) connections: Arc<Connections>,
     pub(crate) refusals: Arc<Refusals>,
     pub(crate) quotas: Arc<Quotas>,
@@ -47,12 +48,12 @@ pub(super) struct MetricsHandler {
     sources: MetricSources,
     started: Timestamp,
     ledger_bytes: watch::Receiver<Option<u64>>,
-    /// One picture at a time: many who ask at once must not take the threads of all others.
+    /// Allows one rendering at a time, so that concurrent scrapes cannot occupy all threads.
     turns: Arc<Semaphore>,
 }
 
 impl MetricsHandler {
-    /// And what is to be polled as long as it answers.
+    /// Returns the handler, and a future that must be polled while the handler is in use.
     pub(super) fn new(sources: MetricSources) -> (Arc<Self>, impl Future<Output = ()>) {
         let (size, ledger_bytes) = watch::channel(None);
         let looking = ledger_size::measure(sources.ledger.clone(), size);
@@ -65,17 +66,17 @@ impl MetricsHandler {
         (Arc::new(handler), looking)
     }
 
-    /// Whether the last that was to be written into the ledger could be.
+    /// Returns whether the last write to the ledger succeeded.
     pub(super) fn can_write(&self) -> bool {
         *self.sources.can_write.borrow()
     }
 
-    /// All metrics at this moment; `None` while the collector ends.
+    /// Renders all metrics. Returns `None` during shutdown, or if rendering panics.
     async fn text(&self) -> Option<String> {
         let turn = Arc::clone(&self.turns).acquire_owned().await.ok()?;
         let picture = self.picture().await;
         let written = tokio::task::spawn_blocking(move || {
-            // As long as this works, even if nobody waits for it any more.
+            // Hold the permit until rendering ends, even if the client has gone.
             let _turn = turn;
             text(&picture)
         });

@@ -1,7 +1,7 @@
-//! HTTP for programs on this machine: whether the collector lives and can do its work, and what it counts.
+//! Local HTTP endpoints for liveness, readiness and metrics.
 //!
-//! It answers without a login and without TLS, so that it listens on a loopback address alone. Nothing here has an effect, and
-//! nothing waits for a disk or for who keeps a cluster: what is answered is what is published already.
+//! They have no login and no TLS, so they listen only on a loopback address. Handlers have no side
+//! effects and return only published state: they never wait for a disk or a keeper.
 
 mod health;
 mod listener;

@@ -1,4 +1,4 @@
-//! What is answered behind the door.
+//! Tests of the HTTP routes.
 
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ async fn ask(can_write: bool, method: Method, path: &str, accept: &str) -> Answe
 }
 
 #[tokio::test]
-async fn a_ledger_that_cannot_be_written_makes_it_not_ready_and_not_dead() {
+async fn unwritable_ledger_is_alive_but_not_ready() {
     let mut bodies = String::new();
     for (can_write, code) in [(true, 200), (false, 503)] {
         let ready = ask(can_write, Method::GET, "/readyz", "*/*").await;
@@ -85,7 +85,7 @@ async fn a_ledger_that_cannot_be_written_makes_it_not_ready_and_not_dead() {
 }
 
 #[tokio::test]
-async fn what_is_neither_asked_for_nor_there_says_what_is() {
+async fn wrong_method_or_path_gets_a_hint() {
     for path in ["/healthz", "/readyz", "/metrics"] {
         let head = ask(true, Method::HEAD, path, "*/*").await;
         assert_eq!(
@@ -110,7 +110,7 @@ async fn what_is_neither_asked_for_nor_there_says_what_is() {
 }
 
 #[tokio::test]
-async fn metrics_come_in_the_text_of_prometheus() {
+async fn metrics_use_the_prometheus_text_format() {
     let said = ask(true, Method::GET, "/metrics", "*/*").await;
     assert_eq!(said.kind, "text/plain; version=0.0.4; charset=utf-8");
     assert!(

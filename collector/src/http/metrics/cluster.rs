@@ -1,4 +1,4 @@
-//! The values of each cluster, and of its nodes.
+//! Metrics of each cluster and its nodes.
 
 use std::fmt::Display;
 
@@ -22,7 +22,7 @@ const SEVERITIES: [(Severity, &str); 3] = [
     (Severity::Critical, "critical"),
 ];
 
-/// One value of each cluster of which it is known.
+/// Adds one line for each cluster whose value is known.
 fn each<T: Display>(
     picture: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
@@ -97,7 +97,8 @@ pub(super) fn votes_margin(picture: &MetricsSnapshot, lines: &mut MetricLines<'_
     votes(picture, lines, PartitionVotes::may_be_lost);
 }
 
-/// While nothing can be written none opens and none ends: how many there are is not known then.
+/// Omitted while the ledger is unwritable: incidents cannot open or close, so their number is
+/// unknown.
 pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     let known = picture.clusters.iter();
     for cluster in known.filter(|cluster| cluster.is_read() && cluster.view.are_alerts_kept) {
@@ -113,7 +114,7 @@ pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
     }
 }
 
-/// Only who decides knows of leases.
+/// Only the cluster's authority knows about leases.
 pub(super) fn lease_held(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     each(picture, lines, |cluster| {
         let leases = cluster.view.leases.as_ref();

@@ -1,18 +1,19 @@
-//! One metric: its name, what it means, and its lines in Prometheus' text (version 0.0.4).
+//! A metric family, rendered in the Prometheus text format (version 0.0.4).
 
 use std::fmt::{Display, Write as _};
 
 use super::snapshot::MetricsSnapshot;
 
 pub(super) struct MetricFamily {
-    /// As it is asked for, with its unit and `_total`.
+    /// The full name, including the unit and `_total`.
     pub(super) name: &'static str,
-    /// A gauge goes up and down. A counter only goes up, and begins anew with the collector, or with a ledger that was put back.
+    /// `gauge` or `counter`. A counter resets when the collector restarts or the ledger is
+    /// restored.
     pub(super) kind: &'static str,
     pub(super) labels: &'static [&'static str],
-    /// One line.
+    /// A description of one line.
     pub(super) help: &'static str,
-    /// Adds what is known; what is not is left out, and never 0.
+    /// Adds the known values. An unknown value is omitted, never reported as 0.
     pub(super) values: fn(&MetricsSnapshot, &mut MetricLines<'_>),
 }
 
@@ -21,7 +22,7 @@ impl MetricFamily {
         let Self {
             name, kind, help, ..
         } = self;
-        // A text takes everything.
+        // Writing to a `String` cannot fail.
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
         (self.values)(picture, &mut MetricLines { family: self, text });
     }
@@ -34,7 +35,7 @@ pub(super) struct MetricLines<'a> {
 }
 
 impl MetricLines<'_> {
-    /// `labels`: the value of each label of the family, in its order.
+    /// Adds a sample. `labels` has a value for each label of the family, in order.
     pub(super) fn add(&mut self, labels: &[&str], value: impl Display) {
         debug_assert_eq!(labels.len(), self.family.labels.len());
         let named = self.family.labels.iter().zip(labels);

@@ -1,4 +1,4 @@
-//! How large the ledger's files are, looked at beside whoever wants to know: a disk that does not answer holds up nobody.
+//! Measures the ledger's files in the background, so that a hanging disk delays no request.
 
 use std::fs::metadata;
 use std::path::{Path, PathBuf};
@@ -9,12 +9,12 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 const EVERY: Duration = Duration::from_secs(10);
-/// A disk that takes longer does not answer.
+/// After this time, the size is reported as unknown.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// What SQLite keeps beside its file.
+/// The suffix of SQLite's write-ahead log.
 const LOG: &str = "-wal";
 
-/// Looks again and again, as long as it is polled.
+/// Publishes the size periodically, for as long as the future is polled.
 pub(super) async fn measure(ledger: PathBuf, size: watch::Sender<Option<u64>>) {
     loop {
         let ledger = ledger.clone();
@@ -23,7 +23,7 @@ pub(super) async fn measure(ledger: PathBuf, size: watch::Sender<Option<u64>>) {
             Ok(looked) => looked,
             Err(_) => {
                 size.send_replace(None);
-                // Never a second one while one hangs.
+                // Do not start a second measurement while one hangs.
                 looking.await
             }
         };
@@ -32,12 +32,12 @@ pub(super) async fn measure(ledger: PathBuf, size: watch::Sender<Option<u64>>) {
     }
 }
 
-/// `None`: it cannot be seen.
+/// Returns the size of the ledger and its log, or `None` if the ledger is inaccessible.
 fn bytes(ledger: &Path) -> Option<u64> {
     let file = metadata(ledger).ok()?.len();
     let mut log = ledger.as_os_str().to_owned();
     log.push(LOG);
-    // It is there only while something was written lately.
+    // The log exists only after recent writes.
     let log = metadata(log).map_or(0, |log| log.len());
     Some(file.saturating_add(log))
 }
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_beside_it_counts_and_a_ledger_that_is_not_there_has_no_size() {
+    fn size_includes_log_and_needs_a_ledger() {
         let dir = tempfile::tempdir().unwrap();
         let ledger = dir.path().join("ledger.db");
         assert_eq!(bytes(&ledger), None);

@@ -1,4 +1,4 @@
-//! The values of the collector itself.
+//! Metrics of the collector itself.
 
 use super::family::{MetricLines, seconds};
 use super::snapshot::MetricsSnapshot;

@@ -1,4 +1,4 @@
-//! Everything that metrics are made of, as it was published at one moment.
+//! A snapshot of all data that the metrics are computed from.
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,7 +14,7 @@ pub(super) struct MetricsSnapshot {
     pub(super) version: &'static str,
     pub(super) started_unix_s: i64,
     pub(super) can_write: bool,
-    /// `None`: it is not known.
+    /// `None` if unknown.
     pub(super) ledger_bytes: Option<u64>,
     pub(super) connections: usize,
     pub(super) refusals: Vec<(RefusalReason, u64)>,
@@ -24,7 +24,7 @@ pub(super) struct MetricsSnapshot {
     pub(super) clusters: Vec<ClusterMetrics>,
 }
 
-/// One cluster.
+/// The metrics data of one cluster.
 pub(super) struct ClusterMetrics {
     pub(super) view: Arc<ClusterView>,
     pub(super) now: Now,
@@ -40,14 +40,14 @@ impl ClusterMetrics {
         }
     }
 
-    /// Whether any part of it is quorate; `None`: no node that is heard tells.
+    /// Returns whether any partition is quorate, or `None` if no connected node reports that.
     pub(super) fn is_quorate(&self) -> Option<bool> {
         let words = self.words();
         (!words.is_empty()).then(|| words.iter().any(|word| word.quorate))
     }
 
-    /// The votes that count: those of the quorate part, and of the largest where none is. While nodes that are quorate say
-    /// different things, the least that any of them says.
+    /// Returns the votes of the quorate partition, or else of the largest one. If quorate nodes
+    /// disagree, the smallest margin wins.
     pub(super) fn votes(&self) -> Option<&PartitionVotes> {
         let words = self.words();
         let quorate = words.iter().filter(|word| word.quorate);
@@ -56,12 +56,13 @@ impl ClusterMetrics {
             .or(words.first())
     }
 
-    /// Whether what was decided of it could be read.
+    /// Returns whether the cluster's state could be read from the ledger.
     pub(super) fn is_read(&self) -> bool {
         self.view.leases.is_some()
     }
 
-    /// Worked out with the first question: it takes the most time of all.
+    /// Returns the votes of each partition. They are computed on first use, as the costliest
+    /// metric.
     fn words(&self) -> &[PartitionVotes] {
         self.words.get_or_init(|| votes_of(&self.view, self.now))
     }

@@ -1,14 +1,14 @@
-//! All metrics, in the order in which they are written. docs/metrics.md has the same table for people.
+//! All metrics, in output order. docs/metrics.md has the same table.
 
 use super::family::MetricFamily;
 use super::{cluster, own};
 
-/// The name of the cluster, which two can share, and its id, which they cannot.
+/// The labels of a cluster metric. Clusters can share a name, but not an id.
 macro_rules! of_cluster {
     ($($more:literal),*) => { &["cluster", "cluster_id" $(, $more)*] };
 }
 
-/// A row each: name, kind, labels, values, what it says.
+/// Defines the metrics, one per row: name, kind, labels, value function and help text.
 macro_rules! families {
     ($($name:literal $kind:literal $labels:expr, $values:path: $help:literal;)+) => {
         pub(super) const ALL: &[MetricFamily] = &[$(MetricFamily {

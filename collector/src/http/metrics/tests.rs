@@ -25,7 +25,7 @@ const NOW: Now = Now {
     unix_ms: 1_800_000_000_000,
 };
 
-/// What one node says of its part: whether it is quorate, its votes, and how long ago it was heard.
+/// A node's state, its partition's quorum and votes, and the age of its last report.
 type Says = (Hearing, Option<(bool, u32)>, u64);
 
 fn node((hearing, votes, ago_ms): Says) -> Arc<NodeView> {
@@ -127,7 +127,7 @@ fn written(view: ClusterView) -> String {
     text(&picture(vec![view]))
 }
 
-/// The values of these metrics, without help, type and the labels of the cluster.
+/// Returns the samples whose name starts with `names`, without the cluster's labels.
 fn values(text: &str, names: &str) -> Vec<String> {
     let cluster = "cluster=\"pve\",cluster_id=\"0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c\"";
     let lines = text.lines().filter(|line| line.starts_with(names));
@@ -206,7 +206,7 @@ fn every_metric_has_its_lines() {
 }
 
 #[test]
-fn what_is_not_known_is_left_out_and_is_no_zero() {
+fn unknown_values_are_omitted() {
     let nobody = view("pve", &[(Hearing::Silent, Some((true, 3)), 90_000)]);
     let said = written(nobody);
     assert_eq!(values(&said, "quorate_cluster_votes"), [""; 0]);
@@ -266,7 +266,7 @@ fn check_votes(says: &[Says], expect: &[&str]) {
 }
 
 #[test]
-fn of_parts_the_quorate_one_counts_and_of_contradicting_words_the_worse() {
+fn votes_use_the_worst_quorate_report() {
     let with = |votes| (Hearing::Connected, Some(votes), 1_000);
     let (whole, small) = (with((true, 3)), with((false, 1)));
     check_votes(
@@ -282,7 +282,7 @@ fn of_parts_the_quorate_one_counts_and_of_contradicting_words_the_worse() {
 }
 
 #[test]
-fn a_name_that_is_more_than_a_word_stays_one_label() {
+fn label_values_are_escaped() {
     let said = written(view("a \"b\"\\ c", &[SPEAKS]));
     assert!(
         said.contains("quorate_cluster_quorate{cluster=\"a \\\"b\\\"\\\\ c\",cluster_id="),
@@ -291,13 +291,13 @@ fn a_name_that_is_more_than_a_word_stays_one_label() {
 }
 
 #[test]
-fn why_a_receiver_fails_is_not_told() {
+fn receiver_errors_are_not_exposed() {
     let said = written(view("pve", &[SPEAKS]));
     assert!(!said.contains("secret"), "{said}");
 }
 
 #[test]
-fn the_page_shows_every_metric_as_it_is_and_every_reason() {
+fn docs_list_every_metric_and_refusal_reason() {
     let page = include_str!("../../../../docs/metrics.md");
     let shown: Vec<&str> = page
         .lines()
@@ -338,6 +338,6 @@ fn a_thousand_clusters_take_seconds_at_most() {
             .count(),
         8_000
     );
-    // Half a second without optimisation; one that grows with the square of them takes minutes.
+    // An unoptimised build takes half a second; a quadratic algorithm would take minutes.
     assert!(took.as_secs() < 20, "{took:?}");
 }
