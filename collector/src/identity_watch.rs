@@ -1,5 +1,7 @@
-//! Looks after what changes while the collector runs: revocations and new tokens, which commands of the terminal write
-//! into identity.db beside it; entries of the audit log, which it logs; certificates whose time is over; and the collector's own
+//! Polls for changes while the collector runs.
+//!
+//! Commands write revocations and new tokens directly to identity.db. This task applies them, logs
+//! new audit entries, closes connections with expired certificates, and renews the collector's own
 //! certificate.
 
 use std::sync::Arc;
@@ -22,9 +24,9 @@ use crate::tls::connections::Connections;
 /// Part of a log line that tests wait for.
 pub const CONNECTION_CLOSED: &str = "its connection was closed";
 
-/// A revoked node speaks on for so long at most.
+/// The poll interval, which bounds how long a revoked node stays connected.
 const PACE: Duration = Duration::from_millis(200);
-/// Tokens expire without anybody writing.
+/// Tokens need their own interval, because they expire without a write.
 const TOKEN_PACE: Duration = Duration::from_secs(1);
 
 /// Watches `identity.db` and the certificates of this collector.
@@ -34,13 +36,13 @@ pub(crate) struct IdentityWatch {
     pub(crate) connections: Arc<Connections>,
     pub(crate) refusals: Arc<Refusals>,
     pub(crate) own: Arc<OwnCertificate>,
-    /// Whether the enrolment listener is to be there.
+    /// Whether the enrolment listener should run.
     pub(crate) is_open: watch::Sender<bool>,
-    /// Goes up whenever something was written into identity.db.
+    /// Incremented after each write to identity.db.
     pub(crate) changes: watch::Sender<u64>,
 }
 
-/// The memory from one look to the next.
+/// The state between polls.
 #[derive(Debug)]
 struct WatchState {
     database: Connection,
@@ -54,7 +56,7 @@ struct WatchState {
 }
 
 impl IdentityWatch {
-    /// Ends only with a disk that was read-only and is not any more: what was written meanwhile would not be seen.
+    /// Runs until a read-only disk becomes writable again, because writes there would go unnoticed.
     pub(crate) async fn run(self) -> Result<(), IdentityError> {
         let mut seen = WatchState {
             database: self.identities.watcher()?,
@@ -76,7 +78,7 @@ impl IdentityWatch {
             pace.tick().await;
             self.identities.is_up_to_date()?;
             let looked = self.update(&mut seen, Instant::now(), Timestamp::now());
-            // Who is revoked is not known then: who comes is refused by the handshake, and this is said once.
+            // Revocations are unknown now, so handshakes refuse new clients. Log this once.
             if let Err(error) = &looked
                 && !seen.is_failing
             {
@@ -108,7 +110,8 @@ impl IdentityWatch {
         let is_due = |at| now.saturating_duration_since(at) >= TOKEN_PACE;
         if has_changed || seen.tokens_at.is_none_or(is_due) {
             seen.tokens_at = Some(now);
-            // Enrolment and revocations do not wait for the disk. One that cannot be written is told by the ledger.
+            // Enrolment and revocation must not wait for the disk. The ledger reports an unwritable
+            // one.
             if seen.reserving.as_ref().is_none_or(JoinHandle::is_finished) {
                 let identities = Arc::clone(&self.identities);
                 seen.reserving = Some(spawn_blocking(move || drop(identities.keep_reserve())));
@@ -120,7 +123,7 @@ impl IdentityWatch {
                 is_other
             });
         }
-        // Last: whatever is wrong with the CA's key, revoked connections are closed.
+        // Do this last, so that revoked connections are closed even if the CA's key is unusable.
         self.renew_own(seen, now)?;
         self.own.follow()
     }
@@ -135,7 +138,8 @@ impl IdentityWatch {
         Ok(())
     }
 
-    /// Also what commands of the terminal did, while the collector ran or not.
+    /// Logs new audit entries, including those of commands that ran while the collector was
+    /// stopped.
     fn log_audit(&self, seen: &mut WatchState) -> Result<(), IdentityError> {
         let mut entries = self.identities.unlogged_audit()?;
         entries.retain(|entry| entry.number > seen.logged);
@@ -153,13 +157,13 @@ impl IdentityWatch {
         }
         if let Some(newest) = entries.last() {
             let (identities, up_to) = (Arc::clone(&self.identities), newest.number);
-            // Where that fails, they are logged again after the next start.
+            // If this fails, the entries are logged again after the next start.
             drop(spawn_blocking(move || identities.logged_audit(up_to)));
         }
         Ok(())
     }
 
-    /// Well before the old one is over. Connections that are open stay as they are.
+    /// Renews the collector's certificate well before it expires. Open connections are unaffected.
     fn renew_own(&self, seen: &mut WatchState, now: Instant) -> Result<(), IdentityError> {
         if now.saturating_duration_since(seen.own_made) < SERVER_LIFETIME / 3 * 2 {
             return Ok(());
@@ -171,7 +175,7 @@ impl IdentityWatch {
     }
 }
 
-/// Another number whenever somebody else has written.
+/// Returns a number that changes whenever another connection has written.
 fn version(database: &Connection) -> Result<i64, IdentityError> {
     database
         .query_row("PRAGMA data_version", [], |row| row.get(0))

@@ -1,5 +1,6 @@
-//! Nodes that wait for a person's yes, because they do not prove to be the machine of their name
-//! (`quorate-collector node approve`). A yes is for one key, and is used up when its node joins.
+//! Manual approval of nodes that cannot prove their identity (`quorate-collector node approve`).
+//!
+//! An approval is for one key, and is consumed when the node joins.
 
 use facts::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
@@ -12,14 +13,15 @@ use super::certificate::time;
 use super::node::{KnownCluster, NodeError, cluster_id};
 use super::{DatabaseContext, Identities, IdentityError};
 
-/// So long a request waits, and so long a yes is good.
+/// How long a request or an approval stays valid.
 const WAITS: SignedDuration = SignedDuration::from_hours(24);
-/// Of one cluster; the oldest make room. A yes with the node's key needs none of them.
+/// The limit of pending requests per cluster; the oldest are dropped. An approval by key works
+/// without a pending request.
 const MOST_OF_A_CLUSTER: u32 = 64;
-/// Digits of a key that a person compares: too many to try until another key has them.
+/// The number of key digits that a person compares: too many to match by brute force.
 const SHOWN: usize = 20;
 
-/// A node that asked to join and waits.
+/// A node that waits for approval.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Waiting {
     pub cluster: KnownCluster,
@@ -62,7 +64,8 @@ fn lines(waiting: &[Waiting]) -> String {
 }
 
 impl Identities {
-    /// Lets the node with this key join under this name, once. Without a key, the only one that waits for the name.
+    /// Lets the node with this key join once under `name`. Without `key`, exactly one node must be
+    /// waiting for the name.
     pub fn approve(
         &self,
         name: &str,
@@ -83,7 +86,7 @@ impl Identities {
                 waiting.push(one);
                 return Err(ApprovalError::Several { name, waiting });
             }
-            // Others may have asked so often that it is not listed any more.
+            // A flood of other requests may have pushed this one off the list.
             (None, Some(key)) if is_key(key) => Waiting {
                 cluster: within.map_or_else(|| self.find_cluster(""), Ok)?,
                 key: key.to_owned(),
@@ -102,7 +105,7 @@ impl Identities {
         Ok(one)
     }
 
-    /// Who waits for this name.
+    /// Returns the nodes that wait to join under this name.
     fn waiting(&self, name: &str, now: Timestamp) -> Result<Vec<Waiting>, IdentityError> {
         let reader = self.reader();
         let mut rows = reader
@@ -131,7 +134,7 @@ impl Identities {
         waiting.collect()
     }
 
-    /// Remembers who asked, for a person who says yes.
+    /// Records a join request for later approval.
     pub(super) fn await_approval(
         &self,
         identity: &Identity,
@@ -171,8 +174,8 @@ fn keep(
     Ok(())
 }
 
-/// Whether a person said yes to this key under this name. Nobody waits for the name any more once its node joins, so that it is
-/// good once.
+/// Returns whether this key was approved for this name. Deletes all requests for the name, so an
+/// approval works only once.
 pub(super) fn take_approval(
     changes: &Transaction<'_>,
     identity: &Identity,
@@ -200,7 +203,7 @@ fn is_key(text: &str) -> bool {
     text.len() == SHOWN && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// As a node prints it, and a person compares it.
+/// Returns the key prefix that a node prints and a person compares.
 pub(super) fn shown(key: &Fingerprint) -> String {
     to_hex(key).chars().take(SHOWN).collect()
 }

@@ -1,7 +1,8 @@
-//! The audit log: what people, nodes and the collector itself did to identities, leases and silences.
+//! The audit log of changes to identities, leases and silences by people, nodes and the collector.
 //!
-//! An entry holds a hash of itself and of the entry before it, so that one that is missing or was changed is found. Whoever
-//! can write identity.db can make the whole chain anew: the log of the collector has the same lines with their hashes.
+//! Each entry's hash covers the previous hash, which reveals missing or changed entries. Anyone who
+//! can write identity.db can rebuild the whole chain, so the collector also logs each entry with
+//! its hash.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -18,13 +19,13 @@ use super::certificate::time;
 use super::{DatabaseContext, Identities, IdentityError};
 use crate::access::peer::Peer;
 
-/// The newest entries are kept: years of a large site, and some 20 MB.
+/// The number of entries retained: years of history for a large site, about 20 MB.
 const MAX_ENTRIES: i64 = 50_000;
-/// A longer text is cut.
+/// Longer texts are truncated.
 const MAX_CHARS: usize = 2_000;
 
-/// The table, and in one row both ends of the chain: the entry before the oldest one, and the newest one. The collector's log has
-/// the entries up to `logged`.
+/// The schema. `audit_ends` holds both ends of the chain: the entry before the oldest one, and the
+/// newest one. The collector's log has the entries up to `logged`.
 pub(super) const TABLES: &str = "
 CREATE TABLE audit (
     number INTEGER PRIMARY KEY,
@@ -45,7 +46,7 @@ CREATE TABLE audit_ends (
 INSERT INTO audit_ends VALUES (1, 0, '', 0, '', 0);
 ";
 
-/// The user of the terminal. To be looked up before root becomes another user.
+/// The user who runs the command. Must be initialised before root switches to another user.
 static TERMINAL_USER: LazyLock<String> = LazyLock::new(|| {
     let by_sudo = std::env::var("SUDO_USER").ok();
     by_sudo.unwrap_or_else(|| match User::from_uid(getuid()) {
@@ -54,11 +55,11 @@ static TERMINAL_USER: LazyLock<String> = LazyLock::new(|| {
     })
 });
 
-/// Somebody who does something that the audit log keeps.
+/// The author of an audited action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct AuditActor {
     pub who: String,
-    /// An address, or the terminal; `None`: the collector itself.
+    /// An address or the terminal; `None` for the collector itself.
     pub from: Option<String>,
 }
 
@@ -72,13 +73,13 @@ impl fmt::Display for AuditActor {
 }
 
 impl AuditActor {
-    /// Somebody with a certificate, as the log names them.
+    /// A remote client.
     pub fn remote(who: String, address: SocketAddr) -> Self {
         let from = Some(address.to_string());
         Self { who, from }
     }
 
-    /// Whoever runs a command of `quorate-collector`.
+    /// The user who runs a `quorate-collector` command.
     pub fn terminal() -> Self {
         Self {
             who: TERMINAL_USER.clone(),
@@ -95,7 +96,7 @@ impl AuditActor {
 }
 
 impl Peer {
-    /// As the audit log names it.
+    /// Returns this peer as an actor in the audit log.
     pub fn actor(&self) -> AuditActor {
         AuditActor::remote(self.identity.to_string(), self.address)
     }
@@ -113,13 +114,13 @@ pub struct AuditEntry {
 }
 
 impl AuditEntry {
-    /// The hash that it must have behind the entry with the hash `before`.
+    /// Computes the entry's hash, given the previous entry's hash `before`.
     fn expected_hash(&self, before: &str) -> String {
         let from = self.actor.from.as_deref().unwrap_or_default();
         let (number, at) = (self.number.to_string(), self.at.as_second().to_string());
         let mut hash = Context::new(&SHA256);
         for part in [before, &number, &at, &self.actor.who, from, &self.did] {
-            // With its length, so that nothing can move from one part to the next.
+            // The length prefix keeps bytes from moving between parts unnoticed.
             hash.update(format!("{}:", part.len()).as_bytes());
             hash.update(part.as_bytes());
         }
@@ -127,7 +128,7 @@ impl AuditEntry {
     }
 }
 
-/// What is wrong with the chain.
+/// A defect in the hash chain.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BrokenChain {
     #[error("entry {0} of the audit log was changed")]
@@ -137,8 +138,10 @@ pub enum BrokenChain {
 }
 
 impl Identities {
-    /// Does something as a whole with its entry, or not at all. `what` gives the text of the entry; `None`: nothing
-    /// was done.
+    /// Runs `what` and appends its audit entry in one transaction.
+    ///
+    /// `what` returns its result and the text of the entry, or `None` for the text if it did
+    /// nothing.
     pub(super) fn act<T, E: From<IdentityError>>(
         &self,
         actor: &AuditActor,
@@ -154,7 +157,7 @@ impl Identities {
         })
     }
 
-    /// Keeps what was done elsewhere.
+    /// Records an action that took place outside identity.db.
     pub fn record(
         &self,
         actor: &AuditActor,
@@ -164,18 +167,18 @@ impl Identities {
         self.act(actor, now, |_| Ok(((), Some(did.to_owned()))))
     }
 
-    /// The entries since then, the oldest first.
+    /// Returns the entries from `since` on, oldest first.
     pub fn audit_log(&self, since: Timestamp) -> Result<Vec<AuditEntry>, IdentityError> {
         entries(&self.reader(), "at_unix_s >= ?1", since.as_second())
     }
 
-    /// Those that are not in the collector's log yet.
+    /// Returns the entries that are not in the collector's log yet.
     pub(crate) fn unlogged_audit(&self) -> Result<Vec<AuditEntry>, IdentityError> {
         let after = "number > max(?1, (SELECT logged FROM audit_ends))";
         entries(&self.reader(), after, 0)
     }
 
-    /// The entries up to this number are in the log.
+    /// Marks the entries up to this number as logged.
     pub(crate) fn logged_audit(&self, up_to: i64) -> Result<(), IdentityError> {
         self.write_here(|changes| {
             let sql = "UPDATE audit_ends SET logged = ?1";
@@ -184,12 +187,12 @@ impl Identities {
         })
     }
 
-    /// All entries, if none of them was changed and none is missing.
+    /// Verifies the chain and returns all entries.
     pub fn verified_audit_log(
         &self,
     ) -> Result<Result<Vec<AuditEntry>, BrokenChain>, IdentityError> {
         let reader = self.reader();
-        // Nobody writes between the two looks.
+        // One transaction gives both reads the same snapshot.
         let looks = reader.unchecked_transaction().doing(READING)?;
         let (before, newest) = ends(&looks)?;
         let all = entries(&looks, "number >= ?1", 0)?;
@@ -221,7 +224,7 @@ fn check_chain(all: &[AuditEntry], mut before: End, newest: &End) -> Result<(), 
     }
 }
 
-/// Adds an entry behind the newest one, and forgets the oldest.
+/// Appends an entry, and deletes the oldest one if the log is full.
 pub(super) fn append(
     changes: &Transaction<'_>,
     actor: &AuditActor,
@@ -256,7 +259,7 @@ pub(super) fn append(
     Ok(entry)
 }
 
-/// Takes the entries up to this one away. The hash of the last of them stays: the chain begins with it.
+/// Deletes the entries up to `last`, whose hash becomes the start of the chain.
 fn forget(changes: &Transaction<'_>, last: i64) -> Result<(), IdentityError> {
     let sql =
         "UPDATE audit_ends SET before = number, before_hash = hash FROM audit WHERE number = ?1";
@@ -266,7 +269,7 @@ fn forget(changes: &Transaction<'_>, last: i64) -> Result<(), IdentityError> {
     Ok(())
 }
 
-/// The entry before the oldest one, and the newest one.
+/// Returns the entry before the oldest one, and the newest one.
 fn ends(connection: &Connection) -> Result<(End, End), IdentityError> {
     let sql = "SELECT before, before_hash, newest, newest_hash FROM audit_ends";
     connection
@@ -317,7 +320,7 @@ mod tests {
         (dir, identities)
     }
 
-    /// Changes the database by hand, and verifies.
+    /// Tampers with the database using `sql`, then checks the result of verification.
     #[track_caller]
     fn check(sql: &str, expect: &Result<usize, BrokenChain>) {
         let (_dir, identities) = identities();
@@ -329,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_or_changed_entry_is_found() {
+    fn detects_missing_or_changed_entries() {
         use BrokenChain::{Changed, Missing};
         check("", &Ok(6));
         check(
@@ -347,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn the_chain_is_whole_after_the_oldest_entries_were_forgotten() {
+    fn chain_stays_valid_after_pruning() {
         let (_dir, identities) = identities();
         identities.write(|changes| forget(changes, 4)).unwrap();
         let now = Timestamp::from_second(1_800_000_100).unwrap();

@@ -1,7 +1,8 @@
-//! The collector's own certificate authority: its key, its certificate, and what it signs.
+//! The collector's certificate authority.
 //!
-//! The key never leaves `ca/key.pem` (0600; `ca/key-2.pem` of the second CA, and so on). Whoever reads that file can be any node
-//! and anybody: docs/collector.md. The certificate beside it is for people to look at: what counts is in identity.db.
+//! The key never leaves `ca/key.pem` (mode 0600; `ca/key-2.pem` for the second CA, and so on).
+//! Anyone who reads that file can impersonate any node or person; see docs/collector.md. The
+//! certificate file next to it is only informational: identity.db is authoritative.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -32,14 +33,15 @@ pub(crate) const DIR: &str = "ca";
 const KEY: &str = "key";
 const CERTIFICATE: &str = "certificate";
 const DAY_S: u64 = 86_400;
-/// Letters in a line of PEM (RFC 7468).
+/// The length of a PEM line (RFC 7468).
 const LINE: usize = 64;
 const CA_LIFETIME: Duration = Duration::from_secs(3_652 * DAY_S);
-/// Of the collector's own certificate; a new one is made at every start, and long before this is over.
+/// The lifetime of the collector's own certificate. It is renewed at each start, and well before it
+/// expires.
 pub const SERVER_LIFETIME: Duration = Duration::from_secs(30 * DAY_S);
-/// The clock of a node may be behind the collector's.
+/// Certificates are backdated, because a node's clock may be behind the collector's.
 const BACKDATED: Duration = Duration::from_secs(3_600);
-/// What a node may have as its key.
+/// The key types allowed for nodes.
 const KEYS: [&rcgen::SignatureAlgorithm; 3] = [
     &rcgen::PKCS_ECDSA_P256_SHA256,
     &rcgen::PKCS_ECDSA_P384_SHA384,
@@ -67,7 +69,7 @@ pub enum CaError {
     ServerKey(#[source] rustls::Error),
 }
 
-/// A request for a certificate that cannot be met.
+/// An invalid certificate signing request.
 #[derive(Debug, thiserror::Error)]
 pub enum BadRequest {
     #[error("it is not a PKCS#10 request signed with its own key")]
@@ -76,7 +78,7 @@ pub enum BadRequest {
     Key,
 }
 
-/// A public key that somebody has proved to hold the other half of.
+/// A public key whose sender has proved possession of the private key.
 #[derive(Debug, Clone)]
 pub struct ProvenKey {
     key: rcgen::PublicKey,
@@ -84,7 +86,8 @@ pub struct ProvenKey {
 }
 
 impl ProvenKey {
-    /// Checks the request's own signature. Of all else in it nothing counts.
+    /// Verifies the request's signature and extracts its key. Ignores everything else in the
+    /// request.
     pub fn of_request(der: &[u8]) -> Result<Self, BadRequest> {
         let request = CertificateSigningRequestDer::from(der.to_vec());
         let request =
@@ -101,16 +104,16 @@ impl ProvenKey {
     }
 }
 
-/// A certificate, just signed.
+/// A newly signed certificate.
 #[derive(Debug)]
 pub(super) struct SignedCertificate {
     pub(super) der: CertificateDer<'static>,
-    /// Hex digits.
+    /// The serial number in hex.
     pub(super) serial: String,
     pub(super) not_after: Timestamp,
 }
 
-/// The CA.
+/// A CA with its private key.
 #[derive(Debug)]
 pub struct Ca {
     issuer: Issuer<'static, KeyPair>,
@@ -118,7 +121,7 @@ pub struct Ca {
 }
 
 impl Ca {
-    /// Makes a new one, in place of what an `init` that did not get to its end left.
+    /// Creates a CA, overwriting any files left by an interrupted `init`.
     pub(super) fn make(
         state_dir: &Path,
         number: u32,
@@ -140,7 +143,7 @@ impl Ca {
         write(&file(state_dir, KEY, number), &key.serialize_pem(), 0o600)?;
         let path = file(state_dir, CERTIFICATE, number);
         write(&path, &certificate.pem(), 0o644)?;
-        // So that after a power cut there is no database without its CA.
+        // Sync, so that a power cut cannot leave a database without its CA.
         let synced = fs::File::open(&dir).and_then(|dir| dir.sync_all());
         synced.map_err(|source| CaError::Write { path: dir, source })?;
         Ok(certificate.der().clone())
@@ -176,7 +179,7 @@ impl Ca {
         fingerprint(&self.der)
     }
 
-    /// What a client shows: its own certificate. The CA's is added by those who know it by fingerprint alone.
+    /// Signs a client certificate. Clients present it alone, without the CA's certificate.
     pub(super) fn sign(
         &self,
         identity: &Identity,
@@ -196,8 +199,9 @@ impl Ca {
         self.finish(params, key, not_after)
     }
 
-    /// The collector's own certificate, with a new key that is nowhere but in memory, and the CA's behind it: nodes
-    /// without a certificate know the CA by its fingerprint alone.
+    /// Creates the collector's server certificate, with a new key that exists only in memory.
+    ///
+    /// The chain includes the CA, because nodes that are not enrolled know only its fingerprint.
     pub fn server(&self, now: Timestamp) -> Result<CertifiedKey, IdentityError> {
         let sign = |source| CaError::Sign {
             what: "the collector's own certificate",
@@ -226,7 +230,8 @@ impl Ca {
         not_after: Timestamp,
     ) -> Result<SignedCertificate, IdentityError> {
         let mut serial = random::<16>()?;
-        // A serial number is positive, and its first byte not 0, so that it is written the same everywhere.
+        // Make the serial number positive with a non-zero first byte, so that it is encoded the
+        // same everywhere.
         serial[0] = serial[0] & 0x3f | 0x40;
         params.serial_number = Some(SerialNumber::from_slice(&serial));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -254,7 +259,7 @@ impl PublicKeyData for ProvenKey {
     }
 }
 
-/// A certificate that lives from now on.
+/// Returns the parameters and the expiry time of a certificate that is valid from `now`.
 fn living(
     now: Timestamp,
     lifetime: Duration,
@@ -274,7 +279,7 @@ fn living(
     Ok((params, not_after))
 }
 
-/// No two CAs have the same name: what a certificate says of its issuer tells them apart.
+/// Returns a CA's subject. Each CA has its own, so a certificate's issuer identifies the CA.
 fn subject(collector: &str, number: u32) -> String {
     match number {
         1 => format!("Quorate collector {collector}"),
@@ -282,7 +287,7 @@ fn subject(collector: &str, number: u32) -> String {
     }
 }
 
-/// From when to when a CA is good.
+/// Returns the validity period of a CA's certificate.
 pub fn lifetime(der: &CertificateDer<'_>) -> Result<(Timestamp, Timestamp), IdentityError> {
     let damaged = || IdentityError::Damaged {
         what: "certificate of a CA",
@@ -304,7 +309,7 @@ fn is_key_of(key: &KeyPair, der: &CertificateDer<'_>) -> bool {
     })
 }
 
-/// The certificate of the only CA of a collector that was made before identity.db held it.
+/// Reads the certificate of the only CA of an old collector, whose identity.db does not hold it.
 pub(super) fn first_certificate(state_dir: &Path) -> Result<CertificateDer<'static>, CaError> {
     let path = file(state_dir, CERTIFICATE, 1);
     let text = fs::read_to_string(&path).map_err(|source| CaError::Read {
@@ -317,7 +322,7 @@ pub(super) fn first_certificate(state_dir: &Path) -> Result<CertificateDer<'stat
     })
 }
 
-/// Of a CA that is good for nothing any more.
+/// Deletes the key and certificate of a retired CA.
 pub(super) fn forget_files(state_dir: &Path, number: u32) -> Result<(), CaError> {
     for what in [KEY, CERTIFICATE] {
         let path = file(state_dir, what, number);
@@ -328,7 +333,7 @@ pub(super) fn forget_files(state_dir: &Path, number: u32) -> Result<(), CaError>
             _ => {}
         }
     }
-    // A power cut must not bring it back.
+    // Sync, so that a power cut cannot bring the key back.
     let dir = state_dir.join(DIR);
     let synced = fs::File::open(&dir).and_then(|dir| dir.sync_all());
     synced.map_err(|source| CaError::Remove { path: dir, source })
@@ -362,7 +367,7 @@ pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), CaError> {
     })
 }
 
-/// A certificate as text.
+/// Encodes a certificate as PEM.
 pub fn pem(der: &[u8]) -> String {
     use base64::Engine as _;
     let encoded = base64::engine::general_purpose::STANDARD.encode(der);

@@ -1,9 +1,8 @@
-//! Who would be lost by the next step of replacing the CA: what each living identity trusts, as its agent said it, and of
-//! which CA its certificate is.
+//! Finds the nodes and people that would lose access in the next step of a CA rotation.
 //!
-//! Of a node counts what it said itself: a new certificate that was given out may never have arrived, and what it was
-//! told to trust may never have been kept. A person's file cannot say anything; of it counts which CA signed it, because
-//! the CAs to trust are in the same file.
+//! For a node, only its own report counts: a new certificate may never have arrived, and new CAs
+//! may never have been stored. A person's file cannot report anything. There the signing CA counts,
+//! because the trusted CAs are in the same file.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,24 +18,24 @@ use super::rotation::KnownCa;
 use super::{DatabaseContext, Identities, IdentityError};
 use crate::access::peer::Peer;
 
-/// Somebody who may speak.
+/// A node or person with a valid certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CaDependent {
     pub identity: Identity,
-    /// The CAs of its living certificates, by number.
+    /// The numbers of the CAs that signed its valid certificates.
     living: Vec<u32>,
-    /// What it said last, if it ever spoke with a certificate that lives.
+    /// Its last report, if that was made with a certificate that is still valid.
     spoke: Option<ReportedTrust>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ReportedTrust {
-    /// The CA of the certificate that it spoke with.
+    /// The CA of the certificate used for the report.
     ca: u32,
     trust: Vec<Fingerprint>,
 }
 
-/// Somebody whom a step would cost the collector, and why.
+/// A node or person that a step would lock out, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LostDependent {
     pub identity: String,
@@ -68,7 +67,7 @@ impl CaDependent {
         self.identity.role() == Role::Node
     }
 
-    /// Whether it is known to trust this CA.
+    /// Returns whether this dependent is known to trust `ca`.
     pub fn trusts(&self, ca: &KnownCa) -> bool {
         match &self.spoke {
             Some(spoke) => spoke.trust.contains(&ca.fingerprint),
@@ -76,7 +75,7 @@ impl CaDependent {
         }
     }
 
-    /// Whether it needs this CA to be let in.
+    /// Returns whether this dependent needs `ca` to authenticate.
     pub fn needs(&self, ca: &KnownCa) -> bool {
         match &self.spoke {
             Some(spoke) => spoke.ca == ca.number,
@@ -85,7 +84,7 @@ impl CaDependent {
     }
 }
 
-/// Who would not know the collector any more if this CA signed its certificate.
+/// Returns the dependents that would reject a server certificate signed by `ca`.
 pub(super) fn without_trust(dependents: &[CaDependent], ca: &KnownCa) -> Vec<LostDependent> {
     let without = dependents.iter().filter(|dependent| !dependent.trusts(ca));
     let lost = without.map(|dependent| {
@@ -98,7 +97,7 @@ pub(super) fn without_trust(dependents: &[CaDependent], ca: &KnownCa) -> Vec<Los
     lost.collect()
 }
 
-/// Whom the collector would not let in any more without this CA.
+/// Returns the dependents that the collector would reject without `ca`.
 pub(super) fn with_certificates_of(dependents: &[CaDependent], ca: &KnownCa) -> Vec<LostDependent> {
     let with = dependents.iter().filter(|dependent| dependent.needs(ca));
     let lost = with.map(|dependent| {
@@ -111,8 +110,10 @@ pub(super) fn with_certificates_of(dependents: &[CaDependent], ca: &KnownCa) -> 
     lost.collect()
 }
 
-/// Which nodes still trust a CA that is good for nothing here. What stands in people's files is not known: those that
-/// were made since the new CA signs do not name the old one.
+/// Returns the nodes that still trust a retired CA.
+///
+/// The contents of people's files are unknown. Files created after the switch do not list the old
+/// CA.
 pub(super) fn still_trusting(
     dependents: &[CaDependent],
     retired: &[&KnownCa],
@@ -130,12 +131,12 @@ pub(super) fn still_trusting(
 }
 
 impl Identities {
-    /// Everybody with a living certificate.
+    /// Returns all enrolled nodes and people with a valid certificate.
     pub fn dependents(&self, now: Timestamp) -> Result<Vec<CaDependent>, IdentityError> {
         dependents(&self.reader(), now)
     }
 
-    /// A stream was opened with this certificate, and its agent trusts these CAs.
+    /// Records that an agent opened a stream with this certificate and trusts these CAs.
     pub fn spoke(
         &self,
         peer: &Peer,
@@ -147,7 +148,8 @@ impl Identities {
         self.keep_trust(sql, peer, trust, now)
     }
 
-    /// The agent with this certificate keeps these CAs now. What comes late from an older stream changes nothing.
+    /// Records that the agent has stored these CAs. Ignores late reports made with an older
+    /// certificate.
     pub fn keeps_trust(
         &self,
         peer: &Peer,
@@ -178,7 +180,8 @@ impl Identities {
         })
     }
 
-    /// Counts it. Each change is a write, on every member.
+    /// Counts a change and returns whether the rate limit is reached. Each change is a write on
+    /// every member.
     fn is_too_often(&self, serial: &str) -> bool {
         let mut changes = self
             .trust_changes
@@ -189,7 +192,8 @@ impl Identities {
         changes.is_too_many(serial.to_owned(), now)
     }
 
-    /// Each stream that is opened again, and each word that is said twice, would write.
+    /// Returns whether this is already stored. Avoids a write for each reconnect and repeated
+    /// report.
     fn is_known(&self, identity: &str, serial: &str, trust: &[u8]) -> Result<bool, IdentityError> {
         self.reader()
             .query_row(
@@ -201,7 +205,8 @@ impl Identities {
     }
 }
 
-/// An agent has stored its new certificate before it speaks with it: whoever comes with one of before is somebody else.
+/// Revokes the peer's older certificates. An agent stores a new certificate before using it, so
+/// only an impostor would present an older one.
 fn end_older(changes: &Transaction<'_>, peer: &Peer, now: Timestamp) -> Result<(), IdentityError> {
     let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'renewed'
                WHERE identity = ?2 AND revoked_unix_s IS NULL
@@ -259,7 +264,7 @@ fn living_certificates(
         .doing("listing valid certificates")
 }
 
-/// What was said with certificates that do not live any more counts for nothing.
+/// Returns each agent's last report, except those made with a revoked or expired certificate.
 fn last_spoken(
     connection: &Connection,
     now: Timestamp,

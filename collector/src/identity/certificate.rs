@@ -1,5 +1,6 @@
-//! The certificates that were given out. One that is not here is nobody's, whatever it says: a certificate is known by
-//! its SHA-256, which stands for all of it.
+//! Issued certificates, identified by their SHA-256.
+//!
+//! A certificate that is not recorded here is rejected, whatever it contains.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -18,23 +19,23 @@ use super::rotation::{signer, signer_of_people};
 use super::{DatabaseContext, Identities, IdentityError};
 use crate::access::peer::Peer;
 
-/// Nodes renew after two thirds of it.
+/// Nodes renew after two thirds of this lifetime.
 pub const NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
-/// Of an operator's or viewer's certificate.
+/// The lifetime of an operator's or viewer's certificate.
 pub const PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
-/// A certificate, as it is kept.
+/// A certificate's record in identity.db.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredCertificate {
     pub serial: String,
     pub identity: Identity,
     pub not_after: Timestamp,
     pub revoked: Option<Timestamp>,
-    /// The fingerprint of the CA that signed it.
+    /// The fingerprint of the signing CA.
     pub ca: Fingerprint,
 }
 
-/// A certificate as it is handed to whoever asked for it, DER.
+/// A certificate in DER, as returned to the requester.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IssuedCertificate {
     pub serial: String,
@@ -50,7 +51,7 @@ impl fmt::Display for IssuedCertificate {
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotRenewed {
-    /// It was good when the connection was opened.
+    /// The certificate was still valid when the connection opened.
     #[error("its certificate is revoked or expired")]
     NotLiving,
     #[error("most nodes of its cluster no longer have it in their nodelist")]
@@ -65,7 +66,7 @@ const COLUMNS: &str = "serial, identity, not_after_unix_s, revoked_unix_s, \
                        (SELECT ca.fingerprint FROM ca WHERE ca.number = certificate.ca)";
 
 impl Identities {
-    /// Whose certificate this is; `None` if it was not given out here.
+    /// Looks up a certificate. Returns `None` if this collector did not issue it.
     pub fn certificate(&self, der: &[u8]) -> Result<Option<StoredCertificate>, IdentityError> {
         let reader = self.reader();
         let sql = format!("SELECT {COLUMNS} FROM certificate WHERE fingerprint = ?1");
@@ -77,7 +78,7 @@ impl Identities {
         found.map(certificate).transpose()
     }
 
-    /// A new certificate for whoever holds this living one.
+    /// Issues a new certificate to a peer whose current one is valid.
     pub fn renew(
         &self,
         peer: &Peer,
@@ -102,7 +103,7 @@ impl Identities {
         })
     }
 
-    /// Makes a key and a certificate for a person.
+    /// Creates a key and a certificate for a person.
     pub fn add_person(
         &self,
         identity: &Identity,
@@ -111,7 +112,7 @@ impl Identities {
         self.add_person_as(&AuditActor::terminal(), identity, now)
     }
 
-    /// The same, on behalf of somebody else than who runs a command.
+    /// Like `add_person`, with an explicit actor for the audit log.
     pub(crate) fn add_person_as(
         &self,
         actor: &AuditActor,
@@ -133,7 +134,7 @@ impl Identities {
         Ok((issued, key))
     }
 
-    /// Everybody but nodes, by name.
+    /// Returns the certificates of operators and viewers, ordered by identity.
     pub fn people(&self) -> Result<Vec<StoredCertificate>, IdentityError> {
         let reader = self.reader();
         let sql = format!(
@@ -147,11 +148,11 @@ impl Identities {
         rows.into_iter().map(certificate).collect()
     }
 
-    /// Revokes all living certificates of a person; how many those were.
+    /// Revokes all certificates of a person and returns their number.
     pub fn revoke_person(&self, name: &str, now: Timestamp) -> Result<usize, IdentityError> {
         self.use_reserve();
         self.act(&AuditActor::terminal(), now, |changes| {
-            // Names of people have no letter that LIKE would take for a pattern but '_': the end is compared as it is.
+            // Names can contain '_', a wildcard in LIKE, so compare the suffix literally.
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'operator revoke'
                        WHERE revoked_unix_s IS NULL AND identity NOT LIKE 'quorate://%/node/%'
                          AND substr(identity, -length(?2)) = ?2";
@@ -163,7 +164,7 @@ impl Identities {
         })
     }
 
-    /// Which of these serials may not speak any more.
+    /// Returns the serials that are revoked or unknown.
     pub fn revoked_among(&self, serials: &[String]) -> Result<Vec<String>, IdentityError> {
         let read = || -> rusqlite::Result<HashSet<String>> {
             let reader = self.reader();
@@ -225,7 +226,7 @@ fn keep(
     })
 }
 
-/// The end of the longest life among the living certificates of somebody.
+/// Returns the latest expiry time among an identity's valid certificates.
 pub(super) fn living_until(
     connection: &Connection,
     identity: &Identity,
@@ -260,7 +261,7 @@ pub(super) fn is_living(
         .doing("looking for a valid certificate")
 }
 
-/// The token that the holder of this certificate enrolled with.
+/// Returns the token that the holder of this certificate enrolled with.
 fn joined_with(connection: &Connection, serial: &str) -> Result<Option<String>, IdentityError> {
     connection
         .query_row(
@@ -271,7 +272,7 @@ fn joined_with(connection: &Connection, serial: &str) -> Result<Option<String>, 
         .doing("looking up a certificate")
 }
 
-/// Revokes all of somebody's; how many were living.
+/// Revokes all certificates of an identity and returns how many were not revoked before.
 pub(super) fn revoke(
     changes: &Transaction<'_>,
     identity: &Identity,

@@ -1,4 +1,6 @@
-//! Tokens for the join file of a cluster, which its own enrolled nodes ask for: docs/collector.md, "The join file".
+//! Tokens that enrolled nodes request for their cluster's join file.
+//!
+//! See docs/collector.md, "The join file".
 
 use std::time::Duration;
 
@@ -14,13 +16,14 @@ use super::token::{NewToken, TokenError, TokenKind, forget_old, keep};
 use super::{DatabaseContext, Identities};
 use crate::access::peer::Peer;
 
-/// Nodes ask again while their cluster is quorate, long before it is over.
+/// Nodes of a quorate cluster request a new token long before this expires.
 const CLUSTER_FILE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
-/// Good ones of one cluster at a time. Behind that the oldest is ended: whoever asks without end gains nothing.
+/// The limit of valid tokens per cluster. Beyond it the oldest are revoked, so repeated requests
+/// gain nothing.
 const MOST_OF_A_CLUSTER: u32 = 64;
 
 impl Identities {
-    /// A token good for the nodes of this cluster, as far as they are in its nodelist when they join.
+    /// Creates a token for the nodes that are in the cluster's nodelist when they join.
     pub fn make_cluster_token(
         &self,
         peer: &Peer,

@@ -1,5 +1,7 @@
-//! Trades a token for a certificate. Everything is decided and written in one step of the database: of two who come at
-//! the same moment for one name, or with the last use of a token, one gets it.
+//! Exchanges a token for a certificate.
+//!
+//! Everything happens in one transaction. If two nodes compete for a name or for the last use of a
+//! token, only one succeeds.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -25,7 +27,7 @@ use super::rotation::{CaStanding, cas};
 use super::token::{Token, TokenKind, TokenStanding, find};
 use super::{DatabaseContext, Identities, IdentityError};
 
-/// Why a certificate is revoked when its node joins again.
+/// The revocation reason for the old certificate of a node that joins again.
 pub(super) const NEW_MACHINE: &str = "enrolled anew";
 
 /// A node that wants to enrol, and its request.
@@ -34,16 +36,16 @@ pub struct Applicant {
     pub token: JoinToken,
     pub cluster: KnownCluster,
     pub node: NodeName,
-    /// All names in its corosync.conf; empty where there is none.
+    /// All names in the node's corosync.conf; empty if it has none.
     pub nodelist: BTreeSet<NodeName>,
     pub key: ProvenKey,
-    /// The request of that key, DER.
+    /// The signing request for `key`, in DER.
     pub request: Vec<u8>,
     pub machine: Option<MachineProof>,
     pub former: Option<FormerProof>,
-    /// Who saw the request announced below `/etc/pve`; `None`: nobody was asked yet.
+    /// The nodes that saw the request announced in `/etc/pve`; `None` if none was asked yet.
     pub witnesses: Option<Witnesses>,
-    /// The collector that decides for its cluster, as it was told elsewhere.
+    /// The collector that the node knows as the authority of its cluster.
     pub authority: Option<v1::Authority>,
 }
 
@@ -58,8 +60,9 @@ impl Applicant {
     }
 }
 
-/// The reason why somebody does not get in. The sentences are for the collector's log; [`crate::services::enrol`] says what the stranger
-/// hears.
+/// The reason why an enrolment is refused.
+///
+/// These messages are for the log. [`crate::services::enrol`] decides what the client is told.
 #[derive(Debug, thiserror::Error)]
 pub enum NotEnrolled {
     #[error("its token was made by another collector, or its CA's fingerprint was changed")]
@@ -146,7 +149,8 @@ impl Identities {
             check_certificates::<NotEnrolled>(changes, identity, now)?;
             forget_certificates(changes, now)?;
             if asked_before(changes, &token, identity, applicant, now)? {
-                // The answer was lost on its way: the same key with the same token costs no second use.
+                // The response was lost. A retry with the same key and token does not count as
+                // another use.
                 let again = self.issue_node(changes, identity, applicant, &token, now)?;
                 return Ok(enrolled(again));
             }
@@ -190,7 +194,7 @@ impl Identities {
     }
 }
 
-/// A token of a CA that was replaced is told from one of another collector.
+/// Checks the token's CA, and distinguishes a retired CA from another collector's.
 fn check_ca(changes: &Transaction<'_>, token: &JoinToken) -> Result<(), NotEnrolled> {
     let known = cas(changes)?.into_iter();
     let known = known.filter(|known| known.fingerprint == token.ca());
@@ -201,7 +205,7 @@ fn check_ca(changes: &Transaction<'_>, token: &JoinToken) -> Result<(), NotEnrol
     }
 }
 
-/// Whether this token already gave this key a certificate, which still lives.
+/// Returns whether this key already has a valid certificate from this token.
 fn asked_before(
     changes: &Transaction<'_>,
     token: &Token,
@@ -250,9 +254,10 @@ fn check_token(
     Ok(())
 }
 
-/// A token is for one cluster: the one that it was made for, or that was the first to use it. A cluster that is not known
-/// yet is taken, unless it looks like a known one whose CA was replaced: then a person decides, by making a token for
-/// exactly this id.
+/// Checks that the token is for this cluster: the one it was created for, or the first to use it.
+///
+/// An unknown cluster is added, unless it looks like a known one whose CA was replaced. An operator
+/// must then create a token for exactly this id.
 fn check_cluster(
     changes: &Transaction<'_>,
     token: &Token,
@@ -308,7 +313,8 @@ fn check_number(changes: &Transaction<'_>, identity: &Identity) -> Result<(), No
     Ok(())
 }
 
-/// The first use of a person's token binds it to this cluster. That of a join file is good for all nodes of its cluster.
+/// Counts a use of an operator's token and binds the token to this cluster. A join file's token has
+/// no use limit within its cluster.
 fn spend(
     changes: &Transaction<'_>,
     token: &Token,

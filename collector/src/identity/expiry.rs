@@ -1,5 +1,7 @@
-//! What people must know of identities in the next message of the week: files of people, tokens that were made for months and
-//! the CA, where they end within 30 days; a backup that is too old; names that went to another machine, or are asked for.
+//! Notices about identities for the weekly message.
+//!
+//! They cover people's files, long-lived tokens and the CA that expire within 30 days, an outdated
+//! backup, and node names that another machine took or requests.
 
 use facts::identity::{ClusterId, Identity, Role};
 use jiff::{SignedDuration, Timestamp};
@@ -12,17 +14,17 @@ use super::rotation::CaStanding;
 use super::{DatabaseContext, Identities, IdentityError, ca};
 
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
-/// A node that waits asks again within minutes.
+/// A waiting node repeats its request within minutes.
 const ASKED_WITHIN: SignedDuration = SignedDuration::from_mins(15);
-/// In one message of the week at least.
+/// Long enough to appear in at least one weekly message.
 const TOLD_FOR: SignedDuration = SignedDuration::from_hours(8 * 24);
 
-/// One thing that ends soon.
+/// A notice, typically about something that expires soon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
-    /// `None`: it concerns all clusters.
+    /// `None` if the notice concerns all clusters.
     pub cluster: Option<ClusterId>,
-    /// What it is, when it ends, and what to do.
+    /// Says what expires, when, and what to do.
     pub sentence: String,
 }
 
@@ -38,7 +40,7 @@ impl Identities {
         Ok(endings)
     }
 
-    /// Whoever never made one is not reminded.
+    /// Reports an outdated backup. There is no reminder if no backup was ever made.
     fn old_backup(&self, now: Timestamp) -> Result<Option<Expiry>, IdentityError> {
         let newest = self.newest_backup()?;
         let newest =
@@ -70,7 +72,7 @@ impl Identities {
         Ok(endings)
     }
 
-    /// Whoever has a newer file needs the old one no more.
+    /// Reports people whose newest file expires soon.
     fn ending_people(&self, now: Timestamp, soon: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let sql = "SELECT identity, MAX(not_after_unix_s) AS until FROM certificate
                    WHERE revoked_unix_s IS NULL GROUP BY identity HAVING until > ?1 AND until <= ?2";
@@ -102,7 +104,7 @@ impl Identities {
         Ok(endings)
     }
 
-    /// One that was made for a day is expected to end.
+    /// Reports long-lived tokens that expire soon. A short-lived token is expected to expire.
     fn ending_tokens(&self, now: Timestamp, soon: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let sql = "SELECT id, not_after_unix_s FROM token
                    WHERE kind = 'join' AND revoked_unix_s IS NULL AND uses_left IS NOT 0
@@ -119,7 +121,7 @@ impl Identities {
         Ok(rows.map(ending).collect())
     }
 
-    /// Names that another machine has now, by the cluster's own word.
+    /// Reports node names under which a new machine recently joined.
     fn new_machines(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let reader = self.reader();
         let mut rows = reader
@@ -154,7 +156,8 @@ impl Identities {
         rows.into_iter().map(ending).collect()
     }
 
-    /// The command is not among it: whoever looks at the node sees that it is the one.
+    /// Reports nodes that wait for approval. The notice omits the command, so that the operator has
+    /// to get it from the node and thereby verifies the machine.
     fn waiting_machines(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let reader = self.reader();
         let mut rows = reader
@@ -214,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_must_renew_is_told_a_month_before_it_ends() {
+    fn warns_a_month_before_expiry() {
         let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let identities = Identities::init(dir.path(), &[], now).unwrap();

@@ -1,7 +1,10 @@
-//! Whether a joining node is the machine of its name: it signs with the key that Proxmox VE gave to that machine, and the
-//! cluster's own CA vouches for the key. That CA is known from the first node that joined.
+//! Verifies that a joining node is the machine it claims to be.
 //!
-//! When the certificates began and end does not count: Proxmox VE works with old ones, and so must a node that was away.
+//! The node signs with its Proxmox VE node key, which the cluster's own CA certifies. The collector
+//! learns that CA from the first node that joins.
+//!
+//! Validity periods are ignored: Proxmox VE works with expired certificates, and a node that was
+//! offline must be able to join.
 
 use std::time::Duration;
 
@@ -16,7 +19,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 const ALGORITHMS: [&dyn SignatureVerificationAlgorithm; 2] =
     [RSA_PKCS1_2048_8192_SHA256, ECDSA_P256_SHA256];
 
-/// What a node shows of its machine.
+/// A node's proof of its machine's identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MachineProof {
     pub certificate: CertificateDer<'static>,
@@ -25,7 +28,7 @@ pub struct MachineProof {
     pub signature: Vec<u8>,
 }
 
-/// What the signature is about.
+/// The data that a joining node signs.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Joining<'a> {
     pub(super) collector_ca: Fingerprint,
@@ -34,7 +37,7 @@ pub(super) struct Joining<'a> {
     pub(super) request: &'a [u8],
 }
 
-/// What a node shows of the certificate that it had here before.
+/// A node's proof that it held an earlier certificate of this collector.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FormerProof {
     pub certificate: CertificateDer<'static>,
@@ -68,8 +71,9 @@ pub(super) fn check(
     vouches(proof, &name, began, joining).map_err(NotTheMachine::Unproven)
 }
 
-/// The name that this machine had here before, by a certificate of one of these CAs. It may have ended, and one that was made after a
-/// backup is not known any more.
+/// Returns the machine's former identity, proven by a certificate from one of `cas`.
+///
+/// The certificate may be expired, or unknown here because it is newer than a restored backup.
 pub(super) fn former_name(
     proof: &FormerProof,
     cas: &[CertificateDer<'_>],
@@ -101,7 +105,7 @@ fn vouches(
     has_signed(&certificate, &proof.signature, joining)
 }
 
-/// Whether the key of this certificate signed what the node asks for.
+/// Verifies that this certificate's key signed the node's request.
 fn has_signed(
     certificate: &EndEntityCert<'_>,
     signature: &[u8],
@@ -116,12 +120,12 @@ fn has_signed(
     let signed = ALGORITHMS
         .into_iter()
         .map(|algorithm| certificate.verify_signature(algorithm, text.as_bytes(), signature));
-    // One that is for another kind of key says so, and is no answer.
+    // An algorithm for another key type always fails, so one success is enough.
     let answer = signed.reduce(|first, second| first.or(second));
     answer.unwrap_or(Err(webpki::Error::InvalidSignatureForPublicKey))
 }
 
-/// From when on the certificate was good.
+/// Returns the start of the certificate's validity period.
 fn began(der: &CertificateDer<'_>) -> Option<UnixTime> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let seconds = certificate.validity().not_before.timestamp();

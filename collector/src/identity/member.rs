@@ -21,18 +21,18 @@ pub struct CollectorMember {
 }
 
 impl Identities {
-    /// The name of this member and the shared store. `None`: this collector is alone.
+    /// Returns this member's name and the shared store, or `None` for a standalone collector.
     pub(crate) fn membership(&self) -> Option<(&str, &Arc<Postgres>)> {
         let replica = self.replica.as_ref()?;
         Some((&replica.member, &replica.store))
     }
 
-    /// The same question, without opening identity.db.
+    /// Returns whether this collector is a member, without opening identity.db.
     pub(crate) fn has_store(state_dir: &Path) -> bool {
         state_dir.join(CA_DIR).join(KEY_FILE).exists()
     }
 
-    /// Takes in what other members changed.
+    /// Applies the changes made by other members.
     pub(crate) fn catch_up(&self) -> Result<(), IdentityError> {
         let Some(replica) = &self.replica else {
             return Ok(());
@@ -72,13 +72,13 @@ impl Identities {
         rows.iter().map(member).collect()
     }
 
-    /// These addresses, and behind them those of the other members.
+    /// Returns `own`, followed by the addresses of the other members.
     pub(crate) fn with_other_members(&self, own: &AgentAddresses) -> AgentAddresses {
         let mut all = own.clone();
         let Some((own, _)) = self.membership() else {
             return all;
         };
-        // Its own are enough to go on with.
+        // On an error, this member's own addresses are enough.
         let members = self.members().unwrap_or_default().into_iter();
         for other in members.filter(|member| member.name != own) {
             all.fleet.extend(other.addresses.fleet);
@@ -87,7 +87,7 @@ impl Identities {
         all
     }
 
-    /// One of the same name gets the new addresses.
+    /// Adds a member, or updates the addresses of an existing one.
     pub(crate) fn add_member(
         &self,
         member: &CollectorMember,
@@ -99,7 +99,7 @@ impl Identities {
         })
     }
 
-    /// Whether there was one.
+    /// Removes a member and returns whether it existed.
     pub(crate) fn remove_member(&self, name: &str, now: Timestamp) -> Result<bool, IdentityError> {
         self.act(&AuditActor::terminal(), now, |changes| {
             let was_there = changes.count(
@@ -121,7 +121,8 @@ impl Identities {
         )?)
     }
 
-    /// From its next opening on, this collector is the first member on the store whose URL was kept.
+    /// Makes this collector the first member on the store whose URL was saved. Takes effect on the
+    /// next `open`.
     pub(crate) fn become_first_member(
         self,
         member: &CollectorMember,
@@ -145,7 +146,8 @@ impl Identities {
         })
     }
 
-    /// This copy of another member's identities is this member's from its next opening on.
+    /// Turns this copy of another member's identities into that of `name`. Takes effect on the next
+    /// `open`.
     pub(crate) fn become_member(self, name: &str) -> Result<(), IdentityError> {
         self.catch_up()?;
         let member = self

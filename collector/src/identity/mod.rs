@@ -1,8 +1,9 @@
-//! Who may speak: the collector's own id, its CA, and what it gave out: tokens, certificates, names of nodes and people.
+//! The collector's id and CA, and the tokens, certificates and names that it has issued.
 //!
-//! All of it is `identity.db` (SQLite) and `ca/` in the state directory. The commands of the terminal write it
-//! themselves, also while the collector runs; the running one looks whether it changed ([`crate::identity_watch`]). Nothing of
-//! it is kept in memory, so that there is one truth. What nodes report is not here, nor what was decided.
+//! Everything is stored in `identity.db` (SQLite) and `ca/` in the state directory. Commands write
+//! there directly, even while the collector runs, and the collector polls for changes
+//! ([`crate::identity_watch`]). Nothing is cached, so there is a single source of truth. Reports
+//! and decisions are stored elsewhere.
 
 pub mod approval;
 pub mod audit;
@@ -43,12 +44,12 @@ use audit::AuditActor;
 use ca::{Ca, CaError};
 use rotation::CaStanding;
 
-/// Its file in the state directory, and the directory of the CA.
+/// The database's file name in the state directory.
 pub(crate) const DATABASE: &str = "identity.db";
 pub(crate) use ca::DIR as CA_DIR;
-/// How long a command waits for another one that writes.
+/// How long to wait for another writer.
 const BUSY: Duration = Duration::from_secs(5);
-/// Replacing the CA takes three.
+/// The rate limit per agent. A CA rotation needs three changes.
 const TRUST_CHANGES_A_MINUTE: u32 = 12;
 
 #[derive(Debug, thiserror::Error)]
@@ -113,7 +114,7 @@ pub enum IdentityError {
     NoMember { name: String },
 }
 
-/// Adds what was done to an error of the database.
+/// Adds the failed operation to a database error.
 trait DatabaseContext<T> {
     fn doing(self, doing: &'static str) -> Result<T, IdentityError>;
 }
@@ -124,23 +125,23 @@ impl<T> DatabaseContext<T> for Result<T, rusqlite::Error> {
     }
 }
 
-/// The collector's identity and those that it vouches for.
+/// The collector's identity and those that it has issued.
 #[derive(Debug)]
 pub struct Identities {
     own: schema::CollectorRecord,
     path: PathBuf,
-    /// The disk could not be written when it was opened, and what is written later is not seen.
+    /// Whether the disk was read-only on opening. Later writes are then invisible.
     is_read_only: bool,
     writer: Mutex<Connection>,
-    /// Who looks up a certificate does not wait for a command that writes.
+    /// A separate connection, so that certificate lookups do not wait for a writer.
     reader: Mutex<Connection>,
-    /// How often each agent changed its word on the CAs.
+    /// Limits how often each agent can change its report of trusted CAs.
     trust_changes: Mutex<RateLimit<String>>,
     replica: Option<replica::IdentityReplica>,
 }
 
 impl Identities {
-    /// Makes the CA, the collector's id, and the database.
+    /// Creates the CA, the collector's id and the database.
     pub fn init(
         state_dir: &Path,
         addresses: &[String],
@@ -154,7 +155,7 @@ impl Identities {
         };
         let mut writer = connect(&path, OpenFlags::default())?;
         schema::prepare(&mut writer, &path, now)?;
-        // Whoever comes second waits here, and sees the row.
+        // A concurrent `init` waits here, and then sees the row.
         let row = writer
             .transaction_with_behavior(TransactionBehavior::Immediate)
             .doing("beginning")?;
@@ -208,7 +209,7 @@ impl Identities {
         &self.own.id
     }
 
-    /// After a backup was restored: the epoch is higher than any that this collector, or a copy of it, had before now.
+    /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
     pub(crate) fn raise_epoch(&self, now: Timestamp) -> Result<(), IdentityError> {
         self.act(&AuditActor::terminal(), now, |changes| {
             changes
@@ -221,7 +222,7 @@ impl Identities {
         })
     }
 
-    /// A backup was made.
+    /// Records that a backup was made.
     pub fn backed_up(&self, now: Timestamp) -> Result<(), IdentityError> {
         self.act(&AuditActor::terminal(), now, |changes| {
             changes
@@ -256,7 +257,7 @@ impl Identities {
         }
     }
 
-    /// Where agents reach it, as `init` was told: HOST or HOST:PORT.
+    /// Returns the addresses given to `init`, as HOST or HOST:PORT.
     pub fn addresses(&self) -> Result<Vec<String>, IdentityError> {
         let reader = self.reader();
         let mut rows = reader
@@ -268,12 +269,12 @@ impl Identities {
             .doing("reading the addresses")
     }
 
-    /// Nobody can come in or be sent away.
+    /// Returns whether the database is read-only, which prevents enrolment and revocation.
     pub(crate) fn is_read_only(&self) -> bool {
         self.is_read_only
     }
 
-    /// An error once a disk that could not be written can be.
+    /// Fails if the disk was read-only on opening and has become writable.
     pub(crate) fn is_up_to_date(&self) -> Result<(), IdentityError> {
         if self.is_read_only && !read_only::is_on_such_a_disk(&self.path) {
             let path = self.path.clone();
@@ -282,7 +283,7 @@ impl Identities {
         Ok(())
     }
 
-    /// A connection of one's own, to look whether something changed.
+    /// Opens a separate read-only connection, for example to poll for changes.
     pub(crate) fn watcher(&self) -> Result<Connection, IdentityError> {
         connect(&self.path, OpenFlags::SQLITE_OPEN_READ_ONLY)
     }
@@ -291,7 +292,7 @@ impl Identities {
         self.reader.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does it as a whole, or not at all. What fails, or refuses, leaves nothing behind.
+    /// Runs `what` in a transaction and replicates its changes. Any error rolls it back.
     fn write<T, E: From<IdentityError>>(
         &self,
         what: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
@@ -302,7 +303,7 @@ impl Identities {
         })
     }
 
-    /// The same, and other members do not hear of it.
+    /// Like `write`, without replicating to other members.
     fn write_here<T, E: From<IdentityError>>(
         &self,
         what: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
@@ -322,7 +323,7 @@ fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, IdentityError> {
         connection.busy_timeout(BUSY)?;
         keep_query_plans(&connection)?;
         connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON;")?;
-        // Only now it is read.
+        // SQLite does not read the file until the first query.
         connection.query_row("PRAGMA user_version", [], |_| Ok(()))?;
         Ok(connection)
     };
@@ -337,7 +338,7 @@ fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, IdentityError> {
     })
 }
 
-/// A directory that only its owner reads.
+/// Creates a directory that only its owner can read.
 fn make_dir(path: &Path) -> Result<(), IdentityError> {
     use std::os::unix::fs::DirBuilderExt as _;
     std::fs::DirBuilder::new()
@@ -350,7 +351,8 @@ fn make_dir(path: &Path) -> Result<(), IdentityError> {
         })
 }
 
-/// SQLite would make it for everybody to read; the files beside it get the mode of this one.
+/// Creates the file with mode 0600; SQLite would make it world-readable. Its auxiliary files
+/// inherit the mode.
 fn make_file(path: &Path) -> Result<(), IdentityError> {
     use std::os::unix::fs::OpenOptionsExt as _;
     let made = std::fs::OpenOptions::new()

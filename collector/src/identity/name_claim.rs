@@ -1,4 +1,4 @@
-//! Who gets a node's name: the machine that proves to have it, or the one that a person said yes to.
+//! Decides who gets a node's name: a machine that proves its identity, or one that was approved.
 
 use std::time::Duration;
 
@@ -17,30 +17,34 @@ use super::rotation::trust;
 use super::token::{Token, TokenKind};
 use super::{DatabaseContext, IdentityError};
 
-/// A node that reboots or is updated keeps its name for so long.
+/// How long a silent node keeps its name, to allow for a reboot or an update.
 const SILENT_FOR: Duration = Duration::from_secs(30 * 60);
-/// One that was taken from the nodelist by mistake speaks again this soon once it is back.
+/// A node that was removed from the nodelist by mistake reconnects within this time once it is
+/// back.
 const BACK_WITHIN: Duration = Duration::from_secs(2 * 60);
 
-/// The nodes that have a vote on the nodelist, without the one that joins.
+/// The voters on the nodelist, excluding the joining node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Witnesses {
     pub others: usize,
     pub who_saw_it: usize,
-    /// Since the agent that has the name reported last, or since the collector started.
+    /// The time since the name's current holder last reported, or since the collector started.
     pub holder_silent_for: Duration,
 }
 
-/// The agent that has the name which somebody wants.
+/// The agent that currently holds a requested name.
 #[derive(Debug, Clone, Copy)]
 struct NameHolder {
     is_living: bool,
-    /// Since it joined, or since its node came back into the nodelist.
+    /// The time since the node joined or returned to the nodelist.
     listed_for: Duration,
 }
 
 impl Witnesses {
-    /// More than half must have seen it; and of a name that another machine had, two at least: one node alone takes no other one's name.
+    /// Returns the reason to refuse the name, if any.
+    ///
+    /// A majority must have seen the request. Taking over another machine's name needs at least two
+    /// witnesses, so that one node alone cannot do it.
     fn doubt(self, node: &NodeName, holder: Option<NameHolder>) -> Option<Doubt> {
         let is_most = self.who_saw_it > self.others / 2;
         let node = node.clone();
@@ -51,7 +55,8 @@ impl Witnesses {
         is_taken.then_some(Doubt::Taken { node })
     }
 
-    /// Whoever left the cluster, and said nothing since the name is in the nodelist again, was another machine.
+    /// Returns whether the holder keeps its name. A holder that left the cluster, and has been
+    /// silent since the name returned to the nodelist, was a different machine.
     fn is_kept_by(self, holder: NameHolder) -> bool {
         let silent_for = self.holder_silent_for;
         let may_speak = silent_for < holder.listed_for || holder.listed_for < BACK_WITHIN;
@@ -59,7 +64,7 @@ impl Witnesses {
     }
 }
 
-/// Why a node does not get its name by itself.
+/// The reason why a node needs approval to get its name.
 #[derive(Debug, thiserror::Error)]
 pub enum Doubt {
     #[error("{node} was revoked")]
@@ -85,8 +90,10 @@ impl Doubt {
     }
 }
 
-/// A name goes to the machine that proves to have it, or to the one that a person said yes to. A name that nobody has goes
-/// to whoever has a token that a person made, unless the cluster's CA says something else.
+/// Checks that the applicant has proved its identity or was approved.
+///
+/// An operator's token is enough for a free name, unless the cluster's CA is known and does not
+/// certify the machine.
 pub(super) fn check_machine(
     changes: &Transaction<'_>,
     token: &Token,
@@ -127,7 +134,7 @@ pub(super) fn check_machine(
     {
         return Err(NotEnrolled::InDoubt { doubt, key: shown });
     }
-    // Whom the cluster or a person vouches for, and its first node, says which CA is the cluster's.
+    // Learn the cluster's CA from an approved node, a witnessed node or the first node.
     let is_first = names(changes, &applicant.cluster.id)?.is_empty();
     match &applicant.machine {
         Some(machine) if (has_approval || is_seen || is_first) && check(None).is_ok() => Ok(
@@ -137,7 +144,7 @@ pub(super) fn check_machine(
     }
 }
 
-/// Whoever has the name, if it is not the machine that wants it.
+/// Returns the name's current holder, unless that is the applicant's own machine.
 fn holder(
     changes: &Transaction<'_>,
     identity: &Identity,
@@ -160,7 +167,7 @@ fn holder(
     }))
 }
 
-/// Whom this collector knew the machine as.
+/// Returns the identity that the applicant's machine had with this collector before.
 fn former(
     changes: &Transaction<'_>,
     applicant: &Applicant,
@@ -172,7 +179,7 @@ fn former(
     Ok(former_name(proof, &cas, applicant.joining()))
 }
 
-/// A machine that moved to another cluster, or was renamed, is not missing where it was.
+/// Removes the old identity of a renamed or moved machine, so that it is not reported as missing.
 pub(super) fn leave_former(
     changes: &Transaction<'_>,
     identity: &Identity,
@@ -207,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_left_the_cluster_and_is_silent_since_it_is_back_was_another_machine() {
+    fn silent_holder_loses_its_name() {
         let minutes = |minutes: u64| Duration::from_secs(minutes * 60);
         let is_taken = |silent, listed| {
             let witnesses = Witnesses {

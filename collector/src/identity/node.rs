@@ -1,4 +1,4 @@
-//! Clusters and their nodes: who is enrolled, who was sent away, and whose name is free again.
+//! Clusters, their nodes, and each node's standing.
 
 use std::fmt;
 
@@ -17,13 +17,13 @@ use super::{DatabaseContext, Identities, IdentityError};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeStanding {
-    /// It has, or had, a certificate.
+    /// The node has or had a certificate.
     Enrolled,
-    /// It is not in the cluster's nodelist any more, and will be revoked.
+    /// The node is no longer in the cluster's nodelist, and will be revoked.
     Left,
-    /// An operator sent it away: the name enrols again only when a person says yes.
+    /// An operator revoked the node. The name needs approval to enrol again.
     Revoked,
-    /// It left, and was revoked for that.
+    /// The node was revoked because it left the cluster.
     Removed,
 }
 
@@ -43,7 +43,7 @@ impl NodeStanding {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KnownCluster {
     pub id: ClusterId,
-    /// As its first node said.
+    /// The name that the first node reported, unless the cluster was renamed.
     pub name: String,
 }
 
@@ -59,7 +59,7 @@ pub struct KnownNode {
     pub name: NodeName,
     pub standing: NodeStanding,
     pub since: Timestamp,
-    /// The end of its living certificate; `None`: it has none.
+    /// The expiry time of the node's valid certificate, if it has one.
     pub certified_until: Option<Timestamp>,
 }
 
@@ -84,10 +84,11 @@ impl Identities {
         clusters(&self.reader())
     }
 
-    /// The cluster with this id or name; with neither, the only one.
+    /// Finds the cluster with this id or name. An empty `text` selects the only cluster.
     pub fn find_cluster(&self, text: &str) -> Result<KnownCluster, NodeError> {
         let mut fitting = self.clusters()?;
-        // A name is what its nodes say: one that looks like another cluster's id does not stand in its way.
+        // Nodes choose the name, so ids take precedence: a name must not shadow another cluster's
+        // id.
         let by_id = fitting
             .iter()
             .position(|cluster| cluster.id.as_str() == text);
@@ -109,7 +110,7 @@ impl Identities {
 
     pub fn nodes(&self, now: Timestamp) -> Result<Vec<KnownNode>, IdentityError> {
         let mut all = Vec::new();
-        // Not the shared reader: handshakes would wait for it.
+        // Do not use the shared reader, or handshakes would have to wait.
         let mut reader = self.watcher()?;
         let reader = reader.transaction().doing("listing nodes")?;
         for cluster in clusters(&reader)? {
@@ -127,7 +128,7 @@ impl Identities {
         Ok(all)
     }
 
-    /// From now on this cluster is called so.
+    /// Renames the cluster with the id or name `text`.
     pub fn rename_cluster(
         &self,
         text: &str,
@@ -146,7 +147,7 @@ impl Identities {
         Ok(cluster)
     }
 
-    /// The one node of this name: of the cluster with this id or name, or else of all.
+    /// Finds the only node with this name, optionally within the cluster with this id or name.
     pub fn find_node(
         &self,
         name: &str,
@@ -242,7 +243,7 @@ pub(super) fn add_cluster(
     Ok(())
 }
 
-/// The CA of Proxmox VE that vouches for the machines of a cluster; `None`: it is not known.
+/// Returns the Proxmox VE CA that certifies a cluster's machines, if it is known.
 pub(super) fn machine_ca(
     connection: &Connection,
     cluster: &ClusterId,

@@ -1,5 +1,7 @@
-//! The nodelist of each cluster, as most of its nodes agreed on it last: who can join by the join file, who has a vote on
-//! the next nodelist, and who has left. Before its nodes report one, it is that of the node that joined first.
+//! The last nodelist that a majority of each cluster agreed on.
+//!
+//! The list determines who can use the join file, who votes on the next list, and who has left.
+//! Until the nodes report one, the list of the first node that joined applies.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,11 +16,11 @@ use super::certificate::revoke;
 use super::node::{self, NodeStanding, set_standing, standing_of};
 use super::{DatabaseContext, Identities, IdentityError};
 
-/// The largest cluster. corosync's own limit is 384 at most.
+/// The maximum size of a cluster. corosync's own limit is at most 384.
 pub const MOST_NODES: usize = 512;
-/// Of a node that left: so long a corosync.conf that was edited by mistake can be put right.
+/// The grace period for a node that left, in which a mistake in corosync.conf can be undone.
 const REVOKED_AFTER: SignedDuration = SignedDuration::from_hours(24);
-/// A node that enrolled just now may be in the nodelist already, and the others have not reported it yet.
+/// The grace period for a newly enrolled node, which the others may not have reported yet.
 const NEW_FOR: Duration = Duration::from_secs(60);
 
 /// The members of a cluster, as far as they are known.
@@ -26,9 +28,9 @@ const NEW_FOR: Duration = Duration::from_secs(60);
 pub struct Nodelist {
     /// The nodelist that was agreed on last.
     pub names: BTreeSet<NodeName>,
-    /// Enrolled, and not in it: they have no vote.
+    /// Enrolled nodes that are not in the nodelist.
     pub others: BTreeSet<NodeName>,
-    /// Those who are enrolled and in it. Where there is none, all who are enrolled.
+    /// Enrolled nodes that are in the nodelist, or all enrolled nodes if none is.
     pub voters: BTreeSet<NodeName>,
 }
 
@@ -54,7 +56,7 @@ impl Identities {
         })
     }
 
-    /// These are in the nodelist, too. Who had left and is in it again goes on as before.
+    /// Adds names to the nodelist. A node that had left counts as enrolled again.
     pub fn add_to_nodelist(
         &self,
         cluster: &ClusterId,
@@ -73,7 +75,7 @@ impl Identities {
         })
     }
 
-    /// Nobody but these is in the nodelist; hands out who has left.
+    /// Removes all other names from the nodelist, and returns the nodes that have left as a result.
     pub fn cut_nodelist(
         &self,
         cluster: &ClusterId,
@@ -104,7 +106,7 @@ impl Identities {
         })
     }
 
-    /// Revokes whoever left long enough ago.
+    /// Revokes the nodes whose grace period after leaving has expired.
     pub fn revoke_left(&self, now: Timestamp) -> Result<Vec<Identity>, IdentityError> {
         let before = now.saturating_sub(REVOKED_AFTER).unwrap_or(Timestamp::MIN);
         if left_before(&self.reader(), before)?.is_empty() {

@@ -1,4 +1,4 @@
-//! What one node can make within an hour, and which rows are deleted again: whoever has a key fills no disk with it.
+//! Hourly quotas per node and pruning of old rows, so that a key holder cannot fill the disk.
 
 use facts::identity::Identity;
 use jiff::Timestamp;
@@ -7,11 +7,12 @@ use rusqlite::{Connection, Transaction, params};
 use super::{DatabaseContext, IdentityError};
 
 const HOUR_S: i64 = 3_600;
-/// An agent renews every 20 days. One that gets no answers asks six times in the first hour.
+/// Certificates per hour. An agent renews every 20 days; without a response, it asks six times in
+/// the first hour.
 const CERTIFICATES: u32 = 10;
-/// An agent asks whenever the nodelist has changed.
+/// Tokens per hour. An agent requests one whenever the nodelist changes.
 const TOKENS: u32 = 20;
-/// How long a certificate that is over is remembered.
+/// How long an expired certificate is retained.
 const REMEMBERED_S: i64 = 30 * 86_400;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -60,7 +61,7 @@ fn count(
         .doing("counting what a node made")
 }
 
-/// Deletes the certificates of nodes that were over long ago.
+/// Deletes node certificates that expired long ago.
 pub(super) fn forget_certificates(
     changes: &Transaction<'_>,
     now: Timestamp,

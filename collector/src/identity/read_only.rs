@@ -1,5 +1,6 @@
-//! `identity.db` on a disk that is mounted read-only, as a kernel does with one that fails: who may speak is still known,
-//! and nobody new comes in or is sent away.
+//! Opens `identity.db` on a read-only disk, as after the kernel remounts a failing one.
+//!
+//! Existing certificates keep working, but enrolment and revocation do not.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -7,12 +8,13 @@ use std::path::Path;
 
 use rusqlite::{Connection, OpenFlags};
 
-/// Asked by trying: of a disk that failed newer kernels do not say that it is mounted read-only.
+/// Returns whether `path` is on a read-only file system. This tries to write, because newer kernels
+/// do not show a failed disk as mounted read-only.
 pub(super) fn is_on_such_a_disk(path: &Path) -> bool {
     let probe = path.with_extension("probe");
     match File::create(&probe) {
         Ok(_) => {
-            // It is empty, and in nobody's way.
+            // A leftover empty file is harmless.
             let _ = fs::remove_file(&probe);
             false
         }
@@ -20,8 +22,10 @@ pub(super) fn is_on_such_a_disk(path: &Path) -> bool {
     }
 }
 
-/// SQLite opens a database with its log only if it may write, or if the log is there (a writer was killed): then it is
-/// read as it is. Without one the file is all there is, and it can be told that nobody will change it.
+/// Returns whether the database is on a read-only disk and has no write-ahead log.
+///
+/// SQLite opens a WAL database only if it can write, or if the log exists (after a writer was
+/// killed). Without a log, the file is complete and can be opened as immutable.
 pub(super) fn is_closed(path: &Path) -> bool {
     let mut log = path.as_os_str().to_owned();
     log.push("-wal");

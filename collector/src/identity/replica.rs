@@ -1,7 +1,8 @@
-//! Keeps identity.db the same on all members. Each change goes into a numbered list in PostgreSQL first.
+//! Replicates identity.db across members. Each change first goes to a numbered list in PostgreSQL.
 //!
-//! A change has a MAC over its number, its text and the MAC before it. The key lies beside the CA's, and never in the database:
-//! its administrator can hold changes back, but cannot invent, alter or reorder one.
+//! A change has a MAC over its number, its text and the previous MAC. The key is stored next to the
+//! CA's, never in the database. So the database's administrator can withhold changes, but cannot
+//! forge, alter or reorder them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,16 +15,16 @@ use super::{CA_DIR, IdentityError, row_changes};
 use crate::database::postgres::Postgres;
 use crate::database::sql::{Sql, SqlAccess, SqlResult, SqlRow};
 
-/// Beside the CA's key.
+/// Stored in the CA's directory.
 pub(super) const KEY_FILE: &str = "store.key";
 pub(super) const URL_FILE: &str = "store.url";
-/// A member that missed more must be added anew.
+/// The length of the shared list. A member that missed more changes must be added again.
 const KEPT_CHANGES: i64 = 1_000_000;
-/// A copy gives the list back so many changes, if a failover or a restore has lost them.
+/// The changes retained in each copy, to repair the list after a failover or a restore loses them.
 const KEPT_IN_COPY: i64 = 1_000;
 pub(super) const READ_AT_ONCE: usize = 1_000;
 
-/// This member's way to the list.
+/// This member's access to the shared list.
 #[derive(Debug)]
 pub(super) struct IdentityReplica {
     pub(super) member: String,
@@ -32,7 +33,7 @@ pub(super) struct IdentityReplica {
 }
 
 impl IdentityReplica {
-    /// `None`: this collector is alone.
+    /// Returns `None` for a standalone collector.
     pub(super) fn open(
         state_dir: &Path,
         writer: &Connection,
@@ -52,7 +53,8 @@ impl IdentityReplica {
         }))
     }
 
-    /// Brings the copy up to date, does the work on it, and adds what changed to the list. The caller commits the copy afterwards.
+    /// Brings the copy up to date, runs `work` on it, and appends its changes to the list. The
+    /// caller then commits the copy.
     pub(super) fn write<T, E: From<IdentityError>>(
         &self,
         copy: &Connection,
@@ -97,7 +99,8 @@ impl IdentityReplica {
         push(copy, number, &body, mac.as_ref(), KEPT_IN_COPY)
     }
 
-    /// The next changes for a copy at this position. `None`: the list lacks that position, and a write has to mend it.
+    /// Returns the changes after this position, or `None` if the list lacks it and a write must
+    /// repair the list.
     pub(super) fn fetch(&self, after: &(i64, Vec<u8>)) -> SqlResult<Option<Vec<SqlRow>>> {
         self.store.transaction(SqlAccess::Read, |sql| {
             has(sql, after)?
@@ -106,7 +109,7 @@ impl IdentityReplica {
         })
     }
 
-    /// Skips those that the copy has already.
+    /// Verifies and applies changes, skipping those that the copy already has.
     pub(super) fn apply(&self, copy: &Connection, changes: &[SqlRow]) -> Result<(), IdentityError> {
         for change in changes {
             let (last, before) = position(copy)?;
@@ -136,7 +139,7 @@ fn changes_after(sql: &dyn Sql, after: i64) -> SqlResult<Vec<SqlRow>> {
     sql.query(&select, params![after])
 }
 
-/// Number and MAC of the last change in the list, or in a copy.
+/// Returns the number and MAC of the last change in the list or in a copy.
 pub(super) fn position(list: &dyn Sql) -> SqlResult<(i64, Vec<u8>)> {
     match list
         .query(
@@ -161,7 +164,7 @@ fn push(list: &dyn Sql, number: i64, body: &str, mac: &[u8], kept: i64) -> SqlRe
     )
 }
 
-/// Whether the list goes on from where a copy is: it has the same change under that number.
+/// Returns whether the list has a change with this number and MAC.
 fn has(list: &dyn Sql, (number, mac): &(i64, Vec<u8>)) -> SqlResult<bool> {
     let same = "SELECT count(*) FROM identity_change WHERE number = ?1 AND mac = ?2";
     Ok(*number == 0 || list.count(same, params![number, mac])? == 1)

@@ -1,4 +1,4 @@
-//! Room on the disk that is kept for one thing: to send somebody away while the disk is full.
+//! Reserved disk space, so that revocation works on a full disk.
 
 use std::fs::{File, remove_file};
 use std::io::{self, Write as _};
@@ -8,14 +8,14 @@ use nix::sys::statvfs::statvfs;
 
 use super::{Identities, random};
 
-/// Beside identity.db.
+/// The reserve file, next to identity.db.
 const FILE: &str = "reserve";
 const BLOCK: usize = 1 << 16;
 const BLOCKS: u64 = 64;
 const SIZE: u64 = BLOCKS << 16;
 
 impl Identities {
-    /// Takes the room where it is not taken yet, and the disk has twice as much.
+    /// Creates the reserve if it is missing and twice its size is free.
     pub(crate) fn keep_reserve(&self) -> io::Result<()> {
         let path = self.reserve();
         let has_it = path.metadata().is_ok_and(|kept| kept.len() == SIZE);
@@ -24,17 +24,17 @@ impl Identities {
         }
         let mut file = File::create(path)?;
         for _ in 0..BLOCKS {
-            // A file system that compresses gives no room for zeros.
+            // Use random data: zeros take no space on a compressing file system.
             let block = random::<BLOCK>().map_err(io::Error::other)?;
             file.write_all(&block)?;
         }
         file.sync_all()
     }
 
-    /// Gives the room back if the disk is full.
+    /// Releases the reserve if the disk is full.
     pub(super) fn use_reserve(&self) {
         if self.free_bytes().is_ok_and(|free| free < SIZE) {
-            // Without it the database says itself that the disk is full.
+            // If this fails, the database reports the full disk.
             let _ = remove_file(self.reserve());
         }
     }

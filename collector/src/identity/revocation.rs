@@ -1,7 +1,7 @@
-//! Sends a node away with all that its key made: the tokens that it asked for, and the nodes that joined with these.
+//! Revokes a node, the tokens it requested, and the nodes that joined with them.
 //!
-//! Most nodes of a healthy cluster joined with a token of one of them, from the join file. Those that the cluster itself has
-//! in its nodelist, and that have spoken, stay.
+//! In a healthy cluster, most nodes joined with another node's token from the join file. So nodes
+//! that are in the nodelist and have connected are spared.
 
 use facts::identity::Identity;
 use facts::name::NodeName;
@@ -14,15 +14,15 @@ use super::node::{KnownCluster, NodeError, NodeStanding, set_standing, standing_
 use super::nodelist::is_listed;
 use super::{DatabaseContext, Identities, IdentityError};
 
-/// The result of sending a node away.
+/// The result of revoking a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revocation {
     pub cluster: KnownCluster,
-    /// The ids of tokens that were still good.
+    /// The ids of its tokens that were still valid.
     pub tokens: Vec<String>,
-    /// Joined with its tokens, and sent away, too.
+    /// Nodes that joined with its tokens and were also revoked.
     pub with_it: Vec<NodeName>,
-    /// Joined with its tokens, and known to the cluster.
+    /// Nodes that joined with its tokens and were spared, because the cluster knows them.
     pub staying: Vec<NodeName>,
 }
 
@@ -41,7 +41,7 @@ impl Revocation {
 }
 
 impl Identities {
-    /// Its certificates are good for nothing, and its name enrols no more until it is let go.
+    /// Revokes a node's certificates. Its name needs approval to enrol again.
     pub fn revoke_node(
         &self,
         name: &str,

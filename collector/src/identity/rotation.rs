@@ -1,13 +1,13 @@
-//! The CAs of this collector, one after the other: the one that signs, the one that is to follow it, those that were.
+//! CA rotation, in three steps.
 //!
 //! ```text
-//! rotate    a new one is trusted, and signs for people; the old one goes on to sign the collector's own certificate
-//! switch    the new one signs everything; the old one is trusted still
-//! retire    the old one is trusted no more, what it signed is revoked, and its key is gone
+//! rotate    a new CA is trusted and signs for people; the old one still signs the rest
+//! switch    the new CA signs everything; the old one is still trusted
+//! retire    the old CA is distrusted, its certificates are revoked and its key is deleted
 //! ```
 //!
-//! What holds is in identity.db alone, so that a running collector and a command beside it never differ; in `ca/` are
-//! the keys. Who stands in the way of a step is in [`super::ca_dependents`].
+//! The state is only in identity.db, so a running collector and a command always agree. The keys
+//! are in `ca/`. [`super::ca_dependents`] finds who blocks a step.
 
 use std::path::{Path, PathBuf};
 
@@ -30,10 +30,10 @@ use super::{DatabaseContext, Identities, IdentityError};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CaStanding {
-    /// It is trusted, and signs nothing yet but certificates of people.
+    /// Trusted, but signs only certificates of people.
     Waiting,
     Signing,
-    /// It is trusted still, and signs nothing any more.
+    /// Still trusted, but no longer signs.
     Leaving,
     Retired,
 }
@@ -51,10 +51,10 @@ impl CaStanding {
     }
 }
 
-/// A CA, as it is kept.
+/// A CA's record in identity.db.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownCa {
-    /// Counts from 1; it is in the name of its files.
+    /// Counts from 1, and is part of the CA's file names.
     pub number: u32,
     pub der: CertificateDer<'static>,
     pub fingerprint: Fingerprint,
@@ -65,7 +65,7 @@ pub struct KnownCa {
 /// The CAs that agents are to trust.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trust {
-    /// The one that signs first.
+    /// The signing CA comes first.
     pub cas: Vec<CertificateDer<'static>>,
     pub fingerprints: Vec<Fingerprint>,
     pub signs: Fingerprint,
@@ -97,27 +97,27 @@ fn list(lost: &[LostDependent]) -> String {
 /// The result of a step.
 #[derive(Debug)]
 pub struct RotationOutcome {
-    /// The CA that is the newest now.
+    /// The newest CA.
     pub ca: KnownCa,
-    /// Who is lost, because it was said to go on all the same.
+    /// The dependents that lost access because the step was forced.
     pub lost: Vec<LostDependent>,
-    /// Tokens that are good for nothing any more.
+    /// The number of revoked tokens.
     pub tokens: usize,
 }
 
 impl Identities {
-    /// All CAs there ever were, the oldest first.
+    /// Returns all CAs, including retired ones, oldest first.
     pub fn cas(&self) -> Result<Vec<KnownCa>, IdentityError> {
         cas(&self.reader())
     }
 
-    /// Those whose certificates are good.
+    /// Returns the trusted CAs.
     pub fn trust(&self) -> Result<Trust, IdentityError> {
         trust(&self.reader())
     }
 
-    /// Those that the collector's own certificate comes from, now or next: a person's file is not told when an old one is
-    /// retired.
+    /// Returns the CAs for a person's file: the signing one and the next one. The old one is left
+    /// out, because the file is not updated when a CA is retired.
     pub fn trust_of_people(&self) -> Result<Vec<CertificateDer<'static>>, IdentityError> {
         let known = self.cas()?.into_iter();
         let known =
@@ -125,7 +125,7 @@ impl Identities {
         Ok(known.map(|ca| ca.der).collect())
     }
 
-    /// The CA that signs now. Its key is read anew, because another one may sign since.
+    /// Loads the signing CA. Reads its key each time, because the CA may have changed.
     pub fn signing(&self) -> Result<Ca, IdentityError> {
         let known = signing(&self.reader())?;
         Ok(Ca::read(self.state_dir(), known.number, known.der)?)
@@ -136,7 +136,7 @@ impl Identities {
         Ok(signing(&self.reader())?.fingerprint)
     }
 
-    /// Makes a new CA, which is trusted from now on.
+    /// Creates a new CA, which is trusted immediately.
     pub fn rotate(&self, now: Timestamp) -> Result<RotationOutcome, RotationError> {
         let stepped = self.act(&AuditActor::terminal(), now, |changes| {
             let known = cas(changes)?;
@@ -159,12 +159,13 @@ impl Identities {
         Ok(stepped)
     }
 
-    /// From now on the new CA signs everything. Unless `by_force`, nobody may be lost by it.
+    /// Makes the new CA sign everything. Fails if anyone would lose access, unless `by_force` is
+    /// set.
     pub fn switch(&self, by_force: bool, now: Timestamp) -> Result<RotationOutcome, RotationError> {
         self.act(&AuditActor::terminal(), now, |changes| {
             let known = cas(changes)?;
             let waiting = with(&known, CaStanding::Waiting).ok_or(RotationError::NoneWaiting)?;
-            // There is no way back from here to a key that cannot be read.
+            // The switch cannot be undone, so check that the new key is readable.
             Ca::read(self.state_dir(), waiting.number, waiting.der.clone())
                 .map_err(IdentityError::from)?;
             let lost = without_trust(&dependents(changes, now)?, &waiting);
@@ -185,9 +186,9 @@ impl Identities {
         })
     }
 
-    /// The old CA is retired. Unless `by_force`, nobody may be lost by it.
+    /// Retires the old CA. Fails if anyone would lose access, unless `by_force` is set.
     pub fn retire(&self, by_force: bool, now: Timestamp) -> Result<RotationOutcome, RotationError> {
-        // Of one before, if that broke off.
+        // Finish an earlier retirement that was interrupted.
         self.forget_keys()?;
         let stepped = self.act(&AuditActor::terminal(), now, |changes| {
             let known = cas(changes)?;
@@ -216,7 +217,7 @@ impl Identities {
         Ok(stepped)
     }
 
-    /// Who is in the way of the next step. With none to come: who still trusts a CA that was retired.
+    /// Returns who blocks the next step or, after a rotation, who still trusts a retired CA.
     pub fn not_ready(&self, now: Timestamp) -> Result<Vec<LostDependent>, IdentityError> {
         let (known, dependents) = (self.cas()?, self.dependents(now)?);
         if let Some(waiting) = with(&known, CaStanding::Waiting) {
@@ -229,7 +230,7 @@ impl Identities {
         Ok(still_trusting(&dependents, &retired.collect::<Vec<_>>()))
     }
 
-    /// Of CAs that are retired, once identity.db says so.
+    /// Deletes the files of CAs that identity.db lists as retired.
     pub(super) fn forget_keys(&self) -> Result<(), IdentityError> {
         for known in self.cas()? {
             if known.standing == CaStanding::Retired {
@@ -244,13 +245,14 @@ impl Identities {
     }
 }
 
-/// The CA that signs, to sign with.
+/// Loads the signing CA with its key.
 pub(super) fn signer(connection: &Connection, state_dir: &Path) -> Result<Ca, IdentityError> {
     let known = signing(connection)?;
     Ok(Ca::read(state_dir, known.number, known.der)?)
 }
 
-/// The newest one that is trusted: people get their certificates from it, so that they need one new file and not two.
+/// Loads the newest trusted CA. It signs for people, so that they need only one new file per
+/// rotation.
 pub(super) fn signer_of_people(
     connection: &Connection,
     state_dir: &Path,
@@ -298,7 +300,7 @@ fn with(known: &[KnownCa], standing: CaStanding) -> Option<KnownCa> {
     known.iter().find(|ca| ca.standing == standing).cloned()
 }
 
-/// Keeps a CA whose key is on the disk.
+/// Records a CA whose key is already on disk.
 pub(super) fn add(
     changes: &Transaction<'_>,
     number: u32,
@@ -343,7 +345,7 @@ fn stand(
     Ok(())
 }
 
-/// The fingerprint in a token is that of the CA that signed when it was made: nobody could join with it.
+/// Revokes all valid tokens. They contain the old CA's fingerprint, so they no longer work.
 fn end_tokens(changes: &Transaction<'_>, now: Timestamp) -> Result<usize, IdentityError> {
     let sql = "UPDATE token SET revoked_unix_s = ?1
                WHERE revoked_unix_s IS NULL AND not_after_unix_s > ?1 AND (uses_left IS NULL OR uses_left > 0)";
@@ -376,7 +378,7 @@ fn known((number, der, fingerprint, word, since): Columns) -> Result<KnownCa, Id
     })
 }
 
-/// A file of a CA, by what it is: those of the first have no number.
+/// Returns the path of a CA's key or certificate. The first CA's files have no number.
 pub(super) fn file(state_dir: &Path, what: &str, number: u32) -> PathBuf {
     let dir = state_dir.join(ca::DIR);
     match number {

@@ -1,16 +1,17 @@
-//! Records what a transaction changes in identity.db, as statements that do the same to another member's copy.
+//! Records a transaction's changes to identity.db as SQL that other members can replay.
 
 use rusqlite::Connection;
 
 use crate::database::sql::{Sql as _, SqlResult};
 
-/// Each member has its own addresses, its own place in the list of changes, and its own log.
+/// Selects the replicated columns. Addresses, the position in the change list and the log position
+/// are local to each member.
 const SHARED_COLUMNS: &str = "
     SELECT list.name, col.name, col.type FROM sqlite_schema AS list, pragma_table_info(list.name) AS col
     WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change') AND col.name != 'logged'
     ORDER BY list.name, col.cid";
 
-/// From now on this connection records its changes. Rows keep their rowid, which says which one is newer.
+/// Starts recording this connection's changes. Rows keep their rowid, which orders them by age.
 pub(super) fn record(writer: &Connection) -> SqlResult<()> {
     writer.script("PRAGMA temp_store = MEMORY; CREATE TEMP TABLE changed (statement TEXT)")?;
     let mut columns: Vec<[String; 3]> = Vec::new();
@@ -51,7 +52,8 @@ pub(super) fn record(writer: &Connection) -> SqlResult<()> {
     Ok(())
 }
 
-/// An expression that writes a new value as SQL. `quote` alone would end a text at a NUL.
+/// Builds an expression that renders a new value as an SQL literal. `quote` alone would truncate
+/// text at a NUL.
 fn literal(column: &str, kind: &str) -> String {
     match kind {
         "TEXT" => format!("'CAST(' || quote(CAST(NEW.\"{column}\" AS BLOB)) || ' AS TEXT)'"),
@@ -59,7 +61,7 @@ fn literal(column: &str, kind: &str) -> String {
     }
 }
 
-/// What was recorded since the last call.
+/// Returns and clears the recorded statements.
 pub(super) fn take(writer: &Connection) -> SqlResult<String> {
     let rows = writer.query("SELECT statement || ';' FROM changed ORDER BY rowid", &[])?;
     writer.script("DELETE FROM changed")?;

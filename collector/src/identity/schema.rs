@@ -1,4 +1,4 @@
-//! The tables of `identity.db`. An older program refuses a newer file; a newer one would bring an older file forward.
+//! The schema of `identity.db`. An older file is migrated; a newer one is refused.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehav
 use super::rotation::{self, CaStanding};
 use super::{DatabaseContext, IdentityError, audit, ca};
 
-/// `PRAGMA user_version`.
+/// The schema version, stored in `PRAGMA user_version`.
 const FORMAT: i64 = 5;
 
 const TABLES: &str = "
@@ -64,7 +64,7 @@ CREATE TABLE IF NOT EXISTS certificate (
 CREATE INDEX IF NOT EXISTS certificate_identity ON certificate (identity);
 ";
 
-/// The second format: several CAs, which of them signed what, and what agents say that they trust.
+/// Version 2: several CAs, each certificate's issuer, and the CAs that agents trust.
 const CAS: &str = "
 CREATE TABLE ca (
     number INTEGER PRIMARY KEY,
@@ -84,8 +84,8 @@ CREATE TABLE spoke (
 ) STRICT;
 ";
 
-/// The third format: the nodelist of each cluster, nodes that left it, and who asked for a token. Until the nodes report
-/// their nodelist, those that are enrolled stand for it.
+/// Version 3: each cluster's nodelist, nodes that left it, and who requested a token. The enrolled
+/// nodes serve as the nodelist until they report one.
 const NODELISTS: &str = "
 CREATE TABLE nodelist (
     cluster TEXT NOT NULL REFERENCES cluster (id),
@@ -114,10 +114,10 @@ UPDATE certificate SET token = (
 CREATE INDEX certificate_token ON certificate (token);
 ";
 
-/// With the audit log came the time of the newest backup.
+/// Version 4, along with the audit log: the time of the newest backup.
 const BACKUP: &str = "ALTER TABLE collector ADD COLUMN backup_unix_s INTEGER;";
-/// The fourth format: the CA that vouches for a cluster's machines, and who waits for a person's yes, as every name does now that
-/// was let go. The token of a join file is good for the nodelist, and keeps no names of its own.
+/// Version 4: the CA of a cluster's machines, and approvals, which `let_go` names now need too. A
+/// join file's token is valid for the nodelist and no longer has its own list of names.
 const MACHINES: &str = "
 ALTER TABLE cluster ADD COLUMN machine_ca BLOB;
 UPDATE node SET standing = 'revoked' WHERE standing = 'let_go';
@@ -132,7 +132,7 @@ CREATE TABLE approval (
 ) STRICT;
 ";
 
-/// The fifth format: the members of a collector on PostgreSQL, which of them this is, and its newest changes.
+/// Version 5: the members of a collector on PostgreSQL, this member's name, and the newest changes.
 const MEMBERS: &str = "
 CREATE TABLE member (name TEXT PRIMARY KEY, fleet TEXT NOT NULL, enrolment TEXT NOT NULL) STRICT;
 CREATE TABLE replica (member TEXT NOT NULL) STRICT;
@@ -141,7 +141,7 @@ CREATE INDEX IF NOT EXISTS certificate_key ON certificate (key_hash);
 CREATE INDEX IF NOT EXISTS certificate_end ON certificate (not_after_unix_s);
 ";
 
-/// Makes the tables where they are missing, and brings forward those of an older program.
+/// Creates the tables, or migrates them from an older version.
 pub(super) fn prepare(
     connection: &mut Connection,
     path: &Path,
@@ -167,7 +167,7 @@ pub(super) fn prepare(
     let changes = connection
         .transaction_with_behavior(TransactionBehavior::Immediate)
         .doing("making the tables")?;
-    // Another one may have done it meanwhile.
+    // Another process may have migrated the file meanwhile.
     let found = format(&changes)?;
     if found >= FORMAT {
         return Ok(());
@@ -196,7 +196,7 @@ pub(super) fn prepare(
     changes.commit().doing("making the tables")
 }
 
-/// Before its format is changed; the older program can read the copy.
+/// Copies the database before a migration. The older program can read the copy.
 fn copy(connection: &Connection, path: &Path, format: i64) -> Result<(), IdentityError> {
     let to = format!("{}.form-{format}", path.display());
     if Path::new(&to).exists() {
@@ -214,7 +214,7 @@ fn format(connection: &Connection) -> Result<i64, IdentityError> {
         .doing("reading its format")
 }
 
-/// Until then a collector had one CA, which stood in its files alone and signed everything.
+/// Migrates to version 2. Before that, a collector had a single CA, stored only in files.
 fn bring_to_2(changes: &Transaction<'_>, path: &Path, now: Timestamp) -> Result<(), IdentityError> {
     changes.execute_batch(CAS).doing("making the tables")?;
     if collector(changes)?.is_none() {
@@ -233,7 +233,7 @@ pub(super) struct CollectorRecord {
     pub(super) epoch: u64,
 }
 
-/// Who this collector is, once it is somebody.
+/// Reads the collector's record. Returns `None` before `init`.
 pub(super) fn collector(connection: &Connection) -> Result<Option<CollectorRecord>, IdentityError> {
     connection
         .query_row("SELECT id, epoch FROM collector", [], |row| {

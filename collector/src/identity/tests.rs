@@ -67,7 +67,7 @@ fn peer(identities: &Identities, issued: &certificate::IssuedCertificate) -> Pee
     }
 }
 
-/// As the node with this certificate.
+/// Requests a cluster token as the node with this certificate.
 fn make_cluster_token(
     identities: &Identities,
     issued: &certificate::IssuedCertificate,
@@ -87,7 +87,7 @@ fn an_id_is_a_uuid() {
 }
 
 #[test]
-fn what_was_made_is_there_after_a_restart_and_only_for_its_owner() {
+fn database_is_private_and_survives_a_restart() {
     use std::os::unix::fs::PermissionsExt as _;
     let (dir, identities) = house();
     let (id, ca) = (identities.authority(), identities.signs().unwrap());
@@ -143,7 +143,7 @@ fn no_secret_is_in_the_database() {
 }
 
 #[test]
-fn enrolment_is_open_exactly_while_somebody_could_enrol() {
+fn enrolment_is_open_while_a_token_is_valid() {
     let (_dir, identities) = house();
     let is_open = |hours| identities.is_enrolment_open(at(hours)).unwrap();
     assert!(!is_open(0));
@@ -155,14 +155,14 @@ fn enrolment_is_open_exactly_while_somebody_could_enrol() {
     enrol(&identities, &short, "pve-02", at(0)).unwrap();
     assert!(!is_open(0));
 
-    // A node that is installed anew can come back by the join file at any time, until that ends.
+    // A reinstalled node can rejoin with the join file until its token expires.
     make_cluster_token(&identities, &issued, at(1)).unwrap();
     assert!(is_open(1));
     assert!(!is_open(721));
 }
 
 #[test]
-fn a_revoked_node_can_neither_renew_nor_ask_for_a_token() {
+fn revoked_node_cannot_renew_or_get_tokens() {
     let (_dir, identities) = house();
     let token = identities.make_token(None, 2, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
@@ -179,7 +179,7 @@ fn a_revoked_node_can_neither_renew_nor_ask_for_a_token() {
 }
 
 #[test]
-fn whoever_asks_for_tokens_without_end_ends_its_own_oldest() {
+fn excess_cluster_tokens_are_revoked() {
     let (_dir, identities) = house();
     let token = identities.make_token(None, 1, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();

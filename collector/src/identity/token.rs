@@ -1,5 +1,7 @@
-//! The tokens that were given out. Of a token only the hash of its secret is kept: whoever reads identity.db cannot
-//! join with it. A secret has 160 random bits, and is looked up by its hash: how long that takes tells nothing of it.
+//! Issued tokens.
+//!
+//! Only the hash of a token's secret is stored, so reading identity.db does not allow joining. A
+//! secret has 160 random bits and is looked up by its hash, so timing reveals nothing about it.
 
 use std::time::Duration;
 
@@ -16,11 +18,11 @@ use super::quota::TooOften;
 use super::rotation::trust;
 use super::{DatabaseContext, Identities, IdentityError, random};
 
-/// Of a token that an operator makes without saying how long.
+/// The default lifetime of an operator's token.
 pub const JOIN_LIFETIME: Duration = Duration::from_secs(86_400);
-/// A Proxmox VE cluster has rarely more nodes.
+/// The default number of uses. A Proxmox VE cluster rarely has more nodes.
 pub const JOIN_USES: u32 = 32;
-/// How long a token that is over can still be seen in the list.
+/// How long an expired token stays in the list.
 const REMEMBERED_S: i64 = 30 * 86_400;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -28,7 +30,8 @@ const REMEMBERED_S: i64 = 30 * 86_400;
 pub enum TokenKind {
     /// Made by an operator.
     Join,
-    /// For the join file of a cluster: good for the nodes in its nodelist, which prove to be these machines.
+    /// For a cluster's join file. Valid for nodes in its nodelist that prove their machine's
+    /// identity.
     ClusterFile,
 }
 
@@ -51,16 +54,16 @@ pub enum TokenStanding {
     Revoked,
 }
 
-/// A token, as it is kept.
+/// A token's record in identity.db.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Token {
-    /// To name it by; it is no part of the secret.
+    /// A public name, independent of the secret.
     pub id: String,
     pub kind: TokenKind,
-    /// `None`: the first one that uses it.
+    /// `None` until the first cluster uses the token.
     pub cluster: Option<ClusterId>,
     pub not_after: Timestamp,
-    /// `None`: not counted.
+    /// `None` if unlimited.
     pub uses_left: Option<u32>,
     pub revoked: Option<Timestamp>,
 }
@@ -79,7 +82,7 @@ impl Token {
     }
 }
 
-/// A token that was just made: the only moment at which it can be told.
+/// A newly created token. Its secret is available only now.
 #[derive(Debug)]
 pub struct NewToken {
     pub id: String,
@@ -148,7 +151,7 @@ impl Identities {
         })
     }
 
-    /// Whether anybody could enrol now: only then is the enrolment listener there at all.
+    /// Returns whether any token is valid. The enrolment listener runs only then.
     pub fn is_enrolment_open(&self, now: Timestamp) -> Result<bool, IdentityError> {
         let reader = self.reader();
         let mut row = reader
@@ -163,7 +166,7 @@ impl Identities {
             .doing("looking for valid tokens")
     }
 
-    /// Whoever joins with it knows the collector by the CA that signs now.
+    /// Creates a token that identifies the collector by the current signing CA.
     pub(super) fn mint(
         &self,
         changes: &Transaction<'_>,
@@ -207,7 +210,7 @@ pub(super) fn keep(
     Ok(())
 }
 
-/// The token with this secret.
+/// Looks up a token by its secret.
 pub(super) fn find(
     connection: &Connection,
     presented: &JoinToken,
@@ -220,8 +223,10 @@ pub(super) fn find(
     found.map(token).transpose()
 }
 
-/// Tokens that were over long ago are not listed any more; a stranger is told the same of them. One that a living node
-/// joined with stays: whoever asked for it may be sent away yet.
+/// Deletes tokens that expired long ago. A client gets the same response for them as before.
+///
+/// A token stays while a node that joined with it has a valid certificate, because its requester
+/// may still be revoked.
 pub(super) fn forget_old(changes: &Transaction<'_>, now: Timestamp) -> Result<(), IdentityError> {
     changes
         .execute(

@@ -1,4 +1,4 @@
-//! Another CA takes the place of the first one, and nobody is lost unless it is said.
+//! Tests of CA rotation. Nobody loses access unless a step is forced.
 
 use super::*;
 use crate::access::peer::Peer;
@@ -30,7 +30,7 @@ fn refused(step: Result<RotationOutcome, RotationError>, names: &[&str]) {
 }
 
 #[test]
-fn a_step_waits_until_nobody_is_lost_by_it() {
+fn step_is_refused_until_all_are_ready() {
     let (dir, identities) = house();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let first = enrol(&identities, &token, "pve-01", at(0)).unwrap();
@@ -64,7 +64,7 @@ fn a_step_waits_until_nobody_is_lost_by_it() {
         old
     );
 
-    // What an agent says, and not what it was sent, counts; a person needs a new file.
+    // An agent's report counts, not what it was sent. A person needs a new file.
     refused(
         identities.switch(false, at(0)),
         &["pve-01", "pve-02", "anna"],
@@ -74,7 +74,7 @@ fn a_step_waits_until_nobody_is_lost_by_it() {
         .unwrap();
     anna(&identities);
     refused(identities.switch(false, at(0)), &["pve-02"]);
-    // Whoever was sent away is nobody's loss.
+    // A revoked node does not block the step.
     identities.revoke_node("pve-02", None, at(0)).unwrap();
     let stepped = identities.switch(false, at(0)).unwrap();
     assert_eq!((stepped.lost.len(), stepped.tokens), (0, 2));
@@ -85,7 +85,7 @@ fn a_step_waits_until_nobody_is_lost_by_it() {
         Err(enrolment::NotEnrolled::RevokedToken { .. })
     ));
 
-    // A certificate that was given out may never have arrived.
+    // An issued certificate may never have arrived.
     refused(identities.retire(false, at(0)), &["pve-01"]);
     let second = renew(&identities, &speaker);
     refused(identities.retire(false, at(0)), &["pve-01"]);
@@ -101,7 +101,7 @@ fn a_step_waits_until_nobody_is_lost_by_it() {
     assert_eq!(identities.trust().unwrap().fingerprints, [new]);
     assert!(!dir.path().join("ca/key.pem").exists());
     assert!(dir.path().join("ca/key-2.pem").exists());
-    // It still trusts the old one, which is nobody's word any more; then it says otherwise.
+    // The agent is listed until it reports that it no longer trusts the retired CA.
     assert_eq!(identities.not_ready(at(0)).unwrap().len(), 1);
     identities.keeps_trust(&speaker, &[new], at(0)).unwrap();
     assert_eq!(identities.not_ready(at(0)).unwrap(), []);
@@ -111,7 +111,7 @@ fn a_step_waits_until_nobody_is_lost_by_it() {
 }
 
 #[test]
-fn by_force_a_step_names_whom_it_loses() {
+fn forced_rotation_lists_locked_out_nodes() {
     let (_dir, identities) = house();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
@@ -128,9 +128,9 @@ fn by_force_a_step_names_whom_it_loses() {
     assert!(known.revoked.is_some());
 }
 
-/// What comes late over a stream that was opened with the certificate of before.
+/// The older stream was opened with the previous certificate.
 #[test]
-fn a_late_word_of_an_older_stream_changes_nothing() {
+fn late_report_from_older_stream_is_ignored() {
     let (_dir, identities) = house();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let first = peer(
@@ -148,7 +148,7 @@ fn a_late_word_of_an_older_stream_changes_nothing() {
 }
 
 #[test]
-fn a_new_file_of_a_person_is_good_for_all_that_follows() {
+fn person_needs_one_new_file_per_rotation() {
     let (_dir, identities) = house();
     anna(&identities);
     let new = identities.rotate(at(0)).unwrap().ca;
@@ -166,9 +166,9 @@ fn a_new_file_of_a_person_is_good_for_all_that_follows() {
     assert_eq!((people.len(), good.len()), (2, 1));
 }
 
-/// As collectors kept it before there could be a second CA.
+/// Schema version 1 had no room for a second CA.
 #[test]
-fn the_only_ca_of_an_older_collector_is_its_first() {
+fn migration_keeps_the_only_ca() {
     let (dir, identities) = house();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
