@@ -1,5 +1,7 @@
-//! The task that owns a cluster's core: gives it messages in turns, time, and the ledger's answers; does what it says;
-//! publishes its view.
+//! The task that owns a cluster's state.
+//!
+//! It feeds the state with messages (round-robin), time and ledger responses, carries out its
+//! outputs, and publishes its view.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,15 +34,16 @@ use crate::ledger::{AppendOutcome, Ledger, LedgerError, Snapshot};
 pub const LEDGER_FAILS: &str = "the ledger cannot be written";
 pub const LEDGER_IS_BACK: &str = "the ledger can be written again";
 
-/// Messages taken before commands, time and the ledger are looked at again.
+/// The number of messages handled before commands, timers and the ledger are checked again.
 const MESSAGES_A_ROUND: usize = 64;
-/// An append or a look that takes longer counts as not answered.
+/// The timeout for an append or a read.
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How late a deadline may be seen to while messages wait.
+/// How long a deadline can be postponed while messages are queued.
 const TICK_LATE_MS: u64 = 500;
 
-/// Heartbeats only make ages younger. Those of so long go into one view, unless something else happens first.
+/// Heartbeats only refresh ages, so they are batched into one view for this long, unless something
+/// else happens first.
 const HEARTBEATS_WAIT_MS: u64 = 1_000;
 
 enum LedgerAnswer {
@@ -48,7 +51,7 @@ enum LedgerAnswer {
     Read(Result<(Vec<LedgerRecord>, Snapshot), String>),
 }
 
-/// Starts the task. It ends when nobody can tell it anything any more.
+/// Starts the task. It ends on `Stop`, or when all command senders are dropped.
 pub(super) fn begin(
     state: KeeperState,
     options: ActorOptions,
@@ -82,7 +85,7 @@ pub(super) fn begin(
 struct StreamHandle {
     mailbox: Mailbox,
     to_agent: mpsc::Sender<ToAgent>,
-    /// Room for the status that ends the stream, whatever else waits.
+    /// A reserved slot for the status that ends the stream, even if the channel is full.
     last_word: mpsc::OwnedPermit<ToAgent>,
 }
 
@@ -92,7 +95,7 @@ struct Actor {
     ledger: Arc<dyn Ledger>,
     last_heard: Option<LastHeardFiles>,
     streams: BTreeMap<StreamId, StreamHandle>,
-    /// Have something, and must wait for the ledger.
+    /// Streams with queued messages that must wait for the ledger.
     paused: BTreeSet<StreamId>,
     asked: BTreeMap<u64, oneshot::Sender<Result<String, QuestionError>>>,
     leases_asked: BTreeMap<u64, oneshot::Sender<LeaseAnswer>>,
@@ -104,11 +107,11 @@ struct Actor {
     alert_news: watch::Sender<OwingClusters>,
     copied: Instant,
     is_in_trouble: bool,
-    /// When the view is due that has the last heartbeats.
+    /// When to publish a view with the latest heartbeats.
     show_at_ms: Option<u64>,
 }
 
-/// Given to streams, one after the other, in all clusters.
+/// The next stream id, shared by all clusters.
 static STREAMS: AtomicU64 = AtomicU64::new(1);
 
 impl Actor {
@@ -118,7 +121,7 @@ impl Actor {
         mut line: mpsc::UnboundedReceiver<StreamId>,
         mut answers: mpsc::Receiver<LedgerAnswer>,
     ) {
-        // To put one timer off costs next to nothing.
+        // Reuse one timer: postponing it is almost free.
         let mut timer = std::pin::pin!(sleep_until(self.clock.start));
         loop {
             let (mut is_busy, mut is_routine) = (false, false);
@@ -150,7 +153,8 @@ impl Actor {
                 }
                 () = &mut timer, if wake.is_some() => {}
             }
-            // After what had come in already: that is no silence. Under a flood there is always more of that.
+            // Handle queued messages first, so that they are not mistaken for silence. Under a
+            // flood the queue never empties, so the delay is bounded.
             let now = self.clock.now();
             let patience_ms = if line.is_empty() { 0 } else { TICK_LATE_MS };
             if self
@@ -170,7 +174,7 @@ impl Actor {
             if !is_routine || show_at_ms <= now.mono_ms {
                 self.show();
             }
-            // One agent that never stops must not keep the thread from others.
+            // An agent that never pauses must not starve other tasks.
             if is_busy {
                 tokio::task::yield_now().await;
             }
@@ -182,7 +186,7 @@ impl Actor {
     }
 
     fn command(&mut self, command: KeeperCommand) {
-        // Nothing is decided without the last heartbeats.
+        // Publish the latest heartbeats before anything is decided.
         self.show();
         let now = self.clock.now();
         match command {
@@ -197,7 +201,7 @@ impl Actor {
                 answer,
             } => match self.state.ask(&node, question, now) {
                 Ok(id) => drop(self.asked.insert(id, answer)),
-                // Whoever asked may not wait any more.
+                // The caller may have gone.
                 Err(error) => drop(answer.send(Err(error))),
             },
             KeeperCommand::Lease { ask, answer } => self.lease(&ask, answer, now),
@@ -211,7 +215,7 @@ impl Actor {
             KeeperCommand::Forgotten(node) => self.state.forgotten(&node),
             KeeperCommand::EndsSoon(sentences) => self.state.ends_soon(sentences),
             KeeperCommand::NewTrust(trust) => self.state.new_trust(*trust),
-            // Whoever asked may not wait any more.
+            // The caller may have gone.
             KeeperCommand::Turn(taken) => drop(taken.send(())),
             KeeperCommand::Refresh(done) => {
                 self.state.refresh(now);
@@ -226,7 +230,7 @@ impl Actor {
         self.questions = self.questions.wrapping_add(1);
         match self.state.lease(self.questions, ask, now) {
             Ok(()) => drop(self.leases_asked.insert(self.questions, answer)),
-            // Whoever asked may not wait any more.
+            // The caller may have gone.
             Err(told) => drop(answer.send(*told)),
         }
     }
@@ -235,7 +239,7 @@ impl Actor {
         self.questions = self.questions.wrapping_add(1);
         match self.state.ask_alerts(self.questions, ask, now) {
             None => drop(self.alerts_asked.insert(self.questions, answer)),
-            // Whoever asked may not wait any more.
+            // The caller may have gone.
             Some(answered) => drop(answer.send(answered)),
         }
     }
@@ -265,11 +269,11 @@ impl Actor {
             "stream opened"
         );
         self.state.opened(stream, greeting, now);
-        // If nobody waits for it, the sender is dropped here, and that closes the stream.
+        // If the caller has gone, the sender is dropped here, which closes the stream.
         drop(opened.send(sender));
     }
 
-    /// Takes a stream's next message. True: it was a heartbeat.
+    /// Handles a stream's next message and returns whether it was a heartbeat.
     fn message(&mut self, stream: StreamId) -> bool {
         let now = self.clock.now();
         let Some(line) = self.streams.get_mut(&stream) else {
@@ -324,12 +328,12 @@ impl Actor {
                 Output::Ledger(wish) => self.ask_ledger(wish),
                 Output::Answered { question, answer } => {
                     if let Some(asked) = self.asked.remove(&question) {
-                        // Whoever asked may not wait any more.
+                        // The caller may have gone.
                         let _ = asked.send(answer);
                     }
                 }
                 Output::Leased { question, told } => {
-                    // Whoever hears of it sees it too.
+                    // Publish first, so that the caller finds the change in the view.
                     self.show();
                     if let Some(asked) = self.leases_asked.remove(&question) {
                         let _ = asked.send(*told);
@@ -367,7 +371,7 @@ impl Actor {
         }
     }
 
-    /// In a task of its own: the actor goes on, and the answer comes as a message.
+    /// Sends a request to the ledger from a separate task. The response arrives as a message.
     fn ask_ledger(&self, wish: LedgerRequest) {
         let ledger = Arc::clone(&self.ledger);
         let answers = self.answers.clone();
@@ -388,7 +392,7 @@ impl Actor {
                 LedgerRequest::Read { after } => {
                     let look = async {
                         let records = match ledger.read(&cluster, after).await {
-                            // The snapshot says it all, and appending again does no harm.
+                            // The snapshot has the full state, and repeating an append is harmless.
                             Err(LedgerError::TooOld { .. }) => Ok(Vec::new()),
                             read => read,
                         };
@@ -401,12 +405,12 @@ impl Actor {
                     })
                 }
             };
-            // Without an actor nobody has to know.
+            // The actor may have stopped.
             let _ = answers.send(answer).await;
         });
     }
 
-    /// Those that waited for the ledger stand in line again, if it is their turn.
+    /// Requeues paused streams that no longer have to wait for the ledger.
     fn resume(&mut self) {
         let now = self.clock.now();
         let ready: Vec<StreamId> = self
@@ -421,7 +425,7 @@ impl Actor {
         }
     }
 
-    /// Once when it begins and once when it ends, however often the ledger is tried meanwhile.
+    /// Logs once when the ledger fails and once when it recovers, regardless of retries.
     fn say_trouble(&mut self) {
         let trouble = self.state.ledger_trouble(self.clock.now());
         if trouble.is_some() == self.is_in_trouble {
@@ -445,7 +449,7 @@ impl Actor {
         };
         let view = Arc::new(view);
         let before = self.publish.send_replace(Arc::clone(&view));
-        // The keeper that this one replaces can have had the last word.
+        // The keeper that this one replaces may have removed the cluster from the list.
         let is_unlisted = view.alerts.owed().next().is_some()
             && !self.alert_news.borrow().0.contains(&view.cluster);
         if is_unlisted
@@ -459,7 +463,7 @@ impl Actor {
         {
             self.copied = Instant::now();
             let now = self.clock.now();
-            // A disk that cannot be written is told by the ledger.
+            // The ledger reports an unwritable disk.
             tokio::task::spawn_blocking(move || drop(last_heard.write(&view, now)));
         }
     }

@@ -39,7 +39,8 @@ impl AuthorityTracker {
         self.rivals.remove(node);
     }
 
-    /// Checks again whether the claim is contested. `has_others`: whether another node is connected.
+    /// Checks again whether the claim is contested. `has_others` says whether another node is
+    /// connected.
     pub(super) fn update(&mut self, has_others: impl Fn(&NodeName) -> bool, now: Now) {
         let now_ms = now.mono_ms;
         self.began_ms.retain(|node, began_ms| {

@@ -1,11 +1,11 @@
-//! When something on a node was read, on the collector's clock: never later than it truly was.
+//! Converts a node's uptime to the collector's clock, so that a reading never looks too recent.
 //!
-//! `collector's clock - node's clock since its boot` is at most what a message shows that needed no time on its way.
-//! The smallest difference of the last minutes is therefore the best one, and what a message that was not delayed may
-//! have needed is taken off as well: the last round trip. A message that lay in a socket for a minute does not look
-//! young by that. Two clocks drift apart, so a difference counts for some minutes only.
+//! Each message gives an offset, `collector's clock - node's uptime`, which includes its transit
+//! time. The smallest recent offset is therefore the best estimate. The last round trip is
+//! subtracted too, to cover the transit time of an undelayed message. So a message that sat in a
+//! socket for a minute does not look fresh. Clocks drift, so an offset expires after some minutes.
 
-/// A difference counts for one to two of these.
+/// An offset stays in use for one to two of these intervals.
 const BUCKET_MS: u64 = 300_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,9 +13,9 @@ pub(super) struct BootClock {
     bucket_began_ms: u64,
     smallest_ms: i64,
     smallest_before_ms: i64,
-    /// `None` until a message shows it.
+    /// An upper bound on the transit time; `None` until it is measured.
     on_the_way_ms: Option<i64>,
-    /// When the last Welcome went out, as long as nothing came back.
+    /// When the last Welcome was sent, until the next message arrives.
     welcomed_ms: Option<u64>,
 }
 
@@ -35,7 +35,7 @@ impl BootClock {
         self.welcomed_ms = Some(mono_ms);
     }
 
-    /// A message came in.
+    /// Records the arrival of a message.
     pub(super) fn came(&mut self, mono_ms: u64, boottime_ms: u64) {
         let difference = mono_ms.cast_signed() - boottime_ms.cast_signed();
         if mono_ms >= self.bucket_began_ms.saturating_add(BUCKET_MS) {
@@ -44,7 +44,7 @@ impl BootClock {
             self.smallest_ms = difference;
         }
         self.smallest_ms = self.smallest_ms.min(difference);
-        // The agent sent it after it had the Welcome.
+        // The agent sent this message after it received the Welcome.
         if let Some(welcomed) = self.welcomed_ms.take()
             && self.on_the_way_ms.is_none()
         {
@@ -58,13 +58,14 @@ impl BootClock {
         }
     }
 
-    /// How much later than the quickest of the last minutes a message came.
+    /// Returns a message's delay relative to the fastest recent one.
     pub(super) fn waited_ms(&self, mono_ms: u64, boottime_ms: u64) -> i64 {
         let difference = mono_ms.cast_signed() - boottime_ms.cast_signed();
         difference - self.smallest_ms.min(self.smallest_before_ms)
     }
 
-    /// On the collector's clock; below zero for what was read before the collector started.
+    /// Converts an uptime to the collector's clock. The result is negative for times before the
+    /// collector started.
     pub(super) fn read_at_ms(&self, boottime_ms: u64) -> i64 {
         let difference = self.smallest_ms.min(self.smallest_before_ms);
         boottime_ms.cast_signed() + difference - self.on_the_way_ms.unwrap_or_default()
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_lay_in_a_socket_does_not_look_young() {
+    fn delayed_message_does_not_look_fresh() {
         // The node booted when the collector's clock was at 1000; a message needs 2 ms.
         let mut clock = BootClock::new(6_002, 5_000);
         clock.round_trip(4_000);
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_first_round_trip_the_time_since_the_welcome_is_taken_off() {
+    fn welcome_delay_substitutes_for_first_round_trip() {
         let mut clock = BootClock::new(6_500, 5_000);
         clock.welcomed(6_500);
         clock.came(7_500, 6_000);
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_that_drift_apart_do_not_make_facts_older_for_ever() {
+    fn clock_drift_does_not_accumulate() {
         let mut clock = BootClock::new(1_000, 0);
         for minute in 1..=60 {
             // The node's clock loses 60 ms a minute.

@@ -1,4 +1,6 @@
-//! Makes a fact small before it is kept. Half of a report is corosync's map, whose keys and texts many nodes have in common.
+//! Shrinks facts before they are stored.
+//!
+//! Half of a report is corosync's map, whose keys and strings many nodes have in common.
 
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
@@ -8,7 +10,7 @@ use facts::report::{Fact, Family};
 
 static POOL: LazyLock<Mutex<CmapPool>> = LazyLock::new(Mutex::default);
 
-/// One for each family: a node without Ceph says the same as every other one.
+/// One shared absent fact per family: all nodes without Ceph, for example, report the same.
 static ABSENT: LazyLock<Vec<Arc<Fact>>> = LazyLock::new(|| {
     Family::ALL
         .iter()
@@ -20,7 +22,7 @@ pub(super) fn compact(fact: &Fact) -> Arc<Fact> {
     if let Some(absent) = ABSENT.iter().find(|absent| ***absent == *fact) {
         return Arc::clone(absent);
     }
-    // Lists grow in steps while they are parsed; a copy has no spare room.
+    // Vectors over-allocate during parsing; a clone has no spare capacity.
     let mut fact = fact.clone();
     if let Fact::Cmap(Reading::Known { value, .. }) = &mut fact {
         value.share(&mut POOL.lock().unwrap_or_else(PoisonError::into_inner));
@@ -46,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_texts_are_kept_once() {
+    fn equal_strings_are_stored_once() {
         let both = [r#"{"name":"lab","id":1}"#, r#"{"name":"lab","id":2}"#].map(kept);
         let [one, other] = both.each_ref().map(|fact| match &**fact {
             Fact::Cmap(map) => map.known()?.text("name"),

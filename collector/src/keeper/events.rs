@@ -1,8 +1,8 @@
-//! Events on their way into the ledger: each exactly once, acknowledged only when it is on the disk.
+//! Writes each event to the ledger exactly once, and acknowledges it only when it is on disk.
 //!
-//! One decision is on its way at a time. Whatever its answer is but `Ok`, the ledger is read again, and the decision's
-//! id says whether it is there. A decision that is not there is appended again with the same id, so that one that comes
-//! late changes nothing.
+//! One decision is in flight at a time. After any response but `Ok`, the ledger is read again, and
+//! the decision's id shows whether it was written. A missing decision is appended again with the
+//! same id, so a delayed first attempt changes nothing.
 
 mod steps;
 
@@ -31,17 +31,17 @@ use crate::ledger::{AppendOutcome, Snapshot};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// The ledger has been asked, and has not answered.
+    /// A request is in flight.
     Asked { since_ms: u64 },
-    /// To be read again at this time.
+    /// Read the ledger at this time.
     Read { at_ms: u64 },
-    /// To be appended again at this time.
+    /// Append the decision at this time.
     Append { at_ms: u64 },
 }
 
 #[derive(Debug)]
 struct PendingDecision {
-    /// `None`: the ledger is only to be read, because it was not yet.
+    /// `None` if only the initial read of the ledger is pending.
     decision: Option<Arc<Decision>>,
     step: Phase,
 }
@@ -54,7 +54,7 @@ pub enum LedgerRequest {
         epoch: u64,
         decision: Arc<Decision>,
     },
-    /// The decisions behind `after`, and then the snapshot.
+    /// Reads the decisions after `after`, and then the snapshot.
     Read { after: Revision },
 }
 
@@ -74,7 +74,7 @@ pub(super) struct Events {
     revision: Revision,
     kept: LedgerState,
     queues: BTreeMap<StreamId, Queue>,
-    /// The stream whose turn was last.
+    /// The stream that was served last.
     last_turn: StreamId,
     on_its_way: Option<PendingDecision>,
     trouble: Option<String>,
@@ -86,7 +86,7 @@ pub(super) struct Events {
 }
 
 impl Events {
-    /// `writer`: random, of this run of the collector.
+    /// `writer` is the random id of this run of the collector.
     pub(super) fn new(writer: u64, epoch: u64, snapshot: Snapshot) -> Self {
         Self {
             writer,
@@ -141,7 +141,8 @@ impl Events {
         decision.into_iter().flat_map(|decision| &decision.events)
     }
 
-    /// The ledger could not be read when this began: what it holds is not known, and nothing is kept before it is.
+    /// Records that the initial read of the ledger failed. Nothing is written until a read
+    /// succeeds.
     pub(super) fn unread(&mut self, why: &str) {
         self.trouble = Some(why.to_owned());
         self.is_unread = true;
@@ -151,7 +152,7 @@ impl Events {
         });
     }
 
-    /// What a person must know of the ledger.
+    /// Returns the ledger's problems as findings.
     pub(super) fn findings(&self, now: Now) -> Vec<FleetFinding> {
         let superseded = self.superseded.map(|epoch| FleetFinding::Superseded {
             epoch,
@@ -165,7 +166,7 @@ impl Events {
         superseded.into_iter().chain(trouble).collect()
     }
 
-    /// Why nothing can be kept now.
+    /// Returns the reason why the ledger cannot be written now, if any.
     pub(super) fn trouble(&self, now: Now) -> Option<String> {
         let slow = || match self.on_its_way.as_ref()?.step {
             Phase::Asked { since_ms } if now.mono_ms >= since_ms.saturating_add(LEDGER_SLOW_MS) => {
@@ -182,12 +183,13 @@ impl Events {
         self.queues.insert(stream, queue);
     }
 
-    /// What waits of it is forgotten: the agent still has it.
+    /// Drops the stream's queued events. The agent still has them.
     pub(super) fn closed(&mut self, stream: StreamId) {
         self.queues.remove(&stream);
     }
 
-    /// Whether more of a stream is to be read: not while its events wait for a ledger that works.
+    /// Returns whether to read more from a stream. A full queue pauses it only while the ledger
+    /// works.
     pub(super) fn wants(&self, stream: StreamId, now: Now) -> bool {
         self.queues
             .get(&stream)
@@ -196,7 +198,7 @@ impl Events {
             || self.trouble(now).is_some()
     }
 
-    /// Takes events of a stream. The number up to which all are kept already, if there was nothing new among them.
+    /// Queues a stream's events. If all are already persisted, returns the number to acknowledge.
     pub(super) fn take(
         &mut self,
         stream: StreamId,
@@ -239,7 +241,7 @@ impl Events {
         Ok((!is_new && taken == kept_up_to && kept_up_to > 0).then_some(kept_up_to))
     }
 
-    /// The last number that is kept, on its way or waiting.
+    /// Returns the last event number that is persisted, in flight or queued.
     fn last_taken(&self, row: &Row) -> u64 {
         let waiting = self.queues.values().filter(|queue| queue.row == *row);
         let waiting = waiting
@@ -256,7 +258,7 @@ impl Events {
             .max(self.kept_row(&row.0, row.1).up_to)
     }
 
-    /// What the ledger is to be asked now.
+    /// Returns the next request to the ledger, if one is due.
     pub(super) fn next_wish(&mut self, now: Now) -> Option<LedgerRequest> {
         if self.superseded.is_some() {
             return None;
@@ -284,7 +286,7 @@ impl Events {
         Some(wish)
     }
 
-    /// When the ledger is to be asked again, or is to be called slow.
+    /// Returns when to retry the ledger, or when to consider it slow.
     pub(super) fn deadline_ms(&self) -> Option<u64> {
         Some(match self.on_its_way.as_ref()?.step {
             Phase::Asked { .. } if self.trouble.is_some() => return None,
@@ -293,7 +295,7 @@ impl Events {
         })
     }
 
-    /// In turns: one event of each stream after the other, beginning behind the one whose turn was last.
+    /// Builds the next decision. Takes events round-robin, starting after the stream served last.
     fn next_decision(&mut self, now: Now) -> Option<Decision> {
         let (mut events, mut late, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut streams: Vec<StreamId> = self.queues.keys().copied().collect();
@@ -316,7 +318,8 @@ impl Events {
                 }
             }
         }
-        // In one decision with the events: neither is kept without the other.
+        // The steps and their events share a decision, so they are persisted together or not at
+        // all.
         self.steps.tell_late(&late, now);
         let decided = DecidedSteps {
             transitions: self.steps.take(),
@@ -326,7 +329,7 @@ impl Events {
         self.decision(events, decided)
     }
 
-    /// `None` where there is nothing to decide.
+    /// Builds a decision, or returns `None` if it would be empty.
     fn decision(&mut self, events: Vec<TakenEvent>, decided: DecidedSteps) -> Option<Decision> {
         let DecidedSteps {
             transitions,
@@ -351,7 +354,7 @@ impl Events {
         })
     }
 
-    /// The ledger answered an append. The rows of which more is kept now.
+    /// Handles the response to an append. Returns the spools with newly persisted events.
     pub(super) fn appended(&mut self, appended: AppendOutcome, now: Now) -> Vec<Row> {
         let Some(PendingDecision {
             decision: Some(decision),
@@ -380,7 +383,7 @@ impl Events {
         Vec::new()
     }
 
-    /// The ledger was read again.
+    /// Handles the response to a read. Returns the spools with newly persisted events.
     pub(super) fn read(
         &mut self,
         read: Result<(Vec<LedgerRecord>, Snapshot), String>,
@@ -403,7 +406,7 @@ impl Events {
         let there = decision.as_ref().filter(is_there).cloned();
         if snapshot.epoch > self.epoch {
             if let Some(own) = there {
-                // It came in time, and whoever asked for it has it.
+                // The decision was written before the takeover, so its requests succeeded.
                 self.settled(&own);
             }
             self.give_up(snapshot.epoch);
@@ -423,7 +426,7 @@ impl Events {
         }
         match (there, &mut self.on_its_way) {
             (Some(own), _) => return self.settled(&own),
-            // At the same revision the store may be in trouble, and asking it without a pause would not help it.
+            // An unchanged revision suggests a failing store, so pause before retrying.
             (None, Some(on)) if on.decision.is_some() => {
                 let at_ms = if has_moved { now.mono_ms } else { again_ms };
                 on.step = Phase::Append { at_ms };
@@ -436,9 +439,10 @@ impl Events {
         Vec::new()
     }
 
-    /// Another writer decided about incidents, leases or alerts. A decision that is not there cannot come any more, for it builds on
-    /// a revision that the ledger has left: its events go again, of incidents the rules decide anew, and who asked for a
-    /// lease is told that there is none.
+    /// Handles another writer's change to incidents, leases or alerts.
+    ///
+    /// An unwritten decision can no longer succeed, because its revision is outdated. Its events
+    /// are appended again, the rules decide about incidents again, and lease requests fail.
     fn others_decided(&mut self, is_own_to_change: bool) {
         let (leases, alerts) = (self.steps.take_leases(), self.steps.take_alerts());
         self.lose(leases, alerts);
@@ -486,7 +490,7 @@ impl Events {
         }
     }
 
-    /// Streams whose events were left out, now that they could be taken.
+    /// Returns the streams whose events were dropped and can now be accepted.
     pub(super) fn streams_to_restart(&self, now: Now) -> Vec<StreamId> {
         if self.superseded.is_some() || self.trouble(now).is_some() {
             return Vec::new();

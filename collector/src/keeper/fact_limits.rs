@@ -1,7 +1,8 @@
-//! How much memory facts may take: a family, a node, a cluster. What is over a limit is `Failed`, and says so; the other
-//! families and nodes go on.
+//! Memory limits for facts, per family, node and cluster.
 //!
-//! By this measure the largest family of a node with 500 guests and 2,500 interfaces takes 5 MiB, and all of that node 12 MiB.
+//! A family over a limit becomes `Failed` with the reason; other families and nodes are unaffected.
+//! By this estimate, a node with 500 guests and 2,500 interfaces takes 12 MiB, and its largest
+//! family 5 MiB.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +11,21 @@ use prost::Message as _;
 use proto::v1;
 use v1::fact::State;
 
-/// One family of a node.
+/// The limit for one family of a node.
 pub(super) const MAX_FAMILY_BYTES: usize = 16 << 20;
-/// All families of a node.
+/// The limit for all families of a node.
 pub(super) const MAX_NODE_BYTES: usize = 32 << 20;
-/// All nodes of a cluster, as long as no other node has to go without its share.
+/// The limit for all nodes of a cluster. Each node still gets its equal share, even beyond this.
 pub(super) const MAX_CLUSTER_BYTES: usize = 256 << 20;
-/// Facts in one message: more families than there will be.
+/// The limit of facts per message, well above the number of families.
 pub(super) const MAX_FACTS: usize = 256;
 
-/// An object of JSON can be much shorter than the value that is made of it.
+/// The estimate per JSON object, whose text can be much shorter than the parsed value.
 const OBJECT_BYTES: usize = 256;
-/// A text, a number, or a member of a list.
+/// The estimate per string, number or list element.
 const VALUE_BYTES: usize = 32;
 
-/// At most about so much memory a fact takes once it is read.
+/// Estimates an upper bound on the memory that a parsed fact takes.
 pub(super) fn memory_bytes(fact: &v1::Fact) -> usize {
     let Some(State::Known(known)) = &fact.state else {
         return fact.encoded_len();
@@ -38,17 +39,17 @@ pub(super) fn memory_bytes(fact: &v1::Fact) -> usize {
     fact.encoded_len() + values + known.problems.len() * OBJECT_BYTES
 }
 
-/// The memory that the families of one node take, as its stream tells of them.
+/// The estimated memory of each family that one stream has reported.
 #[derive(Debug, Default)]
 pub(super) struct FactSizes(BTreeMap<Family, usize>);
 
 impl FactSizes {
-    /// A whole report follows.
+    /// Resets the sizes before a full report.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// Takes a family in, or says why it is too large. It is not there then.
+    /// Records a family's size. If it is too large, forgets the family and returns the reason.
     pub(super) fn take(&mut self, family: Family, bytes: usize) -> Result<(), String> {
         self.0.remove(&family);
         if bytes > MAX_FAMILY_BYTES {
@@ -63,7 +64,7 @@ impl FactSizes {
     }
 }
 
-/// `it is not kept: with it, the facts of this node would take 40 MiB of memory, and the limit is 32 MiB`
+/// Formats the error for facts that exceed a limit.
 pub(super) fn not_kept(whose: &str, bytes: usize, most: usize) -> String {
     format!(
         "dropped: {whose} would take {} MiB of memory, and the limit is {} MiB",

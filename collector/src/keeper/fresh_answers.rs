@@ -1,4 +1,4 @@
-//! What nodes answer just before a verdict: what they said by themselves may be seconds old.
+//! Answers fetched from nodes just before a verdict, because their reports may be seconds old.
 
 use std::sync::Arc;
 
@@ -10,12 +10,13 @@ use tokio::sync::Mutex;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FreshAnswers {
     pub ceph: Vec<CephAnswer>,
-    /// Nodes whose `/etc/pve` does not answer. If another node is rebooted meanwhile, those with HA reset themselves.
+    /// Nodes whose `/etc/pve` hangs. Those with HA reset themselves if another node reboots
+    /// meanwhile.
     pub hanging: Vec<Finding>,
 }
 
 impl FreshAnswers {
-    /// What the rules found, and what they will find in a moment.
+    /// Adds the hanging nodes, which the rules will soon find too, to the findings.
     pub(crate) fn with_found(&self, found: Arc<Vec<Finding>>) -> Arc<Vec<Finding>> {
         if self.hanging.is_empty() {
             return found;
@@ -29,10 +30,10 @@ impl FreshAnswers {
     }
 }
 
-/// One question of each kind is asked at a time; whoever waited for it shares the answer.
+/// Allows one question of each kind at a time. Callers that wait share its answer.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCache {
-    /// Whose `/etc/pve` hangs, and when they were asked.
+    /// When the nodes were asked, and the findings for those whose `/etc/pve` hangs.
     pub(crate) hanging: Mutex<Option<(u64, Vec<Finding>)>>,
     mons: Mutex<Vec<CephAnswer>>,
     osds: Mutex<Vec<CephAnswer>>,

@@ -1,4 +1,4 @@
-//! The keeper of one cluster, for those who speak to it. What it does stands in `state.rs`.
+//! The handle to a cluster's keeper. The logic is in `state.rs`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,16 +24,16 @@ use super::{CollectorRole, Now};
 use crate::declarations::Declarations;
 use crate::ledger::{Ledger, Snapshot};
 
-/// Messages to one agent that it has not taken yet. With one more its stream is ended.
+/// The limit of unsent messages per agent. Exceeding it ends the stream.
 const MAX_UNSENT: usize = 64;
-/// What others ask of the actor and it has not done yet.
+/// The capacity of the actor's command queue.
 const MAX_COMMANDS: usize = 256;
-/// A lease is answered within this time, or not known to be given.
+/// The timeout for a lease or alert request. After it, the outcome is unknown.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(8);
-/// What is sent to an agent, and how its stream ends.
+/// A message to an agent, or the status that ends its stream.
 pub type ToAgent = Result<Box<v1::CollectorMessage>, Status>;
 
-/// The collector's clocks. Copies of it show the same time.
+/// The collector's monotonic and wall clocks. All copies show the same time.
 #[derive(Debug, Clone, Copy)]
 pub struct CollectorClock {
     pub(super) start: Instant,
@@ -80,7 +80,7 @@ pub(super) enum KeeperCommand {
         ask: Box<SilenceRequest>,
         answer: oneshot::Sender<AlertAnswer>,
     },
-    /// A message arrived, or never will.
+    /// An alert was delivered, or never will be.
     Settled(Box<AlertStep>),
     AlertBy(Arc<Policy>),
     Called(String),
@@ -90,19 +90,19 @@ pub(super) enum KeeperCommand {
     Forgotten(NodeName),
     EndsSoon(Vec<String>),
     NewTrust(Box<v1::NewTrust>),
-    /// Somebody wants to know that it still takes its turns.
+    /// A liveness check.
     Turn(oneshot::Sender<()>),
-    /// The same, and the rules run first.
+    /// Like `Turn`, but first runs the rules if their findings are outdated.
     Refresh(oneshot::Sender<()>),
     Stop,
 }
 
-/// The way to an agent, for [`Keeper::open`].
+/// Creates the channel to an agent, for [`Keeper::open`].
 pub fn way_to_agent() -> (mpsc::Sender<ToAgent>, mpsc::Receiver<ToAgent>) {
     mpsc::channel(MAX_UNSENT + 1)
 }
 
-/// The clusters that owe a receiver a message. Workers look at these, and not at thousands of quiet ones.
+/// The clusters with pending alerts. Workers scan only these, not thousands of quiet ones.
 #[derive(Debug, Default)]
 pub struct OwingClusters(pub(crate) std::collections::BTreeSet<ClusterId>);
 
@@ -116,23 +116,23 @@ impl OwingClusters {
     }
 }
 
-/// The parts that an actor needs to begin.
+/// The parameters for starting an actor.
 pub struct ActorOptions {
     pub cluster: ClusterId,
     pub own: CollectorRole,
-    /// The collector's own.
+    /// The collector's version.
     pub version: &'static str,
     pub ledger: Arc<dyn Ledger>,
     pub last_heard: Option<LastHeardFiles>,
     pub clock: CollectorClock,
-    /// Random, of this run of the collector.
+    /// The random id of this run of the collector.
     pub writer: u64,
     pub declared: Declarations,
-    /// Raised whenever the view shows other alerts.
+    /// Updated whenever the view's alerts change.
     pub alert_news: watch::Sender<OwingClusters>,
-    /// Who is told what.
+    /// The alert routing policy.
     pub policy: Arc<Policy>,
-    /// What the ledger adds up to now, or why it cannot be read: then it is read as soon as it can be.
+    /// The ledger's current state, or the read error. After an error, the actor retries the read.
     pub snapshot: Result<Snapshot, String>,
 }
 
@@ -144,7 +144,7 @@ impl std::fmt::Debug for ActorOptions {
     }
 }
 
-/// The keeper of one cluster. All copies speak to the same one; it ends with the last of them.
+/// A handle to the keeper of one cluster. The keeper stops when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct Keeper {
     commands: mpsc::Sender<KeeperCommand>,
@@ -161,7 +161,7 @@ impl std::fmt::Debug for KeeperCommand {
 }
 
 impl Keeper {
-    /// Starts the actor. `remembered`: when nodes were heard before this start.
+    /// Starts the actor. `remembered` says when each node last reported before this start.
     pub fn start(beginning: ActorOptions, remembered: &[(NodeName, Timestamp)]) -> Option<Self> {
         let clock = beginning.clock;
         let mut state = KeeperState::new(
@@ -179,7 +179,7 @@ impl Keeper {
         for (node, before) in remembered {
             state.remembered(node, *before);
         }
-        // A new core has something to show.
+        // A new state always has a view.
         let (publish, view) = watch::channel(Arc::new(state.view(clock.now())?));
         let (commands, to_do) = mpsc::channel(MAX_COMMANDS);
         actor::begin(state, beginning, publish, to_do);
@@ -196,7 +196,7 @@ impl Keeper {
         Arc::clone(&self.view.borrow())
     }
 
-    /// For those who wait for the next one.
+    /// Subscribes to new views.
     pub fn views(&self) -> watch::Receiver<Arc<ClusterView>> {
         self.view.clone()
     }
@@ -205,12 +205,12 @@ impl Keeper {
         self.clock.now()
     }
 
-    /// Shared by all copies.
+    /// Returns the cache of nodes' answers, which all clones share.
     pub(crate) fn last_said(&self) -> &AnswerCache {
         &self.last_said
     }
 
-    /// Opens a stream whose Hello was checked; `None` while the collector ends.
+    /// Opens a stream whose Hello was validated. Returns `None` during shutdown.
     pub async fn open(
         &self,
         greeting: Greeting,
@@ -246,7 +246,8 @@ impl Keeper {
         wait.await.map_err(|_| QuestionError::Ends)?
     }
 
-    /// Asks for something of the lease, and waits until it is on the disk. `None`: nobody knows what became of it.
+    /// Sends a lease request and waits until the result is on disk. `None` means the outcome is
+    /// unknown.
     pub async fn lease(&self, ask: LeaseRequest) -> Option<LeaseAnswer> {
         let (answer, wait) = oneshot::channel();
         let ask = Box::new(ask);
@@ -257,7 +258,8 @@ impl Keeper {
         timeout(LEASE_TIMEOUT, wait).await.ok()?.ok()
     }
 
-    /// Asks for a silence or an acknowledgement, and waits until it is on the disk. `None`: nobody knows what became of it.
+    /// Requests a silence or an acknowledgement, and waits until it is on disk. `None` means the
+    /// outcome is unknown.
     pub async fn alerts(&self, ask: SilenceRequest) -> Option<AlertAnswer> {
         let (answer, wait) = oneshot::channel();
         let ask = Box::new(ask);
@@ -268,67 +270,67 @@ impl Keeper {
         timeout(LEASE_TIMEOUT, wait).await.ok()?.ok()
     }
 
-    /// A message arrived, or never will.
+    /// Reports that an alert was delivered, or never will be.
     pub async fn settled(&self, step: AlertStep) {
         self.send(KeeperCommand::Settled(Box::new(step))).await;
     }
 
-    /// Who is told what, from now on.
+    /// Sets the alert routing policy.
     pub async fn alert_by(&self, policy: Arc<Policy>) {
         self.send(KeeperCommand::AlertBy(policy)).await;
     }
 
-    /// What the cluster is called.
+    /// Sets the cluster's name.
     pub async fn called(&self, name: String) {
         self.send(KeeperCommand::Called(name)).await;
     }
 
-    /// A node was given a certificate, or had one when the collector started.
+    /// Reports that a node got a certificate, or had one when the collector started.
     pub async fn enrolled(&self, node: NodeName) {
         self.send(KeeperCommand::Enrolled(node)).await;
     }
 
-    /// The node is not in the cluster's nodelist any more, and may still speak.
+    /// Reports that a node has left the nodelist, although its certificate is still valid.
     pub async fn left(&self, node: NodeName) {
         self.send(KeeperCommand::Left(node)).await;
     }
 
-    /// A node has no living certificate any more: its stream is ended.
+    /// Reports that a node was revoked, which ends its stream.
     pub async fn revoked(&self, node: NodeName) {
         self.send(KeeperCommand::Revoked(node)).await;
     }
 
-    /// The node is not part of the cluster any more.
+    /// Removes a node from the cluster.
     pub async fn forgotten(&self, node: NodeName) {
         self.send(KeeperCommand::Forgotten(node)).await;
     }
 
-    /// The CAs that agents are to trust from now on, and which of them signs.
+    /// Sets the CAs that agents should trust, and which of them signs.
     pub async fn new_trust(&self, trust: v1::NewTrust) {
         self.send(KeeperCommand::NewTrust(Box::new(trust))).await;
     }
 
-    /// What ends within a month and does not renew itself, as sentences.
+    /// Sets the notices about things that expire within a month and do not renew automatically.
     pub async fn ends_soon(&self, sentences: Vec<String>) {
         self.send(KeeperCommand::EndsSoon(sentences)).await;
     }
 
-    /// Waits until the actor has taken a turn. False: it has ended, and takes none any more.
+    /// Waits until the actor responds. Returns `false` if it has stopped.
     pub async fn takes_a_turn(&self) -> bool {
         let (taken, wait) = oneshot::channel();
         self.send(KeeperCommand::Turn(taken)).await;
         wait.await.is_ok()
     }
 
-    /// Waits until the view is fit for a verdict.
+    /// Waits until the view is recent enough for a verdict.
     pub async fn refresh(&self) {
         let (done, wait) = oneshot::channel();
         self.send(KeeperCommand::Refresh(done)).await;
-        // The view of an actor that has ended only gets older.
+        // If the actor has stopped, its view just ages.
         let _ = wait.await;
     }
 
-    /// Ends the actor and its streams.
+    /// Stops the actor and ends its streams.
     pub async fn stop(self) {
         self.is_stopped.store(true, Ordering::Release);
         self.send(KeeperCommand::Stop).await;
@@ -339,7 +341,7 @@ impl Keeper {
     }
 
     async fn send(&self, command: KeeperCommand) {
-        // An actor that has ended has nobody left who would have to know.
+        // A stopped actor needs no commands.
         let _ = self.commands.send(command).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The first message of a stream: whether it may speak at all.
+//! Validates Hello, the first message of a stream.
 
 use facts::identity::{ClusterId, is_uuid};
 use facts::name::NodeName;
@@ -9,20 +9,20 @@ use proto::v1;
 use super::refusal::StreamRefusal;
 use crate::ledger::decision::SpoolId;
 
-/// How far an agent's minor version may be behind the collector's, and ahead of it.
+/// How many minor versions an agent can be behind the collector, and ahead of it.
 const MINORS_OLDER: u64 = 2;
 const MINORS_NEWER: u64 = 1;
 const MAX_NAME_BYTES: usize = 255;
 const MAX_INSTANCE_BYTES: usize = 64;
 const MAX_VERSION_BYTES: usize = 64;
-/// An agent takes no more.
+/// An agent accepts no more CAs than this.
 const MAX_CAS: usize = 8;
-/// No node was up for longer: a hundred years.
+/// The longest plausible uptime: a hundred years.
 pub(super) const MAX_BOOTTIME_MS: u64 = 100 * 366 * 86_400_000;
-/// What a ledger can count to.
+/// The largest event number that the ledger can store.
 pub(super) const MAX_NUMBER: u64 = i64::MAX.unsigned_abs() - 1;
 
-/// A Hello that makes sense, from whom the certificate says.
+/// A valid Hello that matches the agent's certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Greeting {
     pub node: NodeName,
@@ -34,13 +34,13 @@ pub struct Greeting {
     pub spool_next: u64,
     pub authority: Option<v1::Authority>,
     pub instance: Vec<u8>,
-    /// The CAs that the agent trusts, by fingerprint; empty: it does not say so.
+    /// The fingerprints of the CAs that the agent trusts; empty if it reports none.
     pub trust: Vec<Fingerprint>,
-    /// The CA that signed the certificate which the stream was opened with, where whoever took it says so.
+    /// The CA that signed the stream's certificate, if the stream's handler has set it.
     pub ca: Option<Fingerprint>,
-    /// The addresses that the agent is to be told; whoever took the stream says them.
+    /// The addresses to send to the agent, set by the stream's handler.
     pub addresses: Vec<String>,
-    /// When it was made, on the node's clock since its boot.
+    /// The node's uptime when it sent the Hello.
     pub boottime_ms: u64,
 }
 
@@ -113,7 +113,7 @@ pub fn check(
     })
 }
 
-/// The CAs that an agent says it trusts.
+/// Parses the fingerprints of the CAs that an agent trusts.
 pub fn fingerprints(
     field: &'static str,
     said: &[Vec<u8>],
@@ -130,7 +130,7 @@ pub fn fingerprints(
     read.collect()
 }
 
-/// `1 <= spool_first <= spool_next`
+/// Checks that `1 <= spool_first <= spool_next`.
 fn check_numbers(first: u64, next: u64) -> Result<(), StreamRefusal> {
     if first == 0 {
         return Err(StreamRefusal::field(
@@ -196,7 +196,7 @@ fn minor(version: &str) -> Option<(u64, u64)> {
         .filter(|_| patch.starts_with(|first: char| first.is_ascii_digit()))
 }
 
-/// A stranger's text: cut, and with everything unprintable escaped.
+/// Quotes untrusted text: truncates it and escapes unprintable characters.
 pub(super) fn quoted(text: &str) -> String {
     const MAX_CHARS: usize = 80;
     format!("{:?}", text.chars().take(MAX_CHARS).collect::<String>())
@@ -213,14 +213,14 @@ mod tests {
     }
 
     #[test]
-    fn agents_of_the_same_version_up_to_two_minors_older_and_one_newer_are_taken() {
+    fn accepts_two_minors_older_and_one_newer() {
         for agent in ["1.4.0", "1.4.7", "1.3.0", "1.2.9", "1.5.0-rc.1"] {
             assert_eq!(check_version(agent, "1.4.0"), Ok(()));
         }
     }
 
     #[test]
-    fn agents_that_are_too_old_or_too_new_are_refused_by_name_with_what_to_do() {
+    fn incompatible_version_error_names_the_remedy() {
         expect![[r#"
             agent 1.1.0 is not compatible with collector 1.4.0: upgrade the agent. An agent can be two minor versions older, or one newer
             agent 0.4.0 is not compatible with collector 1.4.0: upgrade the agent. An agent can be two minor versions older, or one newer
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_version_is_refused_by_name() {
+    fn malformed_versions_are_rejected() {
         let long = format!("1.4.{}", "0".repeat(MAX_VERSION_BYTES));
         let nonsense = [
             "",
@@ -252,10 +252,9 @@ mod tests {
             hello.agent.version: "1.4.0000000000000000000000000000000000000000000000000000000000000000" is not MAJOR.MINOR.PATCH"#]].assert_eq(&nonsense.map(refusal).join("\n"));
     }
 
-    /// The collector of a release takes the agents of the one before and after it, and of two before: at 0.1 there is
-    /// none before.
+    /// The accepted range reaches two minor versions back, which must not underflow at 0.1.
     #[test]
-    fn the_first_versions_have_none_before_them() {
+    fn version_range_does_not_underflow() {
         let taken = |agent, collector| check_version(agent, collector).is_ok();
         assert!(taken("0.1.0", "0.1.0"));
         assert!(taken("0.0.9", "0.1.0"));

@@ -1,8 +1,10 @@
-//! One stream's messages, made into facts. It stands beside the socket and not in the core: parsing costs time by the size
-//! of what a stranger sends, and nobody else shall wait for that.
+//! Decodes one stream's messages into facts.
 //!
-//! A family that is not understood becomes `Failed` and says so; the stream goes on. A delta that does not build on the
-//! revision here is left out, and a whole report is asked for once.
+//! This runs in the stream's task, not in the actor: parsing time grows with untrusted input, and
+//! other streams must not wait for it.
+//!
+//! A family that cannot be parsed becomes `Failed` with the reason, and the stream continues. A
+//! delta with the wrong base revision is dropped, and a full report is requested once.
 
 use std::error::Error as _;
 use std::sync::Arc;
@@ -25,15 +27,15 @@ use super::refusal::StreamRefusal;
 use super::{MAX_EVENT_BYTES, MAX_EVENTS};
 use crate::ledger::decision::SpoolId;
 
-/// A message as the core takes it.
+/// A decoded message, ready for the keeper's state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ArrivedMessage {
-    /// When it came in, before it waited for its turn.
+    /// The arrival time, before any queueing.
     pub at: Now,
-    /// When it was made, on the node's clock since its boot.
+    /// The node's uptime when it sent the message.
     pub boottime_ms: u64,
     pub heard: DecodedMessage,
-    /// Why a whole report is wanted.
+    /// The reason to request a full report, if any.
     pub ask_report: Option<String>,
 }
 
@@ -46,19 +48,19 @@ pub enum DecodedMessage {
         id: u64,
         answer: Result<String, ReadError>,
     },
-    /// Something of a newer agent, or a delta that does not fit.
+    /// An unknown message from a newer agent, or a delta that does not apply.
     Nothing,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct FactsMessage {
-    /// What is not among them was not told of.
+    /// Whether this is a full report, which replaces all earlier facts.
     pub is_whole: bool,
     pub only_measures: bool,
     pub facts: Vec<DecodedFact>,
-    /// Families that are not known here.
+    /// The number of unknown families.
     pub unknown: u32,
-    /// Families that were over a limit.
+    /// The number of families over a limit.
     pub too_large: u64,
 }
 
@@ -66,7 +68,7 @@ pub struct FactsMessage {
 pub struct DecodedFact {
     pub fact: ReadFact,
     pub is_understood: bool,
-    /// What it takes of the collector's memory.
+    /// The fact's estimated memory use.
     pub bytes: usize,
 }
 
@@ -76,7 +78,7 @@ pub struct HeartbeatMessage {
     pub unix_ms: i64,
     pub round_trip_us: u32,
     pub unanswered_ms: u32,
-    /// Empty unless the facts here are those that the agent speaks of.
+    /// Empty unless the collector has the same revision of the facts as the agent.
     pub ages_s: Vec<(Family, u32)>,
     pub dropped: Option<v1::Dropped>,
 }
@@ -86,9 +88,9 @@ pub struct NewEvent {
     pub number: u64,
     pub last: u64,
     pub event: v1::Event,
-    /// To be told if it came late.
+    /// Set if the event should be reported when it arrives late.
     pub worth: Option<LateEventKind>,
-    /// Its number is kept as missing.
+    /// If set, the event is stored as missing.
     pub is_too_large: bool,
 }
 
@@ -97,7 +99,7 @@ pub struct NewEvent {
 pub struct Intake {
     version: String,
     spool: SpoolId,
-    /// `None`: a whole report must come first.
+    /// `None` until a full report arrives.
     revision: Option<u64>,
     is_asked: bool,
     sizes: FactSizes,
@@ -139,7 +141,8 @@ impl Intake {
                     None => Err(malformed("the answer is empty")),
                 },
             },
-            // What it trusts is for whoever keeps the identities. What is still packed was packed twice.
+            // `TrustKept` is handled with the identities. A message that is still `Packed` was
+            // packed twice.
             Some(Message::TrustKept(_) | Message::Packed(_)) | None => DecodedMessage::Nothing,
         };
         Ok(ArrivedMessage {
@@ -260,7 +263,7 @@ impl Intake {
             return Err(StreamRefusal::field("heartbeat.unix_ms", why));
         }
         let is_same = self.revision == Some(wire.revision);
-        // Before its first report an agent has nothing that could be missing here.
+        // Before the agent's first report, nothing can be missing.
         if !is_same && self.revision.is_some() {
             let why = format!(
                 "a heartbeat is of revision {}, {}",
@@ -318,7 +321,7 @@ impl Intake {
         checked.collect()
     }
 
-    /// Once, until a report comes.
+    /// Requests a full report, at most once until it arrives.
     fn ask(&mut self, ask: &mut Option<String>, why: String) {
         if !self.is_asked {
             self.is_asked = true;
@@ -336,7 +339,7 @@ impl Intake {
 }
 
 impl DecodedFact {
-    /// Its value was not read, or not kept.
+    /// Creates the placeholder for a fact that was too large to parse or store.
     pub(super) fn too_large(family: Family, why: String, read_at_boottime_ms: u64) -> Self {
         Self {
             is_understood: true,
@@ -374,7 +377,7 @@ fn failed(family: Family, error: ReadError, read_at_boottime_ms: u64) -> Decoded
     }
 }
 
-/// A sentence of ours that a stranger's text may be part of.
+/// Quotes a message if it has unprintable characters from untrusted input.
 fn quoted_whole(why: String) -> String {
     if why.chars().any(is_unprintable) {
         quoted(&why)

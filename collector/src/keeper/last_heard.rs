@@ -1,4 +1,6 @@
-//! When each node was heard last, as one small file for each cluster: a hint for people after a restart, and never evidence.
+//! Stores when each node last reported, in one small file per cluster.
+//!
+//! This is a hint for people after a restart, never evidence.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,7 +16,7 @@ use super::view::ClusterView;
 
 pub const WRITE_EVERY: Duration = Duration::from_mins(5);
 
-/// Their folder. All calls block.
+/// The directory of these files. All methods block.
 #[derive(Debug, Clone)]
 pub struct LastHeardFiles(pub PathBuf);
 
@@ -35,7 +37,7 @@ impl LastHeardFiles {
         )
     }
 
-    /// Empty where the file is missing or cut short.
+    /// Returns an empty map if the file is missing or truncated.
     pub fn read(&self, cluster: &ClusterId) -> BTreeMap<NodeName, Timestamp> {
         let text = fs::read(self.0.join(cluster.as_str())).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()

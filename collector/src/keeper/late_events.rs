@@ -1,7 +1,7 @@
-//! Which events are history when they arrive. What they add up to is said in [`model::incident::late`].
+//! Detects events that arrive late. [`model::incident::late`] summarises them.
 //!
-//! The age of an event is told by the wall clock of its node, and brought onto the collector's by the difference that the
-//! node's reports and heartbeats show; before one has come nothing is called late.
+//! An event's time comes from its node's wall clock, corrected by the skew seen in reports and
+//! heartbeats. Until the skew is known, no event counts as late.
 
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
@@ -11,7 +11,7 @@ use v1::event::Event;
 
 use super::Now;
 
-/// An event that would be worth telling if it came late.
+/// An event that is worth reporting if it arrives late.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LateEventKind {
     what: Meaning,
@@ -25,7 +25,7 @@ impl LateEventKind {
         let Some(Event::JournalJson(json)) = &event.event else {
             return None;
         };
-        // What cannot be read here is of a newer agent; it is kept as it is.
+        // An event that cannot be parsed comes from a newer agent. It is still stored unchanged.
         let line: JournalEvent = serde_json::from_str(json).ok()?;
         let (what, written_unix_ms) = worth_telling(&line)?;
         let program = line.identifier.as_deref().unwrap_or("journal");
@@ -36,7 +36,8 @@ impl LateEventKind {
         })
     }
 
-    /// `None` if it came in time. `skew_ms`: how far the node's clock is ahead of the collector's.
+    /// Returns `None` if the event is on time. `skew_ms` is how far the node's clock is ahead of
+    /// the collector's.
     pub(super) fn late_line(&self, node: &NodeName, skew_ms: i64, now: Now) -> Option<LateLine> {
         let at_unix_ms = self.written_unix_ms.saturating_sub(skew_ms);
         let is_late = now.unix_ms.saturating_sub(at_unix_ms) > LATE_MS;

@@ -1,7 +1,8 @@
-//! The way of one stream's messages to the actor: bounded in number and in bytes, and taken in turns.
+//! The queue from one stream to the actor, bounded in messages and bytes.
 //!
-//! A stream that fills its mailbox waits, and with it its agent, by HTTP/2's own flow control; nobody else waits. Each
-//! stream stands at most once in the line of those that have something, so the line is as long as there are streams.
+//! A full mailbox blocks only its own stream, and through HTTP/2 flow control its agent. The actor
+//! serves streams round-robin from a ready queue (`line`). Each stream is in it at most once, so
+//! its length is bounded by the number of streams.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +15,7 @@ use tonic::Status;
 use super::StreamId;
 use super::intake::ArrivedMessage;
 
-/// Messages of one stream that wait for their turn.
+/// The capacity of a mailbox, in messages.
 const MAX_MESSAGES: usize = 32;
 
 enum MailboxMessage {
@@ -22,11 +23,11 @@ enum MailboxMessage {
         arrived: Box<ArrivedMessage>,
         _room: OwnedSemaphorePermit,
     },
-    /// The stream is to be ended with this.
+    /// Ends the stream with this status.
     End(Status),
 }
 
-/// The stream's end.
+/// The sending half, owned by the stream.
 #[derive(Debug)]
 pub struct MailboxSender {
     stream: StreamId,
@@ -36,7 +37,7 @@ pub struct MailboxSender {
     line: mpsc::UnboundedSender<StreamId>,
 }
 
-/// The actor's end.
+/// The receiving half, owned by the actor.
 pub(super) struct Mailbox {
     messages: mpsc::Receiver<MailboxMessage>,
     is_in_line: Arc<AtomicBool>,
@@ -73,7 +74,8 @@ pub(super) fn mailbox(
 }
 
 impl MailboxSender {
-    /// Waits as long as the mailbox is full; false when nobody will take it any more.
+    /// Queues a message, waiting while the mailbox is full. Returns `false` if the mailbox is
+    /// closed.
     pub async fn send(&self, arrived: ArrivedMessage, bytes: usize) -> bool {
         let bytes = u32::try_from(bytes.min(MAX_MESSAGE_BYTES)).unwrap_or(u32::MAX);
         let Ok(room) = Arc::clone(&self.room).acquire_many_owned(bytes).await else {
@@ -86,9 +88,9 @@ impl MailboxSender {
         self.put(message).await
     }
 
-    /// Ends the stream, behind all that was sent before, and says why.
+    /// Ends the stream with this status, after all queued messages.
     pub async fn end(&self, why: Status) {
-        // Nobody will take it: then it is ended already.
+        // If the mailbox is closed, the stream has already ended.
         let _ = self.put(MailboxMessage::End(why)).await;
     }
 
@@ -101,7 +103,7 @@ impl MailboxSender {
         is_sent
     }
 
-    /// Comes back when nobody will take anything any more.
+    /// Resolves when the actor has dropped the mailbox.
     pub async fn closed(&self) {
         if let Some(messages) = &self.messages {
             messages.closed().await;
@@ -110,7 +112,7 @@ impl MailboxSender {
 
     fn stand_in_line(&self) {
         if !self.is_in_line.swap(true, Ordering::AcqRel) {
-            // Without an actor nobody has to come.
+            // The actor may have stopped.
             let _ = self.line.send(self.stream);
         }
     }
@@ -124,7 +126,7 @@ impl Drop for MailboxSender {
 }
 
 impl Mailbox {
-    /// The next message. With more behind it the stream stays in line; the caller puts it at the end.
+    /// Takes the next message. If there are more, the caller must requeue the stream.
     pub(super) fn take(&mut self) -> MailboxItem {
         self.is_in_line.store(false, Ordering::Release);
         match self.messages.try_recv() {
@@ -138,7 +140,7 @@ impl Mailbox {
         }
     }
 
-    /// True if it does not stand in line yet.
+    /// Marks the stream as ready. Returns `true` if it was not in the ready queue yet.
     pub(super) fn lines_up(&self) -> bool {
         !self.is_in_line.swap(true, Ordering::AcqRel)
     }

@@ -1,8 +1,9 @@
-//! The keeper of a cluster: who said what, when, and which of the events are kept.
+//! The keeper of a cluster, which tracks its nodes' reports and persists their events.
 //!
-//! Every stream has an [`intake`] that makes facts of messages, beside its socket; one [`state`] a cluster, which owns
-//! the cluster's state, takes them in turn. Both are without I/O and clock, so that a simulation can drive them.
-//! The [`actor`] gives the state its messages, its time and its ledger, and publishes a [`view`] that nobody changes.
+//! Each stream has an [`intake`] that decodes messages into facts. Each cluster has one [`state`]
+//! that processes them round-robin. Neither does I/O or reads a clock, so a simulation can drive
+//! them. The [`actor`] supplies the state with messages, time and the ledger, and publishes an
+//! immutable [`view`].
 
 pub mod fresh_answers;
 pub mod handle;
@@ -33,17 +34,18 @@ pub(crate) mod tests;
 pub use actor::{LEDGER_FAILS, LEDGER_IS_BACK};
 pub use model::cluster::Now;
 
-/// Given by the collector to each stream, once; a later stream has a higher one.
+/// A unique stream id. Later streams have higher ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
-/// Which collector this is for a cluster.
+/// This collector's identity and epochs for a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectorRole {
     /// The collector's id, a UUID.
     pub collector: String,
     pub epoch: u64,
-    /// Of one of several members: the epoch at which it took the cluster. It counts in the ledger; agents do not hear of it.
+    /// For a member, the epoch at which it took the cluster. The ledger uses it; agents never see
+    /// it.
     pub member_epoch: Option<u64>,
 }
 
@@ -57,57 +59,62 @@ impl CollectorRole {
     }
 }
 
-/// How often a heartbeat is wanted.
+/// The heartbeat interval requested from agents.
 pub const HEARTBEAT_MS: u32 = 2_000;
-/// Heartbeats missed until a node is silent.
+/// The number of missed heartbeats after which a node is silent.
 pub const MISSED_HEARTBEATS: u64 = 3;
-/// A heartbeat is answered at once the first time, and then this often: each answer costs more than its bytes.
+/// The interval between heartbeat answers; the first one is immediate. Answers are rare because
+/// each costs more than its payload.
 pub const ANSWER_EVERY_MS: u64 = 10_000;
-/// A member answers more often, and its agents go to another one after so long a silence.
+/// A member answers more often. Its agents switch to another member after `MEMBER_SILENCE_MS`.
 pub const MEMBER_ANSWERS_EVERY_MS: u64 = 4_000;
 pub const MEMBER_SILENCE_MS: u32 = 8_000;
-/// An agent that has heard nothing for longer hears nothing: three answers are missing.
+/// After three missed answers, an agent is reported as receiving nothing.
 pub const HEARS_NOTHING_AFTER_MS: u64 = 3 * ANSWER_EVERY_MS;
-/// A stream that is silent for so long is ended: the machine at its other end may be gone.
+/// A stream is ended after this much silence, because the machine may be gone.
 pub const SILENT_STREAM_ENDS_MS: u64 = 30_000;
-/// Clocks that differ by less are not worth a sentence.
+/// A smaller clock skew is not reported.
 pub const SKEW_WORTH_SAYING_MS: i64 = 1_000;
 
-/// The largest event, encoded; an agent's spool takes none of more than 60 KiB.
+/// The maximum size of an encoded event. An agent's spool accepts at most 60 KiB.
 pub const MAX_EVENT_BYTES: usize = 64 << 10;
-/// Events in one message; an agent sends 256.
+/// The limit of events per message. An agent sends up to 256.
 pub const MAX_EVENTS: usize = 4_096;
-/// Events of one stream that wait for the ledger. A stream with more is not read from.
+/// The limit of queued events per stream. A stream that reaches it is paused.
 pub const MAX_WAITING_EVENTS: usize = 2_000;
-/// And their bytes.
+/// The limit of queued event bytes per stream.
 pub const MAX_WAITING_BYTES: usize = 8 << 20;
-/// Events in one decision.
+/// The limit of events per decision.
 pub const MAX_EVENTS_APPENDED: usize = 1_000;
-/// And their bytes.
+/// The limit of event bytes per decision.
 pub const MAX_BYTES_APPENDED: usize = 8 << 20;
-/// An append that takes longer is treated as one that fails: streams are read from, their events are not taken.
+/// A slower append counts as failing: streams are read again, but events beyond their queue's limit
+/// are dropped.
 pub const LEDGER_SLOW_MS: u64 = 3_000;
-/// Until a failed append is tried again.
+/// The delay before a failed append is retried.
 pub const LEDGER_AGAIN_MS: u64 = 1_000;
-/// How long an answer to a question is waited for.
+/// The timeout for a question to a node.
 pub const ANSWER_WITHIN_MS: u64 = 30_000;
-/// The word of one node alone, that another collector decides, holds for so long: by then another node must say the same.
+/// How long a single node's report of a rival collector counts without confirmation by another
+/// node.
 pub const LONE_WORD_MS: u64 = 600_000;
-/// And is not listened to again for so long.
+/// How long until the same node can start such a period again.
 pub const LONE_WORD_AGAIN_MS: u64 = 86_400_000;
-/// Questions to one node that wait for an answer.
+/// The limit of unanswered questions per node.
 pub const MAX_QUESTIONS: usize = 8;
 
-/// After a change the rules run within this time, however large the cluster is.
+/// The maximum delay between a change and the next run of the rules, for any cluster size.
 pub const LOOK_EVERY_MS: u64 = 100;
-/// And this often while seconds count.
+/// The interval of the rules while a node is silent or in maintenance.
 pub const LOOK_AGAIN_MS: u64 = 500;
-/// Steps of incidents that wait for the ledger. With more, the rules look and nothing is decided.
+/// The limit of incident steps that wait for the ledger. Beyond it, the rules run but incidents do
+/// not change.
 pub const MAX_WAITING_STEPS: usize = 10_000;
-/// What a cloned identity is known by: so many times within so long the stream went over between the same two.
+/// An identity counts as cloned if its stream switches this often between the same two agents
+/// within `CLONE_WITHIN_MS`.
 pub const CLONE_TIMES: u32 = 3;
 pub const CLONE_WITHIN_MS: u64 = 60_000;
-/// How long that is said after the last time.
+/// How long a cloned identity is reported after the last switch.
 pub const CLONE_SAID_MS: u64 = 600_000;
-/// How long it is said that a node which left the nodelist still speaks, after the last time.
+/// How long a node that left the nodelist is reported after its last connection attempt.
 pub const LEFT_SAID_MS: u64 = 600_000;

@@ -1,4 +1,4 @@
-//! One node, as its keeper knows it.
+//! The keeper's state of one node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use super::{
 };
 use crate::ledger::decision::SpoolId;
 
-/// Openings of streams that are remembered.
+/// The number of stream openings remembered for clone detection.
 const MAX_OPENINGS: usize = 16;
-/// A longer round trip lay in a queue, on one of its two ways. It only tells between which values the skew lies.
+/// A longer round trip was queued in one direction, so it only gives bounds for the skew.
 const SLOW_ROUND_TRIP_MS: i64 = 200;
 const SILENT_AFTER_MS: u64 = MISSED_HEARTBEATS * HEARTBEAT_MS as u64;
 
@@ -39,7 +39,8 @@ pub(super) struct OpenStream {
 #[derive(Debug)]
 struct StoredFact {
     fact: Arc<Fact>,
-    /// On the node's clock since its boot; later than the fact's own where it was read again and was the same.
+    /// The node's uptime at the last reading. Later than the fact's own time if the value was
+    /// unchanged.
     read_boottime_ms: u64,
     bytes: usize,
 }
@@ -52,11 +53,12 @@ pub(super) struct NodeState {
     pub(super) heard_ms: Option<u64>,
     pub(super) is_silent: bool,
     version: String,
-    /// As its agent calls it.
+    /// The cluster's name as this node's agent reports it.
     pub(super) cluster_name: String,
     boot: Option<(String, BootClock)>,
     facts: BTreeMap<Family, StoredFact>,
-    /// `facts` as the last view has them, and the boot time that their ages rest on. `None` after a change.
+    /// A cache of `facts` for views, with the boot time that their ages are based on. `None` after
+    /// a change.
     published: Option<(i64, Arc<BTreeMap<Family, HeldFact>>)>,
     not_understood: BTreeSet<Family>,
     unknown_families: u32,
@@ -64,12 +66,12 @@ pub(super) struct NodeState {
     cloned: Option<(u64, u32)>,
     went_back: Option<(u64, u64)>,
     pub(super) contests: Option<v1::Authority>,
-    /// Nobody else says so, and the collector decides all the same.
+    /// Whether no other node confirms the rival, so that this collector still decides.
     pub(super) is_alone_in_contest: bool,
     skew_ms: Option<i64>,
-    /// The same by its whole reports, which come before its first heartbeat, and less exactly.
+    /// A less exact skew from full reports, which arrive before the first heartbeat.
     reported_skew_ms: Option<i64>,
-    /// The same at the last quick round trip of this boot; 0 before.
+    /// The skew at the last fast round trip of this boot; 0 until then.
     exact_skew_ms: i64,
     hears_nothing_s: Option<u64>,
     dropped: Option<v1::Dropped>,
@@ -105,7 +107,7 @@ impl NodeState {
         }
     }
 
-    /// A stream was opened that may speak.
+    /// Records a newly accepted stream.
     pub(super) fn opened(&mut self, id: StreamId, greeting: &Greeting, now: Now) {
         self.stream = Some(OpenStream {
             id,
@@ -121,7 +123,7 @@ impl NodeState {
                 clock.came(now.mono_ms, greeting.boottime_ms);
             }
             _ => {
-                // What it said before it was started anew says nothing of the node as it is.
+                // Facts from before a reboot no longer describe the node.
                 self.facts.clear();
                 self.published = None;
                 self.not_understood.clear();
@@ -146,7 +148,8 @@ impl NodeState {
         {
             self.openings.pop_front();
         }
-        // An agent that was started anew never comes back as the one before: only two that both live alternate.
+        // A restarted agent never reuses an instance id, so ids alternate only if two agents are
+        // running.
         let mut pairs: BTreeMap<(&[u8], &[u8]), u32> = BTreeMap::new();
         for ((_, one), (_, other)) in self.openings.iter().zip(self.openings.iter().skip(1)) {
             if one != other {
@@ -160,7 +163,8 @@ impl NodeState {
         }
     }
 
-    /// `kept_up_to` of its spool, when the stream was opened.
+    /// Detects a spool that went backwards. `kept_up_to` is its last persisted event when the
+    /// stream opened.
     pub(super) fn compare_spool(&mut self, greeting: &Greeting, kept_up_to: u64) {
         let next = greeting.spool_next;
         self.went_back = (next <= kept_up_to).then_some((next, kept_up_to));
@@ -182,12 +186,12 @@ impl NodeState {
         }
     }
 
-    /// What its facts take of the collector's memory.
+    /// Returns the estimated memory use of the node's facts.
     pub(super) fn fact_bytes(&self) -> usize {
         self.facts.values().map(|held| held.bytes).sum()
     }
 
-    /// Takes facts in, as long as all of the node's take `most_bytes` at most; how many were too large.
+    /// Stores facts up to a total of `most_bytes` for the node. Returns how many were too large.
     pub(super) fn facts(
         &mut self,
         facts: FactsMessage,
@@ -230,7 +234,7 @@ impl NodeState {
         left_out
     }
 
-    /// How far its clock is ahead of the collector's, as far as it is known.
+    /// Returns how far the node's clock is ahead of the collector's, if known.
     pub(super) fn skew_ms(&self) -> Option<i64> {
         self.skew_ms.or(self.reported_skew_ms)
     }
@@ -251,7 +255,7 @@ impl NodeState {
                 self.published = None;
             }
         }
-        // Half of the round trip is the way to here; what it lay in a queue besides is no skew.
+        // The transit time is half the round trip. Additional queueing delay is not skew.
         let waited = self
             .boot
             .as_ref()
@@ -275,7 +279,7 @@ impl NodeState {
         }
     }
 
-    /// When [`Self::tick`] has something to do. Each word of the node puts it off.
+    /// Returns when [`Self::tick`] is next due. Each message from the node postpones it.
     pub(super) fn deadline_ms(&self) -> Option<u64> {
         let limit_ms = if self.is_silent {
             SILENT_STREAM_ENDS_MS
@@ -293,7 +297,7 @@ impl NodeState {
             .min()
     }
 
-    /// Time has passed. Gives its stream, if that is dead.
+    /// Applies timeouts. Returns the node's stream if it is dead.
     pub(super) fn tick(&mut self, now: Now) -> Option<StreamId> {
         self.cloned = self
             .cloned
@@ -445,7 +449,7 @@ impl NodeState {
     }
 }
 
-/// By what was read last: when that was, on the node's wall clock and since its boot.
+/// Estimates the skew from the newest reading, which has both a wall-clock time and an uptime.
 fn skew_ms(facts: &FactsMessage, now: Now, sent_boottime_ms: u64) -> Option<i64> {
     let last = facts.facts.iter().filter_map(|heard| {
         let at = heard.fact.fact.standing().at?;

@@ -1,8 +1,8 @@
-//! What is decided about incidents, leases and alerts, and is not on the disk yet.
+//! Steps of incidents, leases and alerts that are decided but not yet on disk.
 //!
-//! Each step builds on all before it: on what is kept, and on those that wait. Where another writer decided meanwhile
-//! (one of a former run, whose append came late), the steps that wait are forgotten, for their numbers may be given; the
-//! rules look again and decide anew.
+//! Each step builds on all earlier ones, persisted or pending. A delayed append from an earlier run
+//! can change the ledger meanwhile. The pending steps are then discarded, because their numbers may
+//! be taken, and the rules decide again.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use crate::ledger::decision::LedgerState;
 
 #[derive(Debug)]
 pub(super) struct PendingSteps {
-    /// Not on their way yet.
+    /// Incident steps not yet sent to the ledger.
     waiting: VecDeque<IncidentTransition>,
-    /// What is kept, on its way and waiting adds up to.
+    /// The incidents after all persisted, in-flight and queued steps.
     ahead: Incidents,
     waiting_leases: Vec<lease::LeaseTransition>,
     leases_ahead: Leases,
@@ -39,7 +39,7 @@ impl PendingSteps {
         }
     }
 
-    /// What the next step of a lease builds on.
+    /// Returns the leases including pending steps.
     pub(super) fn leases_ahead(&self) -> &Leases {
         &self.leases_ahead
     }
@@ -49,12 +49,12 @@ impl PendingSteps {
         self.waiting_leases.extend(steps);
     }
 
-    /// Those of leases that go on their way now.
+    /// Takes the queued lease steps for the next decision.
     pub(super) fn take_leases(&mut self) -> Vec<lease::LeaseTransition> {
         std::mem::take(&mut self.waiting_leases)
     }
 
-    /// What the next step about alerts builds on.
+    /// Returns the alerts including pending steps.
     pub(super) fn alerts_ahead(&self) -> &Arc<Alerts> {
         &self.alerts_ahead
     }
@@ -65,12 +65,12 @@ impl PendingSteps {
         self.waiting_alerts.extend(steps);
     }
 
-    /// Those about alerts that go on their way now.
+    /// Takes the queued alert steps for the next decision.
     pub(super) fn take_alerts(&mut self) -> Vec<alert::AlertTransition> {
         std::mem::take(&mut self.waiting_alerts)
     }
 
-    /// What the next step builds on; `None` while too many wait.
+    /// Returns the incidents including pending steps, or `None` while too many steps are queued.
     pub(super) fn ahead(&self) -> Option<&Incidents> {
         (self.waiting.len() < MAX_WAITING_STEPS).then_some(&self.ahead)
     }
@@ -84,13 +84,14 @@ impl PendingSteps {
         self.waiting.extend(steps);
     }
 
-    /// Late history, however many steps wait: it comes once.
+    /// Queues the steps for late events. Ignores the queue's limit, because these events come only
+    /// once.
     pub(super) fn tell_late(&mut self, told: &[LateLine], now: Now) {
         let steps = late::steps(&self.ahead, told, now.unix_ms);
         self.decide(steps);
     }
 
-    /// Those that go on their way now.
+    /// Takes the queued incident steps for the next decision.
     pub(super) fn take(&mut self) -> Vec<IncidentTransition> {
         self.waiting.drain(..).collect()
     }

@@ -32,7 +32,7 @@ struct PendingQuestion {
     until_ms: u64,
 }
 
-/// An answer, by the number of its question.
+/// A question's id and its answer.
 pub(super) type Answered = (u64, Result<String, QuestionError>);
 
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ impl PendingQuestions {
         })
     }
 
-    /// `None` for an answer that nobody waits for, or that came from somebody else.
+    /// Resolves a question. Returns `None` if it is not pending or was sent on another stream.
     pub(super) fn answered(
         &mut self,
         stream: StreamId,

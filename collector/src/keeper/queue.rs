@@ -10,20 +10,20 @@ use super::intake::NewEvent;
 use super::{MAX_WAITING_BYTES, MAX_WAITING_EVENTS, Now};
 use crate::ledger::decision::{SpoolId, TakenEvent};
 
-/// Whose they are.
+/// The node and spool that events belong to.
 pub(super) type Row = (NodeName, SpoolId);
 
 #[derive(Debug)]
 pub(super) struct Queue {
     pub(super) row: Row,
     pub(super) events: VecDeque<TakenEvent>,
-    /// The numbers of those that are history, with what is told of them.
+    /// The numbers of the late events, each with its description.
     told: VecDeque<(u64, LateLine)>,
-    /// Something of this spool was kept before the stream began: what it did not tell then is late. A spool that is new
-    /// here has a past that nobody missed.
+    /// Whether the ledger had events of this spool before the stream began. Only then can events be
+    /// late: the history of a new spool was not missed.
     is_known: bool,
     bytes: usize,
-    /// Left out because the ledger could not be written; the agent still has them.
+    /// The number of events dropped while the ledger was unwritable. The agent still has them.
     pub(super) lost: u64,
 }
 
@@ -43,7 +43,7 @@ impl Queue {
         self.events.len() >= MAX_WAITING_EVENTS || self.bytes >= MAX_WAITING_BYTES
     }
 
-    /// `skew_ms`: how far the node's clock is ahead, as far as it is known.
+    /// Queues an event. `skew_ms` is how far the node's clock is ahead, if known.
     pub(super) fn push(&mut self, number: u64, new: &NewEvent, skew_ms: Option<i64>, now: Now) {
         let worth = new.worth.as_ref().zip(skew_ms).filter(|_| self.is_known);
         let told = worth.and_then(|(worth, skew_ms)| worth.late_line(&self.row.0, skew_ms, now));
@@ -69,7 +69,7 @@ impl Queue {
         Some((event, told.map(|(_, told)| told)))
     }
 
-    /// What waits is given up.
+    /// Drops all queued events and counts them as lost.
     pub(super) fn lose_all(&mut self) {
         self.lost = self.lost.saturating_add(self.events.len() as u64);
         self.events.clear();

@@ -1,4 +1,4 @@
-//! Why a stream is ended, as sentences that name what was wrong and what to do.
+//! The reasons for ending a stream, with messages that name the problem and the remedy.
 
 use facts::name::NodeName;
 use tonic::{Code, Status};

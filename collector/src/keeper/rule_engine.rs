@@ -1,4 +1,4 @@
-//! What the collector makes of what it hears: the rules look at the cluster, and incidents come of what they find.
+//! Runs the rules on a cluster and turns their findings into incidents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use super::Now;
 use super::rule_schedule::RuleSchedule;
 use super::view::{ClusterView, NodeView};
 
-/// Findings that are said without an incident, while nothing can be written.
+/// The limit of findings shown without an incident while the ledger is unwritable.
 const MAX_NOT_WRITTEN: usize = 50;
 
-/// A clock that moves by more between two heartbeats was set.
+/// A larger change of skew between two heartbeats means that a clock was set.
 const CLOCK_JUMP_MS: u64 = 250;
 
-/// The steps that the rules lead to, to be written down.
+/// The steps that result from a run of the rules, to be written to the ledger.
 #[derive(Debug)]
 pub(super) struct RuleDecisions {
     pub(super) incidents: Vec<IncidentTransition>,
@@ -45,7 +45,7 @@ pub(super) struct RuleEngine {
     votes: Arc<[glance::PartitionVotes]>,
     seen: Arc<Cluster>,
     pub(super) schedule: RuleSchedule,
-    /// What open incidents were compared with is known again.
+    /// Whether the baselines of open incidents have been restored.
     has_recalled: bool,
 }
 
@@ -73,7 +73,7 @@ impl RuleEngine {
         self.schedule.has_news |= before.is_some_and(|before| is_news(&before.seen, &seen, now));
         self.schedule.heard_a_node(now.mono_ms);
         self.cluster.apply(node, seen, now);
-        // One beyond those that are kept is none, however often it speaks.
+        // A node beyond the cluster's node limit is not stored, so its messages are never news.
         self.schedule.has_news |= !is_known && self.cluster.nodes.contains_key(node);
     }
 
@@ -82,13 +82,14 @@ impl RuleEngine {
         self.schedule.has_news = true;
     }
 
-    /// When [`Self::evaluate`] is to be called at the latest.
+    /// Returns the latest time to call [`Self::evaluate`].
     pub(super) fn deadline_ms(&self) -> Option<u64> {
         self.schedule.deadline_ms(self.cluster.nodes.len())
     }
 
-    /// What the rules find now, and what is to be written down because of it. Without `incidents` (they could not be
-    /// read, or no more can be written) the rules look all the same.
+    /// Runs the rules if they are due, and returns the steps to write.
+    ///
+    /// `incidents` is `None` if they are unreadable or no more can be written. The rules still run.
     pub(super) fn evaluate(
         &mut self,
         incidents: Option<&Incidents>,
@@ -132,7 +133,7 @@ impl RuleEngine {
         }
     }
 
-    /// What the nodes said of their votes when the rules ran last.
+    /// Returns the votes that the nodes reported as of the last run of the rules.
     pub(super) fn votes(&self) -> Arc<[glance::PartitionVotes]> {
         Arc::clone(&self.votes)
     }
@@ -141,19 +142,20 @@ impl RuleEngine {
         &self.declared
     }
 
-    /// The cluster as it is seen now.
+    /// Returns the current scene of the cluster.
     pub(super) fn scene<'a>(&'a self, leases: &'a Leases, now: Now) -> Scene<'a> {
         self.declared
             .scene(&self.cluster, now)
             .with_leases(Some(leases))
     }
 
-    /// For how long nothing has kept the lease from its end.
+    /// Returns how long the conditions for ending the lease have held.
     pub(super) fn well_for_ms(&self, now: Now) -> Option<u64> {
         self.lease_watch.well_for_ms(now.mono_ms)
     }
 
-    /// What the rules found last and no incident tells of; of a cause and what it hides, the cause.
+    /// Returns the latest findings without a persisted incident, except those that a cause
+    /// explains.
     pub(super) fn not_written(&self, kept: &Incidents) -> Vec<FleetFinding> {
         let is_told = |found: &&Finding| {
             let mut open = kept.open();
@@ -170,9 +172,9 @@ impl RuleEngine {
         not.take(MAX_NOT_WRITTEN).collect()
     }
 
-    /// The cluster as the rules saw it last: who asks judges what they judged.
+    /// Returns the cluster as the rules last saw it, so that verdicts use the same data.
     pub(super) fn cluster(&mut self) -> Arc<Cluster> {
-        // Without news only the ages are newer.
+        // Without news, only the ages have changed.
         if !self.schedule.has_news {
             self.seen = Arc::new(self.cluster.clone());
         }
@@ -183,13 +185,14 @@ impl RuleEngine {
         self.watch.recovering(incidents, &self.found)
     }
 
-    /// What the rules found last.
+    /// Returns the findings of the last run.
     pub(super) fn findings(&self) -> Arc<Vec<Finding>> {
         Arc::clone(&self.found)
     }
 }
 
-/// What the nodes of a view say of their votes. Nothing else of them is looked at: it is asked of every cluster at once.
+/// Returns the votes that a view's nodes report. Reads only corosync facts, because it runs for all
+/// clusters at once.
 pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVotes> {
     let mut cluster = Cluster::default();
     for (name, node) in &view.nodes {
@@ -210,9 +213,10 @@ pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<glance::PartitionVot
     glance::votes(&cluster, now)
 }
 
-/// Not a heartbeat, which only makes young again what is known: thousands of agents send one every two seconds.
+/// Returns whether an update should trigger the rules. A heartbeat that only refreshes ages does
+/// not: thousands of agents send one every two seconds.
 fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
-    // The first Hello since the start: its report follows.
+    // This is the first Hello since the start, and a report will follow.
     if before.heard_at_ms.is_none() && seen.hearing == Hearing::Connected && seen.facts.is_empty() {
         return false;
     }

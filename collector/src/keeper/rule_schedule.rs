@@ -1,37 +1,39 @@
-//! When the rules of a cluster run. A quiet cluster has no timer.
+//! Schedules the rules of a cluster. A quiet cluster has no timer.
 //!
 //! | cluster | rules | incidents and alerts |
 //! | --- | --- | --- |
 //! | a fact changed, or a finding has settled | at once | at once |
-//! | a node has fallen silent, or is in maintenance | twice a second | twice a second |
-//! | a node was not heard since the start | every 5 s | every 5 s |
-//! | for a minute after anything was found or decided | every 10 s | every second |
-//! | else, also after new measures | every 30 s with a heartbeat, and before each verdict | with the rules |
+//! | a node has gone silent, or is in maintenance | twice a second | twice a second |
+//! | a node has not reported since the start | every 5 s | every 5 s |
+//! | for a minute after any finding or decision | every 10 s | every second |
+//! | otherwise, even with new measures | on a heartbeat every 30 s, and before verdicts | likewise
+//! |
 
 use super::{LOOK_AGAIN_MS, LOOK_EVERY_MS};
 
-/// After a change the rules wait a millisecond for so many nodes.
+/// After a change, the rules wait one millisecond per this many nodes.
 const NODES_A_MS: usize = 4;
 
-/// A warning is told when it has lasted for a minute.
+/// Just over a minute, because a warning is sent once it has lasted a minute.
 const AWAKE_FOR_MS: u64 = 62_000;
-/// After a restart this holds for all clusters at once.
+/// The interval while a node has not reported yet. After a restart, this applies to all clusters at
+/// once.
 const WAITING_EVERY_MS: u64 = 5_000;
 const AWAKE_EVERY_MS: u64 = 1_000;
 const AWAKE_RULES_EVERY_MS: u64 = 10_000;
-/// For what comes with the calendar: a certificate ends, a silence is over, the weekly message.
+/// The interval for time-based changes: expiring certificates and silences, and the weekly message.
 const QUIET_EVERY_MS: u64 = 30_000;
 
 #[derive(Debug, Default)]
 pub(super) struct RuleSchedule {
     pub(super) has_news: bool,
-    /// A node has fallen silent, or is in maintenance: seconds count.
+    /// Whether a node has gone silent or is in maintenance, which needs fast reactions.
     pub(super) is_tense: bool,
-    /// A node was not heard since the start.
+    /// Whether a node has not reported since the start.
     pub(super) is_waiting: bool,
-    /// When the next finding has been there for long enough.
+    /// When the next finding will have lasted long enough to open an incident.
     pub(super) settled_ms: Option<u64>,
-    /// Measures came since the rules ran.
+    /// Whether measures arrived since the rules last ran.
     has_measures: bool,
     turn_ms: u64,
     rules_ms: u64,
@@ -51,7 +53,7 @@ impl RuleSchedule {
         due.into_iter().flatten().min()
     }
 
-    /// Begins a turn, and says whether the rules run in it.
+    /// Begins a turn and returns whether the rules should run in it.
     pub(super) fn begin_turn(&mut self, now_ms: u64) -> bool {
         self.turn_ms = now_ms;
         let has_settled = self.settled_ms.is_some_and(|at_ms| at_ms <= now_ms);
@@ -66,12 +68,13 @@ impl RuleSchedule {
         runs
     }
 
-    /// Something was found or decided, and more may follow from it.
+    /// Keeps the timer running after a finding or decision, because more may follow.
     pub(super) fn stay_awake(&mut self, now_ms: u64) {
         self.awake_until_ms = now_ms + AWAKE_FOR_MS;
     }
 
-    /// They have waited a minute on their node, and can wait for the next run.
+    /// Records new measures. They already waited a minute on the node, so they do not trigger a
+    /// run.
     pub(super) fn took_measures(&mut self, had_news: bool) {
         (self.has_news, self.has_measures) = (had_news, true);
     }
@@ -80,7 +83,7 @@ impl RuleSchedule {
         self.has_news |= now_ms >= self.rules_ms + QUIET_EVERY_MS;
     }
 
-    /// Whether a verdict can rest on what the rules found last.
+    /// Returns whether the last findings are recent enough for a verdict.
     pub(super) fn is_current(&self, now_ms: u64) -> bool {
         !self.has_news && !self.has_measures && now_ms < self.rules_ms + LOOK_AGAIN_MS
     }
@@ -91,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_calms_down_and_then_has_no_timer() {
+    fn quiet_cluster_has_no_timer() {
         let mut schedule = RuleSchedule::default();
         schedule.stay_awake(0);
         let (mut last_ms, mut runs) = (0, 0);

@@ -1,4 +1,4 @@
-//! The state of one cluster: what comes in changes it, and what is to be done goes out. No I/O, no clock.
+//! The state machine of one cluster. It turns inputs into outputs, without I/O or a clock.
 
 mod agents;
 mod alerts;
@@ -38,7 +38,7 @@ pub use alerts::AlertAnswer;
 use lease::PendingLease;
 pub use lease::{BeginLease, LeaseAnswer, LeaseRequest};
 
-/// A thing to be done, in this order.
+/// An action for the actor. Outputs must be carried out in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Output {
     Send {
@@ -49,22 +49,23 @@ pub enum Output {
         stream: StreamId,
         refusal: StreamRefusal,
     },
-    /// Answered with [`KeeperState::appended`] or [`KeeperState::read`]; there is one at a time.
+    /// A ledger request, one at a time. Pass the response to [`KeeperState::appended`] or
+    /// [`KeeperState::read`].
     Ledger(LedgerRequest),
     Answered {
         question: u64,
         answer: Result<String, QuestionError>,
     },
-    /// To who asked for something of the lease.
+    /// The answer to a lease request.
     Leased {
         question: u64,
         told: Box<LeaseAnswer>,
     },
-    /// To who asked for something of alerts.
+    /// The answer to a request about alerts.
     Alerted { question: u64, answer: AlertAnswer },
 }
 
-/// One cluster.
+/// The state of one cluster.
 #[derive(Debug)]
 pub struct KeeperState {
     cluster: ClusterId,
@@ -73,7 +74,7 @@ pub struct KeeperState {
     deciding: AuthorityTracker,
     version: String,
     nodes: BTreeMap<NodeName, NodeState>,
-    /// Who is not in the nodelist any more, and when it last wanted to speak.
+    /// The nodes that left the nodelist, each with its last connection attempt.
     left: BTreeMap<NodeName, Option<u64>>,
     streams: BTreeMap<StreamId, NodeName>,
     events: Events,
@@ -93,7 +94,8 @@ pub struct KeeperState {
 }
 
 impl KeeperState {
-    /// `snapshot` is what its ledger adds up to; `writer` is random, of this run of the collector; `version` its own.
+    /// `version` is the collector's version, `writer` the random id of this run, and `snapshot` the
+    /// ledger's current state.
     pub fn new(
         cluster: ClusterId,
         own: CollectorRole,
@@ -127,19 +129,19 @@ impl KeeperState {
         }
     }
 
-    /// What the operator declared; said at the start.
+    /// Sets the operator's declarations. Called at the start.
     pub fn declare(&mut self, declared: Declarations) {
         self.rules = RuleEngine::new(declared);
     }
 
-    /// A node has a certificate; said at the start and whenever one is given. It ends what `revoked` began.
+    /// Marks a node as enrolled, undoing `revoked`. Called at the start and for each enrolment.
     pub fn enrolled(&mut self, name: &NodeName) {
         self.left.remove(name);
         self.node(name).is_revoked = false;
         self.touch(name);
     }
 
-    /// When it was heard last, before this collector started.
+    /// Sets when a node last reported before this collector started.
     pub fn remembered(&mut self, name: &NodeName, before: Timestamp) {
         self.node(name).before = Some(before);
         self.touch(name);
@@ -157,7 +159,7 @@ impl KeeperState {
         self.touch(name);
     }
 
-    /// The node is not part of the cluster any more.
+    /// Removes a node from the cluster.
     pub fn forgotten(&mut self, name: &NodeName) {
         self.revoked(name);
         self.nodes.remove(name);
@@ -166,7 +168,7 @@ impl KeeperState {
         self.rules.forget(name);
     }
 
-    /// A stream whose Hello was checked.
+    /// Handles a new stream whose Hello was validated.
     pub fn opened(&mut self, stream: StreamId, greeting: &Greeting, now: Now) {
         let name = &greeting.node;
         if self.has_left(name, now) {
@@ -207,7 +209,7 @@ impl KeeperState {
         }
         match arrived.heard {
             DecodedMessage::Facts(facts) if facts.only_measures => {
-                // What came before them may be news.
+                // Earlier messages may be news, so process them first.
                 self.see(now);
                 let had_news = self.rules.schedule.has_news;
                 self.take_facts(&name, facts, arrived.at, arrived.boottime_ms);
@@ -245,12 +247,12 @@ impl KeeperState {
         }
     }
 
-    /// The stream is not there any more, whoever ended it. Ending it from here says so to nobody again.
+    /// Forgets a stream that has ended on either side. Produces no `Output::End`.
     pub fn closed(&mut self, stream: StreamId) {
         self.drop_stream(stream);
     }
 
-    /// Asks a node; the answer comes as an output with the number that is returned.
+    /// Sends a question to a node. The answer comes as an output with the returned id.
     pub fn ask(
         &mut self,
         name: &NodeName,
@@ -267,12 +269,12 @@ impl KeeperState {
         Ok(id)
     }
 
-    /// Whether the next message of a stream is to be taken.
+    /// Returns whether a stream's next message can be processed now.
     pub fn wants(&self, stream: StreamId, now: Now) -> bool {
         self.events.wants(stream, now)
     }
 
-    /// Time has passed.
+    /// Handles all deadlines that have passed.
     pub fn tick(&mut self, now: Now) {
         let is_due =
             |node: &NodeState| node.deadline_ms().is_some_and(|at_ms| at_ms <= now.mono_ms);
@@ -288,7 +290,7 @@ impl KeeperState {
         self.ask_ledger(now);
     }
 
-    /// When [`Self::tick`] is to be called at the latest.
+    /// Returns the latest time to call [`Self::tick`].
     pub fn deadline_ms(&self) -> Option<u64> {
         let first = self.nodes.values().filter_map(NodeState::deadline_ms).min();
         let all = [
@@ -304,7 +306,7 @@ impl KeeperState {
         self.outputs.pop_front()
     }
 
-    /// The picture of now, if it is another one than before.
+    /// Returns a new view if anything has changed since the last one.
     pub fn view(&mut self, now: Now) -> Option<ClusterView> {
         if !self.has_changed {
             return None;
@@ -344,14 +346,14 @@ impl KeeperState {
         })
     }
 
-    /// Brings the views of the nodes up to what was heard.
+    /// Updates the views of changed nodes, and passes them to the rules.
     fn see(&mut self, now: Now) {
         for name in std::mem::take(&mut self.changed) {
             if let Some(node) = self.nodes.get_mut(&name) {
                 let open = node.stream.as_ref();
                 let lost = open.map_or(0, |stream| self.events.lost(stream.id));
                 let view = node.view(&self.own, self.events.events_kept(&name), lost);
-                // Nobody who was sent away is heard again, and what was said of it cannot be seen to be over.
+                // A revoked node never reports again, so its findings could never be seen to clear.
                 if node.is_revoked {
                     self.rules.forget(&name);
                 } else {
@@ -362,7 +364,7 @@ impl KeeperState {
         }
     }
 
-    /// The rules look, if it is time, and what comes of it goes to the ledger.
+    /// Runs the rules if they are due, and queues the resulting steps for the ledger.
     fn understand(&mut self, now: Now) {
         self.see(now);
         if self
@@ -374,7 +376,7 @@ impl KeeperState {
         }
     }
 
-    /// Before a verdict: the rules of a quiet cluster may not have run for a while.
+    /// Runs the rules before a verdict if their findings are outdated, as in a quiet cluster.
     pub fn refresh(&mut self, now: Now) {
         self.see(now);
         if !self.rules.schedule.is_current(now.mono_ms) {

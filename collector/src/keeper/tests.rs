@@ -1,4 +1,4 @@
-//! The core and the intake together, as the actor drives them, without a clock.
+//! Tests of the state and the intake, driven as the actor does but with simulated time.
 
 pub(crate) mod actor;
 mod alerting;
@@ -36,7 +36,7 @@ const OTHER: &str = "22222222-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const BOOT: &str = "33333333-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const SPOOL: [u8; 16] = [9; 16];
 const VERSION: &str = "0.1.0";
-/// The nodes booted so long before the collector started.
+/// The nodes' uptime when the collector starts.
 const UP_MS: u64 = 1_000_000;
 
 fn cluster() -> ClusterId {
@@ -123,7 +123,7 @@ fn events(numbers: impl IntoIterator<Item = u64>) -> FromAgent {
     })
 }
 
-/// One collector with its ledger; agents are the lines of a test.
+/// A collector with its ledger. The test plays the agents.
 struct World {
     state: KeeperState,
     ledger: Arc<Memory>,
@@ -134,7 +134,7 @@ struct World {
     answers: Vec<Result<String, super::state::QuestionError>>,
     leased: Vec<(u64, super::state::LeaseAnswer)>,
     alerted: Vec<(u64, super::state::AlertAnswer)>,
-    /// The ledger does not answer as long as this is set.
+    /// While set, the ledger does not answer.
     is_stuck: bool,
     stuck: Vec<LedgerRequest>,
     streams: u64,
@@ -207,7 +207,7 @@ impl World {
         self.say_late(stream, message, 0);
     }
 
-    /// It was on its way for so long.
+    /// Delivers a message that was in transit for `late_ms`.
     fn say_late(&mut self, stream: StreamId, message: FromAgent, late_ms: u64) {
         let message = v1::AgentMessage {
             boottime_ms: UP_MS + self.now.mono_ms - late_ms,
@@ -291,7 +291,7 @@ impl World {
     }
 
     fn view(&mut self) -> ClusterView {
-        // Something may have changed since or not: it is the same picture.
+        // Mark the state as changed, so that there is always a view.
         self.state.enrolled(&name("pve-08"));
         self.state.view(self.now).unwrap()
     }
@@ -334,7 +334,7 @@ impl World {
         asked.collect()
     }
 
-    /// What is wrong with the fleet, if it is of this kind.
+    /// Returns the first fleet finding that matches.
     fn finding(&mut self, is_it: fn(&FleetFinding) -> bool) -> Option<FleetFinding> {
         self.view()
             .findings
@@ -350,7 +350,7 @@ fn refusal_of(change: impl FnOnce(&mut v1::Hello)) -> StreamRefusal {
     check_hello(said).unwrap_err()
 }
 
-/// The field that is refused, if it is one field.
+/// Returns the invalid field, if the refusal is about one.
 fn refused_field(refusal: &StreamRefusal) -> Option<&str> {
     match refusal {
         StreamRefusal::Field { field, .. } => Some(field),
@@ -359,7 +359,7 @@ fn refused_field(refusal: &StreamRefusal) -> Option<&str> {
 }
 
 #[test]
-fn a_hello_that_makes_no_sense_is_refused_by_name() {
+fn invalid_hello_names_the_field() {
     assert!(check_hello(hello("pve-01")).is_ok());
     let other = refusal_of(|hello| hello.node = "pve-02".to_owned());
     assert!(matches!(other, StreamRefusal::OtherNode { .. }), "{other}");
@@ -395,7 +395,7 @@ fn a_hello_that_makes_no_sense_is_refused_by_name() {
 }
 
 #[test]
-fn what_makes_no_sense_later_ends_the_stream_by_name() {
+fn invalid_message_ends_the_stream() {
     let end_of = |message: FromAgent| {
         let mut world = World::new();
         let stream = world.open(hello("pve-01"));
@@ -448,7 +448,7 @@ fn what_makes_no_sense_later_ends_the_stream_by_name() {
 }
 
 #[test]
-fn a_family_that_is_not_understood_has_failed_and_the_stream_goes_on() {
+fn malformed_family_fails_without_ending_the_stream() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     let bad = known(v1::Family::Links, r#"[{"mtu_bytes":"big"}]"#, UP_MS);
@@ -480,7 +480,7 @@ fn a_family_that_is_not_understood_has_failed_and_the_stream_goes_on() {
 }
 
 #[test]
-fn what_was_read_after_it_was_sent_is_refused_by_name() {
+fn reading_from_the_future_is_rejected() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.say(
@@ -528,7 +528,7 @@ fn deltas_add_up() {
 }
 
 #[test]
-fn a_delta_on_another_revision_is_left_out_and_a_report_asked_for_once() {
+fn mismatched_delta_requests_one_report() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     let fact = known(v1::Family::Lldp, &neighbours(&["a"]), UP_MS);
@@ -544,7 +544,7 @@ fn a_delta_on_another_revision_is_left_out_and_a_report_asked_for_once() {
 }
 
 #[test]
-fn a_heartbeat_makes_unchanged_facts_young_again_but_not_those_of_another_revision() {
+fn heartbeat_refreshes_facts_of_the_same_revision() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.say(
@@ -572,7 +572,7 @@ fn a_heartbeat_makes_unchanged_facts_young_again_but_not_those_of_another_revisi
 }
 
 #[test]
-fn no_age_is_ever_younger_than_true_however_late_a_message_comes() {
+fn delay_never_makes_facts_look_younger() {
     for late_ms in [0, 1, 40, 3_000, 20_000] {
         let mut world = World::new();
         world.set(50_000);
@@ -600,7 +600,7 @@ fn no_age_is_ever_younger_than_true_however_late_a_message_comes() {
 }
 
 #[test]
-fn after_a_boot_what_was_said_before_is_not_known_any_more() {
+fn reboot_discards_facts() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.say(
@@ -616,7 +616,7 @@ fn after_a_boot_what_was_said_before_is_not_known_any_more() {
 }
 
 #[test]
-fn who_asks_judges_a_node_with_the_past_that_the_rules_know() {
+fn view_includes_the_history_of_nodes() {
     let mut world = World::new();
     world.open(hello("pve-01"));
     world.advance(LOOK_EVERY_MS);
@@ -629,7 +629,7 @@ fn who_asks_judges_a_node_with_the_past_that_the_rules_know() {
 }
 
 #[test]
-fn three_missed_heartbeats_are_silence_and_the_next_word_ends_it() {
+fn three_missed_heartbeats_make_a_node_silent() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.advance(5_999);
@@ -653,7 +653,7 @@ fn three_missed_heartbeats_are_silence_and_the_next_word_ends_it() {
 }
 
 #[test]
-fn an_agent_that_is_heard_but_hears_nothing_is_found() {
+fn detects_agent_that_receives_nothing() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     let deaf = v1::Heartbeat {
@@ -674,7 +674,7 @@ fn an_agent_that_is_heard_but_hears_nothing_is_found() {
 }
 
 #[test]
-fn heartbeats_are_answered_at_once_the_first_time_and_then_every_ten_seconds() {
+fn heartbeats_are_answered_every_ten_seconds() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     for number in 1..=11 {
@@ -693,7 +693,7 @@ fn heartbeats_are_answered_at_once_the_first_time_and_then_every_ten_seconds() {
 }
 
 #[test]
-fn the_skew_of_a_clock_is_shown_and_said_from_a_second_on() {
+fn clock_skew_is_measured_and_reported() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     let ahead = v1::Heartbeat {
@@ -713,7 +713,7 @@ fn the_skew_of_a_clock_is_shown_and_said_from_a_second_on() {
 }
 
 #[test]
-fn a_slow_round_trip_neither_invents_a_skew_nor_hides_one() {
+fn slow_round_trip_does_not_distort_skew() {
     for skew_ms in [0, 2_500, -2_500] {
         let mut world = World::new();
         let stream = world.open(hello("pve-01"));
@@ -730,7 +730,7 @@ fn a_slow_round_trip_neither_invents_a_skew_nor_hides_one() {
 }
 
 #[test]
-fn what_lay_in_a_queue_is_no_skew() {
+fn queueing_delay_is_not_skew() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
@@ -748,7 +748,7 @@ fn what_lay_in_a_queue_is_no_skew() {
 }
 
 #[test]
-fn the_newest_stream_wins_and_an_agent_that_is_started_anew_is_no_clone() {
+fn restarted_agent_replaces_stream_without_clone_warning() {
     let mut world = World::new();
     let first = world.open(hello("pve-01"));
     for instance in [b"two", b"thr", b"fou", b"fiv"] {
@@ -767,7 +767,7 @@ fn the_newest_stream_wins_and_an_agent_that_is_started_anew_is_no_clone() {
 }
 
 #[test]
-fn two_agents_that_take_the_stream_from_each_other_are_a_cloned_identity() {
+fn alternating_agents_are_a_cloned_identity() {
     let mut world = World::new();
     for instance in [b"one", b"two", b"one"] {
         let mut clone = hello("pve-01");
@@ -791,7 +791,7 @@ fn two_agents_that_take_the_stream_from_each_other_are_a_cloned_identity() {
 }
 
 #[test]
-fn whoever_was_told_of_another_authority_takes_the_decision_from_this_one() {
+fn rival_authority_contests_the_claim() {
     let mut world = World::new();
     world.open(hello("pve-01"));
     assert!(world.view().is_authority());
@@ -828,7 +828,7 @@ fn told_of(node: &str, collector: &str, epoch: u64) -> v1::Hello {
     told
 }
 
-/// Which CAs a stream was told to trust, and which of them signs.
+/// Returns the `NewTrust` messages sent to a stream.
 fn told_trust(world: &World, stream: StreamId) -> Vec<v1::NewTrust> {
     let told = world.sent.iter().filter_map(|(to, message)| match message {
         ToAgent::NewTrust(trust) if *to == stream => Some(trust.clone()),
@@ -838,7 +838,7 @@ fn told_trust(world: &World, stream: StreamId) -> Vec<v1::NewTrust> {
 }
 
 #[test]
-fn the_cas_are_told_to_all_who_are_connected_and_to_whoever_comes_with_others() {
+fn new_cas_reach_connected_and_outdated_agents() {
     let (old, new) = (b"old".to_vec(), b"new".to_vec());
     let known_by = |ca: &[u8]| proto::token::fingerprint(ca);
     let trust = |cas: &[&Vec<u8>], signs: &[u8]| v1::NewTrust {
@@ -893,7 +893,7 @@ fn revoking_the_contesting_node_ends_the_contest() {
 }
 
 #[test]
-fn events_are_acknowledged_only_when_they_are_kept() {
+fn events_are_acknowledged_only_once_persisted() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.is_stuck = true;
@@ -907,7 +907,7 @@ fn events_are_acknowledged_only_when_they_are_kept() {
 }
 
 #[test]
-fn events_that_are_sent_again_are_kept_once() {
+fn resent_events_are_stored_once() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.say(stream, events(1..=3));
@@ -915,7 +915,7 @@ fn events_that_are_sent_again_are_kept_once() {
     let again = world.open(hello("pve-01"));
     assert_eq!(world.told_kept(again), [4]);
     world.say(again, events(2..=6));
-    // The collector is started anew, with the same ledger.
+    // The collector restarts with the same ledger.
     let mut world = World::with(world.ledger, 2);
     let stream = world.open(hello("pve-01"));
     assert_eq!(world.told_kept(stream), [6]);
@@ -925,7 +925,7 @@ fn events_that_are_sent_again_are_kept_once() {
 }
 
 #[test]
-fn a_row_of_missing_events_closes_a_gap_and_a_new_spool_begins_a_new_row() {
+fn missing_events_fill_gaps_and_new_spools_restart() {
     let mut world = World::new();
     let mut late = hello("pve-01");
     late.spool_first = 40;
@@ -958,7 +958,7 @@ fn a_row_of_missing_events_closes_a_gap_and_a_new_spool_begins_a_new_row() {
 }
 
 #[test]
-fn a_spool_whose_numbers_go_back_is_found() {
+fn detects_spool_that_went_backwards() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     world.say(stream, events(1..=9));
@@ -979,7 +979,7 @@ fn a_spool_whose_numbers_go_back_is_found() {
 }
 
 #[test]
-fn with_a_ledger_that_cannot_be_written_facts_go_on_and_nothing_is_acknowledged() {
+fn unwritable_ledger_accepts_facts_but_acknowledges_nothing() {
     let broken = Faults {
         unknown_lost: 1_000,
         ..Faults::default()
@@ -1004,7 +1004,7 @@ fn with_a_ledger_that_cannot_be_written_facts_go_on_and_nothing_is_acknowledged(
     assert!(world.finding(not_taken).is_some());
     world.ledger.set_faults(Faults::default());
     world.advance(1_000);
-    // What was left out cannot be asked for but by a new stream.
+    // Only a new stream makes the agent resend the dropped events.
     let ended: Vec<&StreamRefusal> = world.ended.iter().map(|(_, refusal)| refusal).collect();
     assert_eq!(ended, [&StreamRefusal::EventsNotTaken]);
     let again = world.open(hello("pve-01"));
@@ -1016,7 +1016,7 @@ fn with_a_ledger_that_cannot_be_written_facts_go_on_and_nothing_is_acknowledged(
 }
 
 #[test]
-fn a_stream_whose_events_wait_for_a_ledger_that_works_is_not_read_from() {
+fn full_queue_pauses_only_its_stream() {
     let mut world = World::new();
     let flood = world.open(hello("pve-01"));
     let quiet = world.open(hello("pve-02"));
@@ -1035,14 +1035,14 @@ fn a_stream_whose_events_wait_for_a_ledger_that_works_is_not_read_from() {
 }
 
 #[test]
-fn a_ledger_that_another_wrote_with_a_higher_epoch_ends_all_keeping() {
+fn higher_ledger_epoch_supersedes_the_keeper() {
     let taken_over = Faults {
         not_leader: 1_000,
         ..Faults::default()
     };
     let ledger = Arc::new(Memory::nasty(1, taken_over));
     let mut world = World::with(Arc::clone(&ledger), 1);
-    // The other is the first to write at all, and so its epoch is one; it goes on until it is higher.
+    // The other writer starts at epoch 1, and keeps taking over until its epoch is higher.
     let stream = world.open(hello("pve-01"));
     for number in 1..=8 {
         world.say(stream, events([number]));
@@ -1060,7 +1060,7 @@ fn a_ledger_that_another_wrote_with_a_higher_epoch_ends_all_keeping() {
 }
 
 #[test]
-fn with_a_nasty_ledger_and_restarts_every_event_is_kept_exactly_once() {
+fn events_persist_exactly_once_despite_faults() {
     for seed in 0..100 {
         let faults = Faults {
             conflict: 100,
@@ -1091,7 +1091,7 @@ fn with_a_nasty_ledger_and_restarts_every_event_is_kept_exactly_once() {
         let from = world.told_kept(stream)[0];
         assert!(from >= acknowledged, "seed {seed}");
         world.say(stream, events(from + 1..=from + 3));
-        // An append of a former life may have come late and brought more.
+        // A delayed append from an earlier run may have added more.
         let kept = world.kept_numbers("pve-01");
         assert!(kept.len() as u64 >= from + 3, "seed {seed}");
         let expect: Vec<u64> = (1..=kept.len() as u64).collect();
@@ -1100,7 +1100,7 @@ fn with_a_nasty_ledger_and_restarts_every_event_is_kept_exactly_once() {
 }
 
 #[test]
-fn a_revoked_node_is_cut_off_at_once_and_stays_out_until_it_is_enrolled_again() {
+fn revoked_node_stays_out_until_enrolled_again() {
     let mut world = World::new();
     world.open(hello("pve-01"));
     world.state.revoked(&name("pve-01"));
@@ -1116,7 +1116,7 @@ fn a_revoked_node_is_cut_off_at_once_and_stays_out_until_it_is_enrolled_again() 
 }
 
 #[test]
-fn a_question_gets_its_answer_or_the_reason_why_there_is_none() {
+fn question_gets_an_answer_or_an_error() {
     let mut world = World::new();
     let question = || v1::probe::Question::EtcPve(v1::EtcPve {});
     let error = world

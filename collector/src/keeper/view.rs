@@ -1,4 +1,4 @@
-//! What the keeper publishes: a picture of one cluster that nobody changes. Facts in it are shared, not copied.
+//! The immutable view of a cluster that its keeper publishes. Facts are shared, not copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,34 +22,35 @@ use crate::ledger::decision::Revision;
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterView {
     pub cluster: ClusterId,
-    /// As it was called when it joined, whatever its agents say.
+    /// The name in identity.db, regardless of what agents report.
     pub name: String,
     pub own: CollectorRole,
     pub claim: Claim,
     pub nodes: BTreeMap<NodeName, Arc<NodeView>>,
     pub findings: Vec<FleetFinding>,
-    /// All that is known of the nodes, with their past, as the rules saw it last.
+    /// The nodes' facts and history, as the rules last saw them.
     pub seen: Arc<Cluster>,
-    /// What the rules find now.
+    /// The current findings of the rules.
     pub found: Arc<Vec<Finding>>,
-    /// As they are on the disk.
+    /// The persisted incidents.
     pub incidents: Arc<Incidents>,
     /// The open incidents that fresh data no longer shows.
     pub recovering: BTreeSet<Number>,
-    /// As they are on the disk; `None` where that is not known.
+    /// The persisted leases; `None` if unknown.
     pub leases: Option<Arc<Leases>>,
-    /// What is owed to chats, and what they were told.
+    /// Pending and sent alerts.
     pub alerts: Arc<Alerts>,
-    /// What of it is on the disk: only what is settled there need not be remembered by who delivers.
+    /// The persisted alerts. Delivery must remember each result until it appears here.
     pub alerts_kept: Arc<Alerts>,
-    /// False: the ledger cannot be written, and `alerts` is more than is on the disk.
+    /// `false` while the ledger is unwritable; `alerts` is then ahead of the disk.
     pub are_alerts_kept: bool,
-    /// Since when nothing keeps the lease from its end, on the collector's monotonic clock.
+    /// Since when the conditions for ending the lease have held, on the collector's monotonic
+    /// clock.
     pub well_since_ms: Option<u64>,
-    /// What was decided about incidents and is not on the disk yet.
+    /// The number of incident steps that are not on disk yet.
     pub steps_waiting: usize,
     pub revision: Revision,
-    /// The place of the last event that is kept.
+    /// The position of the last persisted event.
     pub last_place: u64,
     pub too_large: TooLarge,
 }
@@ -77,11 +78,11 @@ pub struct TooLarge {
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeView {
     pub hearing: Hearing,
-    /// On the collector's monotonic clock.
+    /// When the node last reported, on the collector's monotonic clock.
     pub heard_at_ms: Option<u64>,
     pub agent_version: String,
     pub skew_ms: Option<i64>,
-    /// Of the kernel that runs; empty before the agent spoke.
+    /// The id of the running kernel's boot; empty until the agent connects.
     pub boot_id: String,
     /// When that kernel started, on the collector's monotonic clock.
     pub booted_at_ms: i64,

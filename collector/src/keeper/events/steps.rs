@@ -1,4 +1,4 @@
-//! What is decided about incidents, leases and alerts: what waits, what is on the disk, and what became of it.
+//! Access to the pending and persisted steps of incidents, leases and alerts, and their outcomes.
 
 use std::sync::Arc;
 
@@ -9,22 +9,22 @@ use model::lease::{self, Leases};
 use super::Events;
 use crate::keeper::Now;
 
-/// The fate of a step that somebody asked for.
+/// The outcome of a requested step.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::keeper) enum StepOutcome<S> {
-    /// It is on the disk.
+    /// The step is on disk.
     Kept(S),
-    /// It is not there, and will not come.
+    /// The step was not written and never will be.
     Lost(S),
 }
 
 impl Events {
-    /// What is decided about incidents so far, if more can be decided.
+    /// Returns the incidents including pending steps, or `None` if no more steps can be decided.
     pub(in crate::keeper) fn incidents(&self) -> Option<&Incidents> {
         self.steps.ahead().filter(|_| self.is_known_and_own())
     }
 
-    /// What is on the disk of them.
+    /// Returns the persisted incidents.
     pub(in crate::keeper) fn incidents_kept(&self) -> Arc<Incidents> {
         Arc::clone(&self.kept.incidents)
     }
@@ -39,23 +39,23 @@ impl Events {
         self.steps.decide(steps);
     }
 
-    /// What is decided about leases so far, if more can be decided.
+    /// Returns the leases including pending steps, or `None` if no more steps can be decided.
     pub(in crate::keeper) fn leases(&self) -> Option<&Leases> {
         self.is_known_and_own().then(|| self.steps.leases_ahead())
     }
 
-    /// What is on the disk of them; `None` where that is not known.
+    /// Returns the persisted leases, or `None` if they are unknown.
     pub(in crate::keeper) fn leases_kept(&self) -> Option<Arc<Leases>> {
         self.is_known_and_own()
             .then(|| Arc::clone(&self.kept.leases))
     }
 
-    /// What is decided about alerts so far, if more can be decided.
+    /// Returns the alerts including pending steps, or `None` if no more steps can be decided.
     pub(in crate::keeper) fn alerts(&self) -> Option<&Arc<Alerts>> {
         self.is_known_and_own().then(|| self.steps.alerts_ahead())
     }
 
-    /// What is on the disk of them.
+    /// Returns the persisted alerts.
     pub(in crate::keeper) fn alerts_kept(&self) -> Arc<Alerts> {
         Arc::clone(&self.kept.alerts)
     }
@@ -64,18 +64,19 @@ impl Events {
         self.steps.decide_alerts(steps);
     }
 
-    /// Whether nothing can be kept now. A ledger that is slow needs no timer any more after this.
+    /// Records and returns whether the ledger is unwritable. After this, a slow ledger needs no
+    /// timer.
     pub(in crate::keeper) fn notice_trouble(&mut self, now: Now) -> bool {
         self.trouble = self.trouble(now);
         self.trouble.is_some()
     }
 
-    /// What the ledger holds was read, and nobody of a higher epoch writes there.
+    /// Returns whether the ledger has been read and no writer with a higher epoch has taken over.
     fn is_known_and_own(&self) -> bool {
         !self.is_unread && self.superseded.is_none()
     }
 
-    /// These will not come any more.
+    /// Reports these steps as lost.
     pub(super) fn lose(
         &mut self,
         leases: impl IntoIterator<Item = lease::LeaseTransition>,
@@ -91,14 +92,14 @@ impl Events {
         self.steps.decide_leases(steps);
     }
 
-    /// What became of steps of leases since this was asked last.
+    /// Returns and clears the outcomes of lease steps.
     pub(in crate::keeper) fn take_lease_news(
         &mut self,
     ) -> Vec<StepOutcome<lease::LeaseTransition>> {
         std::mem::take(&mut self.lease_news)
     }
 
-    /// And of alerts.
+    /// Returns and clears the outcomes of alert steps.
     pub(in crate::keeper) fn take_alert_news(
         &mut self,
     ) -> Vec<StepOutcome<alert::AlertTransition>> {

@@ -1,4 +1,4 @@
-//! What agents are told.
+//! Messages to agents.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::keeper::{
 };
 
 impl KeeperState {
-    /// The CAs to trust from now on, for all who are connected and who will be.
+    /// Sets the trusted CAs, for connected agents and for those that connect later.
     pub fn new_trust(&mut self, trust: v1::NewTrust) {
         if self.trust.as_ref() == Some(&trust) {
             return;
@@ -27,8 +27,8 @@ impl KeeperState {
         self.trust = Some(trust);
     }
 
-    /// To an agent that trusts others, or whose certificate is of another one than the CA that signs: it may have been
-    /// away when that was told.
+    /// Sends the trusted CAs to an agent that has other ones, or whose certificate is not from the
+    /// signing CA. The agent may have been offline during the change.
     pub(super) fn tell_trust(&mut self, stream: StreamId, greeting: &Greeting) {
         let Some(trust) = &self.trust else {
             return;
@@ -76,7 +76,7 @@ impl KeeperState {
         let Some(open) = self.node(name).stream.as_mut() else {
             return;
         };
-        // Half a heartbeat early is on time: else every answer would be one heartbeat late.
+        // Allow half a heartbeat of slack, or every answer would be one heartbeat late.
         let early_ms = u64::from(HEARTBEAT_MS / 2);
         let is_due = open
             .answered_ms

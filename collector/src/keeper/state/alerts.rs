@@ -1,4 +1,4 @@
-//! What chats are owed, what arrived, and what people say of alerts.
+//! Pending alerts, delivery results, silences and acknowledgements.
 
 use std::sync::Arc;
 
@@ -11,29 +11,30 @@ use crate::authority::Claim;
 use crate::keeper::Now;
 use crate::keeper::events::StepOutcome;
 
-/// One message makes room for the next at most so often within one look: a cause takes over, and what it hides joins it.
+/// The limit of decision rounds per run. One step can enable the next: a cause takes over, and then
+/// the incidents that it explains join it.
 const ROUNDS: usize = 3;
-/// Questions about alerts that wait for the ledger.
+/// The limit of requests about alerts that wait for the ledger.
 const MOST_ASKED: usize = 64;
 
-/// The answer to what a person asked for.
+/// The answer to a request for a silence or an acknowledgement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AlertAnswer {
-    /// It is on the disk.
+    /// The step is on disk.
     Done(Box<AlertStep>),
     Refused(SilenceRefusal),
-    /// It is not written down, and why.
+    /// The step was not written, for this reason.
     NotNow(String),
 }
 
 impl KeeperState {
-    /// Who is to be told what; said at the start and whenever the configuration is read again.
+    /// Sets the alert routing policy. Called at the start and on each reload.
     pub fn alert_by(&mut self, policy: Arc<Policy>) {
         self.policy = policy;
         self.rules.schedule.has_news = true;
     }
 
-    /// What ends within a month and does not renew itself; said whenever that changes.
+    /// Sets the notices about things that expire within a month and do not renew automatically.
     pub fn ends_soon(&mut self, sentences: Vec<String>) {
         self.endings = sentences;
         self.has_changed = true;
@@ -65,7 +66,8 @@ impl KeeperState {
         }
     }
 
-    /// A message arrived, or never will. What is settled already changes nothing.
+    /// Records that an alert was delivered, or never will be. Ignores alerts that are no longer
+    /// pending.
     pub fn settled(&mut self, step: AlertStep, now: Now) {
         let is_owed = |alerts: &Arc<Alerts>| match &step {
             AlertStep::Delivered { id, receiver, .. }
@@ -83,7 +85,8 @@ impl KeeperState {
         }
     }
 
-    /// Somebody asks for a silence or an acknowledgement. Answered at once, or as an output with the question's number.
+    /// Handles a request for a silence or an acknowledgement. Returns the answer, or `None` if it
+    /// will come as an output with the question's number.
     pub fn ask_alerts(
         &mut self,
         question: u64,
@@ -117,7 +120,7 @@ impl KeeperState {
         }
     }
 
-    /// Those whose step is on the disk now, or will never be.
+    /// Answers the requests whose step was persisted or lost.
     pub(super) fn answer_for_alerts(&mut self) {
         for news in self.events.take_alert_news() {
             let (step, is_kept) = match news {
@@ -139,13 +142,14 @@ impl KeeperState {
         }
     }
 
-    /// What is on the disk. While nothing can be written, what would be: alerts go out all the same.
+    /// Returns the persisted alerts. While the ledger is unwritable, includes pending steps, so
+    /// that alerts still go out.
     pub(super) fn alerts_to_tell(&self, now: Now) -> Arc<Alerts> {
         let ahead = self.events.trouble(now).and_then(|_| self.events.alerts());
         ahead.map_or_else(|| self.events.alerts_kept(), Arc::clone)
     }
 
-    /// What people call the cluster; before any node spoke, its id.
+    /// Returns the cluster's name, or its id while the name is unknown.
     fn cluster_name(&self) -> String {
         match self.name.as_str() {
             "" => self.cluster.as_str().to_owned(),

@@ -1,11 +1,12 @@
-//! What the cluster is called: as identity.db has it. Alerts go by that name, so that no agent can change it.
+//! The cluster's name. It comes from identity.db and not from agents, because alert routes match
+//! it.
 
 use model::fleet::FleetFinding;
 
 use super::KeeperState;
 
 impl KeeperState {
-    /// Said at the start, and when an operator renames the cluster.
+    /// Sets the name. Called at the start and when an operator renames the cluster.
     pub fn called(&mut self, name: &str) {
         if self.name != name {
             name.clone_into(&mut self.name);

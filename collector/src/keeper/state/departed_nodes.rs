@@ -1,4 +1,4 @@
-//! Nodes that are not in the cluster's nodelist any more, and still have a good certificate.
+//! Nodes that have left the cluster's nodelist but still have a valid certificate.
 
 use facts::name::NodeName;
 use model::fleet::FleetFinding;
@@ -8,7 +8,7 @@ use crate::keeper::refusal::StreamRefusal;
 use crate::keeper::{LEFT_SAID_MS, Now};
 
 impl KeeperState {
-    /// The node is not in the nodelist any more. It counts for nothing, though its certificate is still good.
+    /// Forgets a node that left the nodelist, and refuses its streams from now on.
     pub fn left(&mut self, name: &NodeName) {
         let open = self.nodes.get(name).and_then(|node| node.stream.as_ref());
         if let Some(stream) = open.map(|stream| stream.id) {
@@ -18,7 +18,7 @@ impl KeeperState {
         self.left.insert(name.clone(), None);
     }
 
-    /// Whether it may not speak. That it wants to is remembered.
+    /// Returns whether the node has left. If so, records its connection attempt.
     pub(super) fn has_left(&mut self, name: &NodeName, now: Now) -> bool {
         let knocked_ms = self.left.get_mut(name);
         knocked_ms
@@ -26,7 +26,8 @@ impl KeeperState {
             .is_some()
     }
 
-    /// One that was removed and switched off is nothing that a person must know.
+    /// Reports departed nodes that still try to connect. One that is switched off needs no
+    /// attention.
     pub(super) fn left_and_speaking(&self, now: Now) -> impl Iterator<Item = FleetFinding> {
         let is_young = move |at_ms: u64| now.mono_ms.saturating_sub(at_ms) <= LEFT_SAID_MS;
         let speaking = self.left.iter();

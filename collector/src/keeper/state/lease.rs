@@ -1,7 +1,7 @@
-//! What is asked for of the lease: judged and decided in one turn, and answered when it is on the disk.
+//! Lease requests, which are decided in one step and answered once the result is on disk.
 //!
-//! Nobody else has a turn between the look and the decision, so that of two who ask for the lease one gets it. Whatever is
-//! not certain to be kept is no lease: the answer is UNKNOWN then.
+//! Nothing runs between the check and the decision, so only one of two competing requests gets the
+//! lease. If persistence is uncertain, the answer is UNKNOWN and no lease is confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use crate::keeper::Now;
 use crate::keeper::events::StepOutcome;
 use crate::keeper::fresh_answers::FreshAnswers;
 
-/// Who waits until what was decided is on the disk.
+/// The limit of lease requests that wait for the ledger.
 const MOST_ASKED: usize = 100;
 
-/// A maintenance that somebody wants to begin.
+/// A request to begin a maintenance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginLease {
     /// Nodes, or one switch.
@@ -38,12 +38,12 @@ pub struct BeginLease {
     pub owner: String,
     pub reason: String,
     pub planned_s: u32,
-    /// Also against NO-GO or UNKNOWN.
+    /// Whether to begin despite NO-GO or UNKNOWN.
     pub overrides: bool,
     pub waits_for_end: bool,
-    /// It may be empty.
+    /// Identifies retries of the same request. Can be empty.
     pub request_id: String,
-    /// What nodes were asked for it before.
+    /// The answers fetched from nodes for this request.
     pub just_said: FreshAnswers,
 }
 
@@ -103,7 +103,7 @@ pub struct LeaseAnswer {
     pub verdict: Option<Verdict>,
     /// The data behind a new verdict.
     pub basis: Option<Box<Basis>>,
-    /// The lease that was changed, or the one that is in the way.
+    /// The lease that was changed, or the one that blocks the request.
     pub lease: Option<Lease>,
 }
 
@@ -190,7 +190,7 @@ impl KeeperState {
         Ok(())
     }
 
-    /// Returns the leases so far, if this collector can decide more now.
+    /// Returns the leases including pending steps, if this collector can decide now.
     fn decides(&self, now: Now) -> Result<Leases, Unavailable> {
         let not_now = |kind, sentence: String| Unavailable::new(kind, sentence, String::new());
         if self.claim() != Claim::Held {
@@ -311,7 +311,7 @@ impl KeeperState {
         let step = leased.map(|(nodes, switch)| {
             let with_before = |node: &NodeName| (node.clone(), before(scene, node));
             let before: BTreeMap<_, _> = nodes.iter().map(with_before).collect();
-            // Where it cannot be told when Ceph's data is whole again, somebody has to look.
+            // If Ceph's recovery cannot be observed, a person must check it and end the lease.
             let is_ceph_untold = before.iter().any(|(name, before)| {
                 let has_ceph = scene.node(name).is_some_and(|node| node.ceph().is_some());
                 has_ceph && !tells_of_ceph(before)
@@ -344,7 +344,7 @@ impl KeeperState {
         (answer, step)
     }
 
-    /// Those whose step is on the disk now, or will never be.
+    /// Answers the requests whose step was persisted or lost.
     pub(super) fn answer_for_leases(&mut self) {
         for news in self.events.take_lease_news() {
             let (step, is_kept) = match news {
@@ -400,14 +400,15 @@ fn revoke_acceptance(
     }
 }
 
-/// What other nodes did that forbade it, and did not keep him who took it all the same.
+/// Returns the verdict's objections about other nodes, which the owner accepted by taking the
+/// lease.
 fn stood_against(verdict: &Verdict, request: &Request) -> BTreeSet<(ReasonKind, Thing)> {
     let reasons = verdict.reasons.iter();
     let others = reasons.filter(|reason| reason.is_about_others(request));
     others.map(Reason::key).collect()
 }
 
-/// The nodes that it touches, and the switch that it is of; `None` where the cluster does not have them.
+/// Returns the nodes and the switch that a lease would cover, or `None` if the cluster lacks them.
 fn leased(
     scene: &Scene<'_>,
     request: &Request,
@@ -428,7 +429,7 @@ fn leased(
     }
 }
 
-/// Whether it was this question that took it.
+/// Returns whether `begin` is a retry of the request that got this lease.
 fn is_of(lease: &Lease, begin: &BeginLease) -> bool {
     let is_same = !begin.request_id.is_empty() && lease.grant.request_id == begin.request_id;
     is_same && lease.awaits(&begin.owner, &begin.request)

@@ -1,4 +1,4 @@
-//! What the ledger is asked, and what becomes of its answers.
+//! Requests to the ledger, and handling of its responses.
 
 use facts::name::NodeName;
 
@@ -9,12 +9,12 @@ use crate::ledger::decision::{LedgerRecord, SpoolId};
 use crate::ledger::{AppendOutcome, Snapshot};
 
 impl KeeperState {
-    /// At the start: it is to be read before anything is kept.
+    /// Records that the initial read failed. Nothing is written until a read succeeds.
     pub fn ledger_is_unread(&mut self, why: &str) {
         self.events.unread(why);
     }
 
-    /// Why nothing can be kept now.
+    /// Returns the reason why the ledger cannot be written now, if any.
     pub fn ledger_trouble(&self, now: Now) -> Option<String> {
         self.events.trouble(now)
     }
@@ -24,7 +24,8 @@ impl KeeperState {
         self.kept_more(rows, now);
     }
 
-    /// What the ledger has behind the revision that was named, and what all of it adds up to, read after that.
+    /// Handles the response to a read: the records after the requested revision, and a snapshot
+    /// taken afterwards.
     pub fn read(&mut self, read: Result<(Vec<LedgerRecord>, Snapshot), String>, now: Now) {
         let rows = self.events.read(read, now);
         self.rules.schedule.stay_awake(now.mono_ms);

@@ -1,4 +1,4 @@
-//! What nodes send, and what of it is over a limit.
+//! Handling of nodes' messages: size limits and reports of rival collectors.
 
 use facts::name::NodeName;
 
@@ -26,7 +26,7 @@ impl KeeperState {
         self.too_large.events = self.too_large.events.saturating_add(too_large as u64);
     }
 
-    /// Whether another collector may decide, by what the nodes were told.
+    /// Checks again whether the nodes' reports contest this collector's claim.
     pub(super) fn look_who_decides(&mut self, now: Now) {
         let was_contested = self.deciding.is_contested();
         let connected = &self.streams;
@@ -46,7 +46,8 @@ impl KeeperState {
         self.rules.schedule.has_news = true;
     }
 
-    /// What the facts of a node may take: what the others leave, and its share in any case.
+    /// Returns a node's memory budget for facts: what the other nodes leave, but at least an equal
+    /// share.
     fn most_bytes(&self, name: &NodeName) -> usize {
         let others = self.nodes.iter().filter(|(other, _)| *other != name);
         let others: usize = others.map(|(_, node)| node.fact_bytes()).sum();

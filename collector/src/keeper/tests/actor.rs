@@ -1,4 +1,4 @@
-//! The actor, with a clock that stands still unless a test moves it.
+//! Tests of the actor.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -159,7 +159,7 @@ fn event(number: u64) -> FromAgent {
     })
 }
 
-/// How many messages of a flood go through between a word of another agent and its answer.
+/// Returns how many messages of a flood pass between another agent's heartbeat and its answer.
 async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> u64 {
     const MESSAGES: u64 = 10_000;
 
@@ -191,25 +191,25 @@ async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> 
         Ok(Message::HeartbeatAnswer(_))
     ));
     let after = sent.load(Ordering::Relaxed);
-    // Nothing of it is lost.
+    // The whole flood must be accepted.
     let _loud = flooding.await.unwrap();
     after - before
 }
 
 #[tokio::test(start_paused = true)]
-async fn ten_thousand_deltas_of_one_agent_do_not_delay_the_word_of_another() {
+async fn delta_flood_does_not_delay_other_agents() {
     let passed = passed_meanwhile(delta).await;
     assert!(passed < 300, "{passed} went before it");
 }
 
 #[tokio::test(start_paused = true)]
-async fn ten_thousand_events_of_one_agent_do_not_delay_the_word_of_another() {
+async fn event_flood_does_not_delay_other_agents() {
     let passed = passed_meanwhile(event).await;
     assert!(passed < 300, "{passed} went before it");
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_events_of_a_flood_are_kept_once() {
+async fn flooded_events_are_stored_once() {
     let ledger = Arc::new(Memory::new());
     let keeper = keeper(Arc::clone(&ledger), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
@@ -242,14 +242,14 @@ async fn all_events_of_a_flood_are_kept_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_that_does_not_take_what_it_is_sent_is_ended_and_told_why() {
+async fn agent_that_does_not_read_is_disconnected() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     for number in 1..=200 {
         if !agent.say(event(number)).await {
             break;
         }
-        // So that each is acknowledged for itself.
+        // Pause, so that each event gets its own acknowledgement.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let why = loop {
@@ -262,7 +262,7 @@ async fn an_agent_that_does_not_take_what_it_is_sent_is_ended_and_told_why() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_that_closes_is_silence_at_once_and_six_seconds_without_a_word_too() {
+async fn closed_or_idle_stream_makes_node_silent() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let agent = Agent::connect(&keeper, "pve-01").await;
     let _other = Agent::connect(&keeper, "pve-02").await;
@@ -280,7 +280,7 @@ async fn a_stream_that_closes_is_silence_at_once_and_six_seconds_without_a_word_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_question_that_is_not_answered_ends_after_its_time() {
+async fn unanswered_question_times_out() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     let node = NodeName::new("pve-01").unwrap();
@@ -302,7 +302,7 @@ async fn a_question_that_is_not_answered_ends_after_its_time() {
 }
 
 #[tokio::test]
-async fn it_is_remembered_when_a_node_was_heard() {
+async fn last_heard_time_is_persisted() {
     let dir = tempfile::tempdir().unwrap();
     let last_heard = LastHeardFiles(dir.path().join("reports"));
     assert!(last_heard.read(&cluster()).is_empty());
@@ -327,7 +327,7 @@ async fn it_is_remembered_when_a_node_was_heard() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_heartbeat_is_in_the_view_within_a_second_and_before_a_verdict() {
+async fn view_shows_heartbeat_after_second_or_refresh() {
     let keeper = keeper(Arc::default(), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     // Long enough for the cluster to become quiet.

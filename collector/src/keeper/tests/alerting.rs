@@ -1,4 +1,4 @@
-//! What chats are owed, on its way into the ledger, over a restart, and while nothing can be written.
+//! Tests of pending alerts: persistence, restarts and an unwritable ledger.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::*;
 use crate::keeper::state::AlertAnswer;
 use crate::notify::outbox::Outbox;
 
-/// So long a warning must have been there until it is told, and some more.
+/// A little longer than a warning must last before it is sent.
 const LASTS_MS: u64 = 66_000;
 
 fn policy() -> Arc<Policy> {
@@ -47,7 +47,7 @@ fn bond(world: &World, is_good: bool) -> v1::Fact {
     known(v1::Family::Bonds, &json, UP_MS + world.now.mono_ms)
 }
 
-/// A world in which a bond has lost a port, and two chats are owed a word of it.
+/// Builds a world in which a bond has lost a port, with the alert pending for two receivers.
 fn alerted(ledger: Arc<Memory>) -> (World, StreamId) {
     let mut world = World::with(ledger, 1);
     world.state.alert_by(policy());
@@ -58,7 +58,7 @@ fn alerted(ledger: Arc<Memory>) -> (World, StreamId) {
     (world, stream)
 }
 
-/// The agent goes on with its heartbeats, of this revision.
+/// Sends heartbeats with this revision for `ms`.
 fn goes_on(world: &mut World, stream: StreamId, revision: u64, ms: u64) {
     for _ in 0..ms / 2_000 {
         let number = world.now.mono_ms / 2_000 + 1;
@@ -83,7 +83,7 @@ fn arrives(world: &mut World, id: u64, receiver: &str) {
 }
 
 #[test]
-fn a_message_is_owed_in_the_same_decision_as_its_incident_and_until_it_has_arrived() {
+fn alert_stays_pending_until_delivered() {
     let (mut world, _) = alerted(Arc::new(Memory::new()));
     let alerts = world.view().alerts;
     for receiver in ["mail", "slack"] {
@@ -114,7 +114,7 @@ fn a_message_is_owed_in_the_same_decision_as_its_incident_and_until_it_has_arriv
 }
 
 #[test]
-fn the_end_is_owed_once_and_behind_the_beginning() {
+fn resolution_is_queued_once_after_the_opening() {
     let (mut world, stream) = alerted(Arc::new(Memory::new()));
     let fact = bond(&world, true);
     world.say(stream, report(2, vec![fact]));
@@ -127,7 +127,7 @@ fn the_end_is_owed_once_and_behind_the_beginning() {
 }
 
 #[test]
-fn while_nothing_can_be_written_alerts_are_shown_all_the_same_and_said_not_to_be_kept() {
+fn alerts_continue_while_the_ledger_is_unwritable() {
     let mut world = World::new();
     world.state.alert_by(policy());
     world.is_stuck = true;
@@ -145,7 +145,7 @@ fn while_nothing_can_be_written_alerts_are_shown_all_the_same_and_said_not_to_be
 }
 
 #[test]
-fn a_silence_is_answered_when_it_is_on_the_disk_and_one_of_everything_is_refused() {
+fn silence_needs_a_selector_and_delays_alerts() {
     let mut world = World::new();
     world.state.alert_by(policy());
     let silence = |subject: Option<&str>, world: &World| {
@@ -183,14 +183,13 @@ fn a_silence_is_answered_when_it_is_on_the_disk_and_one_of_everything_is_refused
 }
 
 #[test]
-fn what_arrived_while_the_ledger_was_slow_does_not_go_out_again_when_only_a_part_of_it_is_written()
-{
+fn slow_ledger_does_not_resend_delivered_alerts() {
     let mut world = World::new();
     let mut policy = Policy::clone(&policy());
     policy.routes[0].rules = vec!["pmxcfs-silent".to_owned().try_into().unwrap()];
     world.state.alert_by(Arc::new(policy));
     let stream = world.open(hello("pve-01"));
-    // It is told at once, in the append that opens it.
+    // This alert is queued at once, in the append that opens its incident.
     let fact = v1::Fact {
         family: v1::Family::Members.into(),
         read_at_boottime_ms: UP_MS,
@@ -210,7 +209,7 @@ fn what_arrived_while_the_ledger_was_slow_does_not_go_out_again_when_only_a_part
     outbox.settle(&cluster(), &owed, Some("1"));
     arrives(&mut world, 1, "mail");
     assert_eq!(next(&mut world, &mut outbox), None);
-    // What was on its way comes to the disk; that it arrived waits behind it.
+    // The append in flight reaches the disk, while the delivery record still waits.
     let first = world.stuck.remove(0);
     world.ask(first);
     world.work();

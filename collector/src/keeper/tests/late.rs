@@ -1,4 +1,4 @@
-//! Events that are history when they arrive.
+//! Tests of events that arrive late.
 
 use expect_test::expect;
 
@@ -6,7 +6,7 @@ use super::*;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// A line of corosync, written at this moment of the node's own clock.
+/// Builds a corosync journal line, written at `unix_ms` on the node's clock.
 fn quorum_lost(number: u64, unix_ms: i64) -> FromAgent {
     let at = jiff::Timestamp::from_millisecond(unix_ms).unwrap();
     let json = format!(
@@ -21,7 +21,7 @@ fn quorum_lost(number: u64, unix_ms: i64) -> FromAgent {
     })
 }
 
-/// A node that told its first event, and is not heard for an hour.
+/// The node sends its first event, and then disconnects for an hour.
 fn away_for_an_hour(world: &mut World) {
     let stream = world.open(hello("pve-01"));
     world.say(stream, events([1]));
@@ -37,7 +37,7 @@ fn beat(world: &mut World, stream: StreamId, skew_ms: i64) {
     world.say(stream, FromAgent::Heartbeat(heartbeat));
 }
 
-/// The sentences of late history, open or over.
+/// Returns the texts of all late-history incidents, open or closed.
 fn told(world: &mut World) -> Vec<String> {
     let incidents = world.view().incidents;
     let all = incidents.open().chain(incidents.closed());
@@ -46,7 +46,7 @@ fn told(world: &mut World) -> Vec<String> {
 }
 
 #[test]
-fn what_a_node_wrote_while_it_was_not_heard_is_told_once_in_the_past_tense() {
+fn late_event_is_reported_once_as_history() {
     let mut world = World::new();
     away_for_an_hour(&mut world);
     let stream = world.open(hello("pve-01"));
@@ -73,7 +73,7 @@ fn what_a_node_wrote_while_it_was_not_heard_is_told_once_in_the_past_tense() {
 }
 
 #[test]
-fn what_comes_in_time_or_of_a_new_spool_is_no_history() {
+fn timely_events_and_new_spools_are_not_late() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     beat(&mut world, stream, 0);
@@ -89,7 +89,7 @@ fn what_comes_in_time_or_of_a_new_spool_is_no_history() {
 }
 
 #[test]
-fn a_clock_that_is_behind_makes_no_history() {
+fn clock_skew_does_not_make_events_late() {
     let mut world = World::new();
     away_for_an_hour(&mut world);
     let stream = world.open(hello("pve-01"));

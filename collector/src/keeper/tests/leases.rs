@@ -1,4 +1,4 @@
-//! The lease: to one of those who ask, from when it is on the disk, and over a restart.
+//! Tests of leases: exclusivity, persistence and restarts.
 
 use expect_test::expect;
 use model::gate::{Action, Answer, OutcomeStatus, ReasonKind, Request};
@@ -10,7 +10,7 @@ use super::*;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};
 
-/// The nodes of these tests tell nothing, so a lease is taken against UNKNOWN.
+/// Builds a request that overrides UNKNOWN, because the nodes of these tests report nothing.
 fn begin(node: &str, owner: &str) -> LeaseRequest {
     LeaseRequest::Begin(BeginLease {
         request: Request::of_nodes([name(node)], Action::Reboot),
@@ -31,7 +31,7 @@ impl World {
         self.told(question)
     }
 
-    /// What was answered to this question, if it was.
+    /// Takes the answer to this question, if there is one.
     fn told(&mut self, question: u64) -> Option<LeaseAnswer> {
         let place = self.leased.iter().position(|(to, _)| *to == question)?;
         Some(self.leased.remove(place).1)
@@ -61,7 +61,7 @@ fn answer(told: &LeaseAnswer) -> Answer {
 }
 
 #[test]
-fn of_two_who_ask_one_gets_it_and_the_other_hears_who_has_it() {
+fn second_request_is_refused_and_names_the_holder() {
     let mut world = world();
     let first = world.lease(&begin("pve-01", "root@pve-01")).unwrap();
     expect!["you have reserved pve-01 despite UNKNOWN"].assert_eq(&first.outcome.summary);
@@ -72,13 +72,13 @@ fn of_two_who_ask_one_gets_it_and_the_other_hears_who_has_it() {
     expect!["you have not reserved pve-02"].assert_eq(&second.outcome.summary);
     let sentence = second.verdict.unwrap().reasons[0].text.attributed();
     assert!(sentence.contains("root@pve-01"), "{sentence}");
-    // Also the same one again.
+    // The holder's own second request is refused too.
     let again = world.lease(&begin("pve-01", "root@pve-01")).unwrap();
     assert!(kinds(&again).contains(&ReasonKind::LeaseHeld));
 }
 
 #[test]
-fn who_was_not_answered_asks_again_by_the_same_id_and_has_the_one_lease() {
+fn retry_with_same_id_gets_the_same_lease() {
     let of = |id: &str, owner: &str| match begin("pve-01", owner) {
         LeaseRequest::Begin(begin) => LeaseRequest::Begin(BeginLease {
             request_id: id.to_owned(),
@@ -123,7 +123,7 @@ fn who_was_not_answered_asks_again_by_the_same_id_and_has_the_one_lease() {
 }
 
 #[test]
-fn without_an_override_what_is_not_known_gives_no_lease() {
+fn unknown_verdict_needs_an_override() {
     let mut world = world();
     let LeaseRequest::Begin(asked) = begin("pve-01", "anna") else {
         panic!("it is a beginning");
@@ -141,7 +141,7 @@ fn without_an_override_what_is_not_known_gives_no_lease() {
 }
 
 #[test]
-fn nobody_hears_of_a_lease_that_is_not_on_the_disk() {
+fn lease_is_confirmed_only_once_persisted() {
     let mut world = world();
     world.is_stuck = true;
     assert_eq!(world.lease(&begin("pve-01", "anna")), None);
@@ -157,7 +157,7 @@ fn nobody_hears_of_a_lease_that_is_not_on_the_disk() {
 }
 
 #[test]
-fn a_ledger_in_trouble_gives_none_and_the_watching_goes_on() {
+fn failing_ledger_grants_no_lease() {
     let mut world = world();
     world.is_stuck = true;
     assert_eq!(world.lease(&begin("pve-01", "anna")), None);
@@ -170,7 +170,7 @@ fn a_ledger_in_trouble_gives_none_and_the_watching_goes_on() {
 }
 
 #[test]
-fn a_lease_outlives_the_collector_and_is_ended_by_none_of_its_deaths() {
+fn lease_survives_a_collector_restart() {
     let mut world = world();
     world.lease(&begin("pve-01", "anna")).unwrap();
     let before = world.held();
@@ -189,7 +189,7 @@ fn a_second_writer_never_makes_a_second_lease() {
     let mut other = World::with(Arc::clone(&one.ledger), 2);
     other.state.enrolled(&name("pve-02"));
     one.lease(&begin("pve-01", "anna")).unwrap();
-    // The other one has not read since.
+    // The other writer has not read the ledger since.
     let told = other.lease(&begin("pve-02", "berta")).unwrap();
     assert_eq!(told.outcome.status, OutcomeStatus::Unknown);
     assert_eq!(
@@ -200,7 +200,7 @@ fn a_second_writer_never_makes_a_second_lease() {
 }
 
 #[test]
-fn it_is_given_back_when_all_is_well_and_broken_with_a_reason() {
+fn unhealthy_lease_can_be_broken_but_not_ended() {
     let mut world = world();
     world.lease(&begin("pve-01", "anna")).unwrap();
     let end = |reboot| LeaseRequest::End {
@@ -246,7 +246,7 @@ fn it_is_given_back_when_all_is_well_and_broken_with_a_reason() {
 }
 
 #[test]
-fn a_certificate_that_is_sent_away_frees_nothing() {
+fn revoking_a_node_keeps_its_lease() {
     let mut world = world();
     world.lease(&begin("pve-01", "anna")).unwrap();
     world.state.revoked(&name("pve-01"));
@@ -263,7 +263,7 @@ fn a_certificate_that_is_sent_away_frees_nothing() {
 }
 
 #[test]
-fn nobody_ends_what_another_is_at() {
+fn only_the_owner_can_end_a_lease() {
     let mut world = world();
     world.lease(&begin("pve-01", "anna")).unwrap();
     let told = world

@@ -1,4 +1,4 @@
-//! What a stolen key of an agent can send, and what becomes of it and of the others.
+//! Tests of the limits against an attacker with an agent's stolen key.
 
 use expect_test::expect;
 use facts::read_error::ReadError;
@@ -25,7 +25,7 @@ fn failed(node: &NodeView, family: Family) -> String {
 }
 
 #[test]
-fn huge_facts_under_many_names_fill_neither_the_collector_nor_the_place_of_others() {
+fn huge_facts_do_not_crowd_out_other_nodes() {
     let mut world = World::new();
     let honest = world.open(hello("pve-01"));
     for number in 2..12 {
@@ -55,7 +55,7 @@ fn huge_facts_under_many_names_fill_neither_the_collector_nor_the_place_of_other
 }
 
 #[test]
-fn a_short_text_that_takes_much_memory_is_not_read() {
+fn short_json_with_large_footprint_is_dropped() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     let short = vec![r#"{"name":"a","altnames":[]}"#; MANY].join(",");
@@ -74,7 +74,7 @@ fn a_short_text_that_takes_much_memory_is_not_read() {
 }
 
 #[test]
-fn a_huge_event_is_kept_as_missing_and_the_agent_goes_on() {
+fn huge_event_is_stored_as_missing() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     let huge = v1::Event {
@@ -94,7 +94,7 @@ fn a_huge_event_is_kept_as_missing_and_the_agent_goes_on() {
 }
 
 #[test]
-fn one_node_that_makes_up_another_authority_stops_the_decisions_for_ten_minutes_only() {
+fn unconfirmed_contest_ends_after_ten_minutes() {
     let mut world = World::new();
     world.open(hello("pve-01"));
     world.open(told_of("pve-02", OTHER, 9));
@@ -109,7 +109,7 @@ fn one_node_that_makes_up_another_authority_stops_the_decisions_for_ten_minutes_
     };
     assert_eq!(is_alone(&mut world), Some(false));
     world.advance(590_000);
-    // Streams are kept open by what they say.
+    // Reconnect, because the silent stream has been ended.
     world.open(hello("pve-01"));
     assert!(!world.view().is_authority());
     world.advance(10_000);

@@ -1,4 +1,4 @@
-//! What the rules find, on its way into the ledger and over a restart.
+//! Tests of findings and incidents: persistence and restarts.
 
 use std::collections::BTreeSet;
 
@@ -10,17 +10,17 @@ const BOND: &str = r#"[{"name":"bond0","slaves":[
     {"name":"eno1","mii_status":"up","speed_unknown":false},
     {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
 use model::rule::bond_degraded::RULE;
-/// What is found has settled by then, and the rules have looked again.
+/// Long enough for a finding to settle and the rules to run again.
 const SETTLED_MS: u64 = 5_500;
-/// It is decided, and the ledger is not looked into again yet.
+/// Long enough for the decision, but not for reading the ledger again.
 const ON_ITS_WAY_MS: u64 = 4_000;
 
-/// A bond with one port up and one down, just read.
+/// Builds a fresh reading of a bond with one port up and one down.
 fn bond_of(world: &World) -> v1::Fact {
     known(v1::Family::Bonds, BOND, UP_MS + world.now.mono_ms)
 }
 
-/// The numbers of the open incidents of the rule.
+/// Returns the numbers of the rule's open incidents.
 fn open(world: &mut World) -> Vec<u64> {
     let view = world.view();
     let open = view.incidents.open().filter(|open| open.rule == RULE);
@@ -32,7 +32,7 @@ fn is_found(world: &mut World) -> bool {
 }
 
 #[test]
-fn an_incident_outlives_the_collector_under_its_number() {
+fn incident_keeps_its_number_across_restarts() {
     let mut world = World::new();
     let stream = world.open(hello("pve-01"));
     let bond = bond_of(&world);
@@ -59,7 +59,7 @@ fn an_incident_outlives_the_collector_under_its_number() {
 }
 
 #[test]
-fn what_the_ledger_does_not_take_is_found_and_not_said_to_be_written() {
+fn unwritten_finding_is_shown_without_an_incident() {
     let mut world = World::new();
     world.is_stuck = true;
     let stream = world.open(hello("pve-01"));
@@ -69,7 +69,7 @@ fn what_the_ledger_does_not_take_is_found_and_not_said_to_be_written() {
     assert!(is_found(&mut world));
     assert!(open(&mut world).is_empty());
     assert!(world.view().steps_waiting > 0);
-    // What does not answer for so long is called a ledger that cannot be written; the node is heard all the while.
+    // After this long without an answer, the ledger counts as unwritable. The node keeps reporting.
     world.say(stream, FromAgent::Heartbeat(heartbeat(1, 1)));
     world.advance(4_000);
     let not_written: fn(&FleetFinding) -> bool =
@@ -81,7 +81,7 @@ fn what_the_ledger_does_not_take_is_found_and_not_said_to_be_written() {
     assert_eq!(world.view().steps_waiting, 0);
 }
 
-/// A healthy bond, or one with a port down, of this node.
+/// Reports a healthy bond, or one with a port down.
 fn say_bond(world: &mut World, stream: StreamId, revision: u64, is_good: bool) {
     let json = if is_good {
         BOND.replace("down", "up")
@@ -92,7 +92,7 @@ fn say_bond(world: &mut World, stream: StreamId, revision: u64, is_good: bool) {
     world.say(stream, report(revision, vec![bond]));
 }
 
-/// Two numbers for one subject, or one number for two.
+/// Checks that incident numbers and subjects map one to one.
 fn check_numbers(incidents: &model::incident::Incidents, seed: u64) {
     let all = || incidents.open().chain(incidents.closed());
     let numbers: BTreeSet<u64> = all().map(|one| one.number).collect();
@@ -103,7 +103,7 @@ fn check_numbers(incidents: &model::incident::Incidents, seed: u64) {
 }
 
 #[test]
-fn what_a_former_run_decided_and_comes_late_is_not_decided_again_under_another_number() {
+fn delayed_append_does_not_duplicate_an_incident() {
     let faults = Faults {
         unknown_late: 1_000,
         ..Faults::default()
@@ -119,7 +119,7 @@ fn what_a_former_run_decided_and_comes_late_is_not_decided_again_under_another_n
     );
     drop(before);
 
-    // The next run hears another node first, and gives it the number that is on its way to the first.
+    // The next run sees another node first, and picks the number that the delayed append uses.
     let mut world = World::with(Arc::clone(&ledger), 2);
     ledger.set_faults(Faults::default());
     let stream = world.open(hello("pve-02"));
@@ -137,7 +137,7 @@ fn what_a_former_run_decided_and_comes_late_is_not_decided_again_under_another_n
 }
 
 #[test]
-fn in_a_nasty_ledger_and_over_restarts_no_incident_is_doubled_and_no_number_given_twice() {
+fn incidents_stay_unique_despite_faults() {
     const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
     for seed in 0..60 {
         let faults = Faults {
@@ -176,7 +176,7 @@ fn in_a_nasty_ledger_and_over_restarts_no_incident_is_doubled_and_no_number_give
 }
 
 #[test]
-fn a_node_that_is_gone_or_sent_away_takes_its_incidents_with_it_and_one_not_heard_yet_does_not() {
+fn only_removed_or_revoked_nodes_lose_incidents() {
     let mut world = World::new();
     for (revision, node) in (1..).zip(["pve-01", "pve-02", "pve-03"]) {
         let stream = world.open(hello(node));
@@ -197,7 +197,7 @@ fn a_node_that_is_gone_or_sent_away_takes_its_incidents_with_it_and_one_not_hear
         let last = over.lines.back().unwrap();
         expect!["over: the node is not part of the cluster any more"].assert_eq(&last.sentence);
     }
-    // Welcome again, it is heard again.
+    // After enrolling again, the node's reports count again.
     again.state.enrolled(&name("pve-02"));
     let stream = again.open(hello("pve-02"));
     say_bond(&mut again, stream, 1, false);
