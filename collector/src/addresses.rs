@@ -1,5 +1,6 @@
-//! Where agents and operators reach the collector: what `init` or the configuration says, completed by the ports on
-//! which it listens.
+//! The addresses at which agents and operators reach the collector.
+//!
+//! The hosts come from `init` or the configuration. The listeners supply missing ports.
 
 use std::net::Ipv6Addr;
 
@@ -9,7 +10,7 @@ pub struct BadAddress {
     text: String,
 }
 
-/// HOST, with a port or without one.
+/// A host with an optional port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostAddress {
     host: String,
@@ -57,7 +58,7 @@ impl HostAddress {
     }
 }
 
-/// The addresses that agents are told.
+/// The addresses that are sent to agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentAddresses {
     pub fleet: Vec<String>,
@@ -65,8 +66,7 @@ pub struct AgentAddresses {
 }
 
 impl AgentAddresses {
-    /// The ports are those on which the listeners are; an address that says its own is taken at its word for the
-    /// fleet's.
+    /// Adds the listeners' ports. An explicit port in an address overrides only `fleet_port`.
     pub fn new(addresses: &[HostAddress], fleet_port: u16, enrolment_port: u16) -> Self {
         let fleet = |address: &HostAddress| address.with(address.port.unwrap_or(fleet_port));
         Self {
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_is_completed() {
+    fn missing_ports_get_defaults() {
         check("quorate.lan", "quorate.lan:7460", "quorate.lan:7461");
         check("192.0.2.1:9000", "192.0.2.1:9000", "192.0.2.1:7461");
         check("2001:db8::1", "[2001:db8::1]:7460", "[2001:db8::1]:7461");
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         for text in [
             "",
             ":1",

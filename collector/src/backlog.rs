@@ -30,14 +30,14 @@ use crate::access::peer::Stranger;
 use crate::access::refusal::RefusalReason;
 use crate::tls::handshakes::source;
 
-/// For all connections of one listener.
+/// The budget for all connections of one listener.
 const MAX_BYTES: usize = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Estimates of what the libraries hold: the head and the handler of a request,
+/// The estimated memory that the libraries hold for the head and the handler of a request.
 const REQUEST_BYTES: usize = 32 << 10;
-/// the stream that a chunk belongs to,
+/// The estimated memory of the stream that a chunk belongs to.
 const CHUNK_OVERHEAD_BYTES: usize = 8 << 10;
-/// and the buffers and response heads behind a blocked write.
+/// The estimated memory of the buffers and response heads queued behind a blocked write.
 const BLOCKED_WRITE_BYTES: usize = 512 << 10;
 
 /// The reservations of all connections of one listener.
@@ -98,7 +98,8 @@ impl BacklogTable {
         Some(usage)
     }
 
-    /// Spares the last connection that holds anything: one large response is no flood.
+    /// Evicts connections until the budget is met. Spares the last one that holds anything, because
+    /// one large response is not a flood.
     fn evict(&mut self) {
         while self.bytes > MAX_BYTES
             && let Some((victim, bytes)) = self.victim()

@@ -1,4 +1,4 @@
-//! What the operator declared in collector.toml: the same for all clusters of this collector.
+//! The operator's declarations in collector.toml, shared by all clusters of this collector.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use model::gate::{Basis, Request};
 use model::scene::{Scene, Thresholds};
 use model::topology::Site;
 
-/// Declarations and thresholds; copies share them.
+/// Declarations and thresholds. Clones share the data.
 #[derive(Debug, Clone, Default)]
 pub struct Declarations {
     pub site: Arc<Site>,
     pub thresholds: Arc<Thresholds>,
-    /// How long anything must have been there until it opens an incident.
+    /// How long a finding must last before it opens an incident.
     pub window_ms: u64,
 }
 
@@ -21,7 +21,7 @@ impl Declarations {
         Scene::new(cluster, now, &self.thresholds, &self.site)
     }
 
-    /// Of what is asked at this moment; nothing of the cluster is in it yet.
+    /// Returns the basis for a request at `now`, without any cluster data yet.
     pub(crate) fn basis(&self, request: Request, now: Now) -> Basis {
         Basis {
             cluster: Cluster::default(),

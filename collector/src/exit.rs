@@ -1,4 +1,4 @@
-//! How the program ends: exit codes, and errors in words.
+//! Exit codes, and output to the terminal.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};
@@ -6,9 +6,9 @@ use std::io::{self, Write as _};
 use serde::Serialize;
 use settings::systemd::{Level, for_journal};
 
-/// The exit code where there is no answer, or nothing was done: as monitoring plugins say UNKNOWN.
+/// The exit code for a failure or no answer. Monitoring plugins use it for UNKNOWN.
 pub(crate) const NO_ANSWER: u8 = 3;
-/// The exit code of wrong flags (sysexits.h: EX_USAGE).
+/// The exit code for a usage error (`EX_USAGE` in sysexits.h).
 pub(crate) const USAGE: u8 = 64;
 
 pub(crate) const EXIT_CODES: &str = "Exit codes:
@@ -16,24 +16,24 @@ pub(crate) const EXIT_CODES: &str = "Exit codes:
    3  failure, or no answer
   64  wrong usage";
 
-/// Says an error on standard error.
+/// Prints an error to standard error.
 pub(crate) fn print_error(why: impl Display) {
     let line = format!("error: {why}");
-    // Where standard error is closed there is nobody to tell.
+    // A failure to write to standard error cannot be reported.
     let _ = writeln!(anstream::stderr(), "{}", for_journal(Level::Error, line));
 }
 
-/// Says on standard error how far it is.
+/// Prints progress or a note to standard error.
 pub(crate) fn note(what: impl Display) {
-    // Where standard error is closed there is nobody to tell.
+    // A failure to write to standard error cannot be reported.
     let _ = writeln!(anstream::stderr(), "{what}");
 }
 
-/// Prints a text as it is.
+/// Prints a line to standard output.
 pub(crate) fn print(text: impl Display) -> anyhow::Result<()> {
     let mut out = anstream::stdout().lock();
     match writeln!(out, "{text}").and_then(|()| out.flush()) {
-        // A reader that has gone (`| head -1`) knows.
+        // A closed pipe (`| head -1`) is not an error.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(anyhow::Error::new(error).context("cannot write the output"))
         }

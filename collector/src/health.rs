@@ -1,14 +1,16 @@
-//! What `grpc.health.v1` says: Fleet and Query serve as long as the collector runs, for what nodes report is taken and
-//! told without a ledger as well. The collector as a whole, and the gate, do not while nothing can be promised.
+//! The status in `grpc.health.v1`.
+//!
+//! Fleet and Query serve as long as the collector runs, because reports need no ledger. The gate
+//! and the collector as a whole do not serve while the ledger is unwritable.
 
 use tokio::sync::watch;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
-/// The name of the whole, and that of the gate.
+/// The services that need a writable ledger. The empty name is the whole collector.
 const PROMISING: [&str; 2] = ["", "quorate.v1.Gate"];
 
-/// Says it, for ever: `can_write` is whether the ledger can be written.
+/// Keeps the health status in step with `can_write`, which says whether the ledger is writable.
 pub(crate) async fn follow(health: HealthReporter, mut can_write: watch::Receiver<bool>) {
     loop {
         let status = if *can_write.borrow_and_update() {
