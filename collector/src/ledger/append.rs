@@ -1,4 +1,4 @@
-//! How one decision is written.
+//! //! Writes one decision to the ledger's tables.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub(super) fn append(
         return Ok(AppendOutcome::Conflict);
     }
     let revision = head.revision.next();
-    // The bits are what counts: they are compared for equality only.
+    // The sign does not matter: ids are only compared for equality.
     let (writer, id) = (
         decision.id.writer.cast_signed(),
         decision.id.number.cast_signed(),
@@ -49,7 +49,7 @@ pub(super) fn append(
     Ok(AppendOutcome::Ok(revision))
 }
 
-/// Writes those that are new, and gives the last place.
+/// Inserts the events that are new and returns the place of the last event.
 fn insert_events(
     sql: &dyn Sql,
     cluster: &str,
@@ -106,7 +106,7 @@ fn insert_events(
     Ok(kept.last_place)
 }
 
-/// Steps of incidents, leases and alerts: each at the end of its own list.
+/// Appends the steps of incidents, leases and alerts, each to its own table.
 fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<()> {
     let into = |table: &str, values: &str| {
         format!(

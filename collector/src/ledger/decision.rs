@@ -1,4 +1,6 @@
-//! What stands in a ledger, and what it adds up to. Pure: every store and every reader folds the same way.
+//! The contents of a ledger and the state that they add up to.
+//!
+//! This module does no I/O, so every store and every reader computes the same state.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +11,7 @@ use model::alert::{self, Alerts};
 use model::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
 use model::lease::{self, Leases};
 
-/// The number of decisions in a ledger, and of the last one.
+/// The number of decisions in a ledger, which is also the number of the last decision.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);
 
@@ -25,16 +27,16 @@ impl fmt::Display for Revision {
     }
 }
 
-/// Made by the writer; by it he knows his own decision again when he was not told what became of it.
+/// An id that the writer chooses, to recognize its own decision after an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DecisionId {
-    /// Random, of one run of a writer.
+    /// A random number for one run of a writer.
     pub writer: u64,
-    /// Counts up within it.
+    /// A counter within that run.
     pub number: u64,
 }
 
-/// A spool's own id, random when it was made.
+/// The id of a spool, chosen at random when the spool is created.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpoolId(pub [u8; 16]);
 
@@ -50,39 +52,39 @@ impl fmt::Debug for SpoolId {
     }
 }
 
-/// One event, or a row of numbers that no event is left of. Its key is node, spool and number, within the cluster.
+/// One event, or a range of missing events. Node, spool and number identify it within the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TakenEvent {
     pub node: NodeName,
     pub spool: SpoolId,
     pub number: u64,
-    /// `number <= last`; more than `number` only of a row of missing ones.
+    /// Equal to `number`, except for a range of missing events, where it can be greater.
     pub last: u64,
-    /// The collector's wall clock, for people and for how long it is kept.
+    /// The collector's wall clock time, for display and retention.
     pub kept_unix_ms: i64,
     /// `quorate.v1.Event`, encoded.
     pub body: Vec<u8>,
 }
 
-/// Steps and events that become true at once, or not at all.
+/// Steps and events that are committed atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
     pub id: DecisionId,
     pub events: Vec<TakenEvent>,
     pub transitions: Vec<IncidentTransition>,
     pub leases: Vec<lease::LeaseTransition>,
-    /// What is owed because of them, in the same breath.
+    /// The alert steps that result from the other steps, committed together with them.
     pub alerts: Vec<alert::AlertTransition>,
 }
 
 impl Decision {
-    /// Whether it holds more than events.
+    /// Whether the decision contains anything other than events.
     pub fn has_steps(&self) -> bool {
         !(self.transitions.is_empty() && self.leases.is_empty() && self.alerts.is_empty())
     }
 }
 
-/// A decision in its place. The events' bodies are not repeated here.
+/// The position and id of a stored decision, without its contents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LedgerRecord {
     pub revision: Revision,
@@ -90,18 +92,18 @@ pub struct LedgerRecord {
     pub id: DecisionId,
 }
 
-/// An event in its place.
+/// A stored event and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptEvent {
-    /// `1 <= place`; counts up by one within the cluster.
+    /// The position within the cluster. Starts at 1 and has no gaps.
     pub place: u64,
     pub event: TakenEvent,
 }
 
-/// A step of an incident in its place.
+/// A stored incident step and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptStep {
-    /// `1 <= place`; counts up within the cluster, apart from the places of events.
+    /// The position within the cluster. Starts at 1; steps and events are counted separately.
     pub place: u64,
     pub step: IncidentTransition,
     /// The first step of the same incident.
@@ -109,7 +111,7 @@ pub struct KeptStep {
 }
 
 impl KeptStep {
-    /// What was said when it opened.
+    /// The details that the incident opened with.
     pub fn opening_said(&self) -> Option<&IncidentDetails> {
         match &self.opening.step {
             IncidentStep::Opened { said, .. } => Some(said),
@@ -134,17 +136,18 @@ impl KeptStep {
     }
 }
 
-/// Spools of one node. An agent begins a new one where the old one was lost: more are a liar's.
+/// The most spools per node. An agent starts a new spool only if it lost the old one, so an honest
+/// agent needs no more.
 pub const MAX_SPOOLS: usize = 8;
 
-/// The events of one spool that are kept.
+/// A summary of the stored events of one spool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SpoolRow {
-    /// All events up to this number are kept, or were told to be missing.
+    /// All events up to this number are stored or were reported missing.
     pub up_to: u64,
-    /// How many of them are events, and not rows of missing ones.
+    /// The number of real events, not counting ranges of missing ones.
     pub events: u64,
-    /// The place of its last event.
+    /// The place of the spool's last event.
     pub last_place: u64,
 }
 
@@ -154,7 +157,7 @@ pub struct LedgerState {
     pub spools: BTreeMap<(NodeName, SpoolId), SpoolRow>,
     /// The place of the last event.
     pub last_place: u64,
-    /// Shared with those who look at them.
+    /// In an `Arc`, like the next two fields, because readers share it.
     pub incidents: Arc<Incidents>,
     pub leases: Arc<Leases>,
     pub alerts: Arc<Alerts>,
@@ -168,7 +171,7 @@ impl LedgerState {
             .unwrap_or_default()
     }
 
-    /// Takes what was decided about incidents, leases and alerts in.
+    /// Applies the decision's steps of incidents, leases and alerts.
     pub fn fold(&mut self, decision: &Decision) {
         if !decision.transitions.is_empty() {
             let incidents = Arc::make_mut(&mut self.incidents);
@@ -185,7 +188,7 @@ impl LedgerState {
         }
     }
 
-    /// Takes an event in and says its place; `None` for one that is here already.
+    /// Records an event and returns its place, or `None` for a duplicate.
     pub fn take(&mut self, event: &TakenEvent) -> Option<u64> {
         let row = self
             .spools
@@ -200,7 +203,7 @@ impl LedgerState {
         Some(place)
     }
 
-    /// Only those that told something last stay.
+    /// Drops the node's least recently used spool if the node has more than `MAX_SPOOLS`.
     fn forget_spools(&mut self, node: &NodeName) {
         let first = (node.clone(), SpoolId([0; 16]));
         let of_node = || self.spools.range(first.clone()..);
@@ -216,7 +219,7 @@ impl LedgerState {
 }
 
 impl SpoolRow {
-    /// Whether the event is new; its place is this one then.
+    /// Records the event at `place` if it is new. Returns whether it was new.
     pub fn take(&mut self, event: &TakenEvent, place: u64) -> bool {
         let is_new = event.last > self.up_to;
         if is_new {
@@ -229,7 +232,7 @@ impl SpoolRow {
 }
 
 impl TakenEvent {
-    /// How many events it is: none for a row of missing ones.
+    /// Returns 1 for a real event and 0 for a range of missing events.
     pub fn count(&self) -> u64 {
         use prost::Message as _;
         use proto::v1::event::Event as Kind;

@@ -1,5 +1,6 @@
-//! What is read for whoever wants to know what happened: where the newest events stand, and the steps of incidents. Page by
-//! page: nothing here holds much more than what is asked for.
+//! History queries: the positions of the newest events, and the steps of incidents.
+//!
+//! Rows are read in pages, so memory use stays close to the size of the result.
 
 use facts::name::NodeName;
 use rusqlite::params;
@@ -9,7 +10,7 @@ use super::read::head;
 use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
 use crate::database::sql::{Sql, SqlResult, SqlRow, number};
 
-/// Each with the first step of its incident.
+/// Selects each step together with the first step of its incident.
 const STEPS: &str = "
     SELECT step.place, step.body,
            (SELECT body FROM transition AS opening
@@ -55,7 +56,8 @@ pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> 
     })
 }
 
-/// Goes back through the rows that `select` gives, each with its place first. `time_of` gives the time of a row that fits.
+/// Scans the rows of `select` from newest to oldest. The first column must be the place. `time_of`
+/// returns the time of a matching row and `None` for any other.
 fn marks(
     sql: &dyn Sql,
     wanted: &NewestWanted,

@@ -1,12 +1,13 @@
-//! The ledger: all that was decided or promised for a cluster, in one order, and kept over a power cut.
+//! The ledger: a durable, ordered log of everything decided or promised for a cluster.
 //!
-//! It is in SQLite, or in PostgreSQL for several collectors. There is one set of rules, which
-//! `tests.rs` tries on every store. What agents can tell again is not in here.
+//! The store is SQLite, or PostgreSQL for several collectors. All stores follow the same rules,
+//! which `tests.rs` checks. Data that agents can send again is not stored.
 //!
-//! **The rules.** A revision is given once. An append names the revision that it builds on and is refused where the
-//! ledger is at another one. `Ok` means that it is on the disk. `Unknown` means that it may be there or not, or may
-//! still come: the writer reads again, and looks for its own decision by its id. What a look shows is on the disk: a
-//! writer that finds its decision may acknowledge it. Nothing here reads a clock.
+//! **The rules.** A revision is assigned only once. An append names the revision that it builds on
+//! and is refused if the ledger is at another one. `Ok` means that the decision is on disk.
+//! `Unknown` means that it may be stored, lost, or stored later: the writer reads again and
+//! searches for its decision by id. Everything that a read returns is on disk, so a writer that
+//! finds its decision can acknowledge it. None of these rules depends on a clock.
 
 pub mod decision;
 pub mod sql;
@@ -33,28 +34,28 @@ use facts::name::NodeName;
 use crate::database::sql::DatabaseError;
 use decision::{Decision, KeptEvent, KeptStep, LedgerRecord, LedgerState, Revision};
 
-/// The file of all ledgers, in the state directory.
+/// The name of the file in the state directory that holds all ledgers.
 pub const LEDGER: &str = "ledger.db";
-/// How many decisions one look brings at most.
+/// The most decisions that one read returns.
 pub const MAX_RECORDS_READ: usize = 500;
-/// How many events one look brings at most.
+/// The most events that one read returns.
 pub const MAX_EVENTS_READ: usize = 500;
 
-/// How many steps of incidents one look brings at most.
+/// The most incident steps that one read returns.
 pub const MAX_STEPS_READ: usize = 500;
-/// How many of the newest events, and as many steps, are marked at most.
+/// The most events, and the most steps, in a `Newest`.
 pub const MAX_NEWEST: usize = 10_000;
 
 /// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AppendOutcome {
-    /// It is there, on the disk, at this revision.
+    /// The decision is on disk, at this revision.
     Ok(Revision),
-    /// It is not there: the ledger is not at the revision that it builds on.
+    /// Not stored: the ledger is not at the expected revision.
     Conflict,
-    /// It is not there: a writer of a higher epoch has been here.
+    /// Not stored: a writer with a higher epoch has taken over.
     NotLeader { epoch: u64 },
-    /// It may be there, or not, or may still come.
+    /// The decision may be stored, lost, or stored later.
     Unknown { why: String },
 }
 
@@ -112,27 +113,27 @@ pub struct Snapshot {
     pub kept: LedgerState,
 }
 
-/// Which events are wanted.
+/// A query for events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventsWanted {
     pub cluster: ClusterId,
-    /// `None`: of all nodes.
+    /// `None` selects all nodes.
     pub node: Option<NodeName>,
-    /// Behind this place.
+    /// Only events after this place.
     pub after: u64,
-    /// Up to this place, which the store may not have passed over.
+    /// The most events to return.
     pub limit: usize,
 }
 
-/// Which events and steps of incidents are the newest, and wanted.
+/// A query for the newest events and incident steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewestWanted {
     pub cluster: ClusterId,
-    /// Events of this node; steps of incidents that are about it.
+    /// Only events from this node, and steps of incidents that affect it.
     pub node: Option<NodeName>,
-    /// Nothing that was kept before, as the collector's wall clock then said.
+    /// Excludes entries stored before this time, by the collector's wall clock.
     pub since_unix_ms: Option<i64>,
-    /// So many of each, at most [`MAX_NEWEST`]. `None`: only the oldest that fits.
+    /// How many of each to return, at most [`MAX_NEWEST`]. `None` returns only the oldest match.
     pub last: Option<usize>,
 }
 
@@ -144,7 +145,7 @@ pub struct HistoryMark {
 }
 
 impl NewestWanted {
-    /// Of all that fit, the newest first, those that are wanted.
+    /// Applies the time and count limits to the matching entries.
     fn marks(&self, newest_first: impl IntoIterator<Item = HistoryMark>) -> Vec<HistoryMark> {
         let is_in_time = |mark: &HistoryMark| {
             self.since_unix_ms
@@ -163,7 +164,7 @@ impl NewestWanted {
 pub struct Newest {
     pub events: Vec<HistoryMark>,
     pub steps: Vec<HistoryMark>,
-    /// The places of the last of all.
+    /// The place of the last event, regardless of the query. `last_step` is the same for steps.
     pub last_event: u64,
     pub last_step: u64,
 }
@@ -171,7 +172,7 @@ pub struct Newest {
 /// A store of ledgers.
 #[tonic::async_trait]
 pub trait Ledger: Send + Sync + 'static {
-    /// Adds a decision behind `expected`. It goes on even if nobody waits for the answer any more.
+    /// Appends a decision after `expected`. The append continues if the future is dropped.
     async fn append(
         &self,
         cluster: &ClusterId,
@@ -180,7 +181,7 @@ pub trait Ledger: Send + Sync + 'static {
         decision: Arc<Decision>,
     ) -> AppendOutcome;
 
-    /// The decisions behind a revision, oldest first, at most [`MAX_RECORDS_READ`].
+    /// Returns the decisions after a revision, oldest first, at most [`MAX_RECORDS_READ`].
     async fn read(
         &self,
         cluster: &ClusterId,
@@ -189,7 +190,7 @@ pub trait Ledger: Send + Sync + 'static {
 
     async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, LedgerError>;
 
-    /// The highest epoch that has written, or has taken the cluster.
+    /// Returns the highest epoch that has written to the cluster or taken it over.
     async fn epoch(&self, cluster: &ClusterId) -> Result<u64, LedgerError> {
         Ok(self.snapshot(cluster).await?.epoch)
     }
@@ -197,9 +198,9 @@ pub trait Ledger: Send + Sync + 'static {
     /// Events in the order of their places, at most [`MAX_EVENTS_READ`].
     async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError>;
 
-    /// Steps of incidents behind a place, oldest first, at most [`MAX_STEPS_READ`].
+    /// Returns the incident steps after a place, oldest first, at most [`MAX_STEPS_READ`].
     async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError>;
 
-    /// Where the newest events and steps stand.
+    /// Returns the positions of the newest events and steps.
     async fn newest(&self, wanted: &NewestWanted) -> Result<Newest, LedgerError>;
 }

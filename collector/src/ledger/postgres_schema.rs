@@ -1,10 +1,12 @@
-//! The ledger's tables in PostgreSQL, and how a file's rows get there. The columns are those of `sqlite_schema.rs`, in their order.
+//! The ledger's tables in PostgreSQL, and the import from a SQLite file.
+//!
+//! The columns are those of `sqlite_schema.rs`, in the same order.
 
 use rusqlite::Connection;
 
 use crate::database::sql::{Sql, SqlResult, SqlRow};
 
-/// Each has `cluster` before its columns, and before its key.
+/// Name, columns and primary key of each table. `cluster` is prepended to both columns and key.
 const TABLES: &[(&str, &str, &str)] = &[
     (
         "head",
@@ -57,7 +59,7 @@ pub(crate) fn create_tables(sql: &dyn Sql) -> SqlResult<()> {
     sql.script(OTHERS)
 }
 
-/// Copies a ledger's file. `progress` is told how many rows are done.
+/// Copies all rows of a ledger file. Calls `progress` with the number of rows copied so far.
 pub(crate) fn copy_rows(
     from: &Connection,
     to: &dyn Sql,

@@ -1,4 +1,4 @@
-//! How decisions, events and the snapshot are read.
+//! Reads decisions, events and the snapshot from the ledger's tables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(super) fn head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
     head_of(&sql.query(select, params![cluster])?)
 }
 
-/// Nobody else writes for this cluster until the transaction ends.
+/// Reads the cluster's head and locks out other writers until the transaction ends.
 pub(super) fn lock_head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
     let lock = "INSERT INTO head VALUES (?1, 0, 0, 0, 0) ON CONFLICT (cluster) DO UPDATE SET epoch = head.epoch
                 RETURNING revision, epoch, last_place, last_incident";
@@ -105,7 +105,7 @@ pub(super) fn spools(
         .collect()
 }
 
-/// What the steps of a table add up to.
+/// Applies all steps in `table` to `sum`, in order.
 fn fold<T, S: serde::de::DeserializeOwned>(
     sql: &dyn Sql,
     cluster: &str,

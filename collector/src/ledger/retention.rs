@@ -1,4 +1,6 @@
-//! What goes from the ledger when it is too old, too many or too large: the oldest first, of the node that has the most.
+//! Deletes ledger entries that exceed the limits on age, count or size.
+//!
+//! For count and size, the oldest events of the node that has the most are deleted first.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,21 +11,22 @@ use rusqlite::{ToSql, params};
 use super::read::lock_head;
 use crate::database::sql::{Sql, SqlResult, number};
 
-/// How many decisions are kept one by one, behind the newest.
+/// How many of the newest decision records are retained.
 const KEPT_DECISIONS: u64 = 100_000;
-/// Rows that are taken away in one go, so that no append waits for long.
+/// The most rows deleted in one batch, so that appends are not blocked for long.
 const MAX_REMOVED_AT_ONCE: u64 = 5_000;
-/// What an event takes beside its body.
+/// The storage overhead of an event, in addition to its body.
 const ROW_BYTES: u64 = 100;
-/// The clock is believed to go on by so much between two looks for what is too old, an hour apart.
+/// The most that the clock is trusted to advance between two hourly retention runs.
 const BELIEVED_MS: i64 = 86_400_000;
 
-/// The limits for events: their age, their number, and the size of the file. Whichever is reached first.
+/// The limits on the age and number of events and on the file size. The first one reached applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
     pub max_age: Duration,
     pub max_events: u64,
-    /// Of all clusters together; what was decided about incidents counts and does not go by this.
+    /// The limit for all clusters together. Incident steps count towards it but are not deleted by
+    /// it.
     pub max_bytes: u64,
 }
 
@@ -37,21 +40,22 @@ impl Default for Retention {
     }
 }
 
-/// Whole incidents, whose last step closed them before the time that is kept.
+/// Deletes all steps of incidents that were closed before the retention period.
 const FORGET_INCIDENTS: &str = "
     DELETE FROM transition WHERE cluster = ?1 AND incident IN (
         SELECT incident FROM transition AS last WHERE cluster = ?1 AND closes = 1 AND at_unix_ms < ?2
             AND place = (SELECT MAX(place) FROM transition
                          WHERE cluster = ?1 AND incident = last.incident))";
 
-/// Messages about incidents that are forgotten; never the last one, from which the next has its number.
+/// Deletes messages about deleted incidents. The last message always stays, because the next one is
+/// numbered after it.
 const FORGET_MESSAGES: &str = "
     DELETE FROM alert_step WHERE cluster = ?1 AND at_unix_ms < ?2
         AND message < (SELECT MAX(message) FROM alert_step WHERE cluster = ?1)
         AND message IN (SELECT message FROM alert_step AS owed WHERE cluster = ?1 AND head > 0 AND NOT EXISTS (
             SELECT 1 FROM transition WHERE cluster = ?1 AND incident = owed.head))";
 
-/// What the events of one node take.
+/// The number and size of one node's events.
 #[derive(Debug, Default)]
 pub(super) struct EventShare {
     events: u64,
@@ -68,7 +72,7 @@ impl EventShare {
         self.bytes += body as u64 + ROW_BYTES;
     }
 
-    /// Adds it to what the node has already.
+    /// Adds this share to the node's stored totals.
     pub(super) fn keep(&self, sql: &dyn Sql, cluster: &str, node: &NodeName) -> SqlResult<()> {
         sql.execute(
             "INSERT INTO event_share VALUES (?1, ?2, ?3, ?4, ?5)
@@ -78,7 +82,8 @@ impl EventShare {
     }
 }
 
-/// Takes away what is too old or too many in one cluster, and says how many events went: again, until none do.
+/// Deletes one batch of a cluster's old or excess entries and returns the number of deleted events.
+/// Call it again until it returns 0.
 pub(super) fn retain(
     sql: &dyn Sql,
     cluster: &str,
@@ -112,7 +117,7 @@ pub(super) fn retain(
     Ok(too_old + too_many)
 }
 
-/// If all is too large: takes from the node whose events take the most, in the cluster whose events do.
+/// If the ledger is too large, deletes events of the largest node in the largest cluster.
 pub(super) fn shrink(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
     if !is_too_large(sql, max_bytes)? {
         return Ok(0);
@@ -127,7 +132,7 @@ pub(super) fn shrink(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
     remove_oldest(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE)
 }
 
-/// From the node that has the most in this column of `event_share`.
+/// Deletes the oldest events of the node with the highest value in `column` of `event_share`.
 fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, most: u64) -> SqlResult<u64> {
     let largest = format!(
         "SELECT node, first_place FROM event_share WHERE cluster = ?1 ORDER BY {column} DESC LIMIT 1"
@@ -144,7 +149,7 @@ fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, most: u64) -> SqlRe
     )
 }
 
-/// Removes the events at the places that `places` selects, and takes them off the shares of their nodes.
+/// Deletes the events that `places` selects and subtracts them from their nodes' shares.
 fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> SqlResult<u64> {
     let delete = format!(
         "DELETE FROM event WHERE cluster = ?1 AND place IN ({places}) RETURNING node, CAST(LENGTH(body) AS BIGINT), place"
@@ -174,7 +179,7 @@ fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> 
     Ok(gone.len() as u64)
 }
 
-/// The time by which events are too old.
+/// Returns the current time for retention, at most `BELIEVED_MS` after that of the last call.
 pub(super) fn believed(sql: &dyn Sql, now_unix_ms: i64) -> SqlResult<i64> {
     let advance = "INSERT INTO retention VALUES (1, ?1) ON CONFLICT (one) DO UPDATE SET looked_unix_ms =
                        CASE WHEN ?1 < retention.looked_unix_ms + ?2 THEN ?1 ELSE retention.looked_unix_ms + ?2 END
@@ -183,7 +188,7 @@ pub(super) fn believed(sql: &dyn Sql, now_unix_ms: i64) -> SqlResult<i64> {
         .map(number)
 }
 
-/// Whether all clusters together take more than they may.
+/// Whether all clusters together use more than `max_bytes`.
 pub(super) fn is_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<bool> {
     let of_events = || sql.count("SELECT CAST(SUM(bytes) AS BIGINT) FROM event_share", &[]);
     Ok(sql.used_bytes()?.map_or_else(of_events, Ok)? > max_bytes)

@@ -1,7 +1,9 @@
-//! The ledger in a database: a thread of its own writes, and many appends share one commit; others read beside it.
+//! The ledger in a SQL database. A dedicated thread writes, with many appends per commit. Reads run
+//! concurrently.
 //!
-//! A commit is on the disk when it returns, so `Ok` outlives a power cut. A disk that is full or read-only, or a server that is
-//! away, makes every append `Unknown`, with the engine's own words; nothing of it is acknowledged to anybody.
+//! A commit returns only when it is on disk, so `Ok` survives a power cut. If the disk is full or
+//! read-only, or the server is unreachable, every append returns `Unknown` with the engine's error
+//! message, and nothing is acknowledged.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -24,18 +26,18 @@ use crate::database::postgres::Postgres;
 use crate::database::sql::{Sql, SqlAccess, SqlResult, number};
 use crate::database::sqlite::SqliteFile;
 
-/// Appends that wait for the writer; each cluster has one at most.
+/// The capacity of the writer's queue. Each cluster has at most one append in it.
 const MAX_WAITING: usize = 256;
-/// Appends that share one commit.
+/// The most appends in one commit.
 const MAX_TOGETHER: usize = 64;
-/// Readers at the same time.
+/// The most concurrent readers.
 const MAX_READERS: usize = 4;
 
 const RETAIN_EVERY: Duration = Duration::from_hours(1);
-/// Whether the file is too large is looked at so often: much can come within an hour.
+/// The interval of the size check. It is short because the file can grow a lot in an hour.
 const SIZE_EVERY: Duration = Duration::from_secs(10);
 
-/// In a file that was put back from a copy: no number of an incident up to so many behind the last is given again.
+/// Skips `numbers` incident numbers in a restored file, so that they are not assigned twice.
 pub fn leave_a_gap(path: &Path, numbers: u64) -> Result<(), LedgerError> {
     let connection = schema::open(path)?;
     connection
@@ -71,14 +73,14 @@ pub struct SqlLedger {
 }
 
 impl SqlLedger {
-    /// Opens the file or makes it, checks it, and brings it to the newest form.
+    /// Opens or creates the file, checks it, and migrates it to the newest schema version.
     pub fn open(path: &Path) -> Result<Self, LedgerError> {
         let writer = Mutex::new(schema::open(path)?);
         let path = path.to_owned();
         Self::start(DatabaseEngine::Sqlite(SqliteFile { path, writer }))
     }
 
-    /// The server need not be there yet.
+    /// Creates a ledger on PostgreSQL. The server does not have to be reachable yet.
     pub fn on_postgres(server: Arc<Postgres>) -> Result<Self, LedgerError> {
         Self::start(DatabaseEngine::Postgres(server))
     }
@@ -102,7 +104,7 @@ impl SqlLedger {
         })
     }
 
-    /// How its writer stands.
+    /// Returns the state of the writer thread.
     pub fn writer(&self) -> Writer {
         if self.jobs.is_closed() {
             Writer::Gone
@@ -111,7 +113,8 @@ impl SqlLedger {
         }
     }
 
-    /// Takes away events that are too old or too many, and says how many went. Call it again until none do.
+    /// Deletes one batch of old or excess events and returns their number. Call it again until it
+    /// returns 0.
     pub async fn retain(&self, retention: Retention, now_unix_ms: i64) -> Result<u64, LedgerError> {
         let mut removed = self
             .write(move |sql| shrink(sql, retention.max_bytes))
@@ -130,14 +133,14 @@ impl SqlLedger {
         Ok(removed)
     }
 
-    /// Takes away what is too old or too many, for ever.
+    /// Enforces the retention limits. Never returns.
     pub async fn retain_for_ever(&self, retention: Retention) {
         loop {
             let now_unix_ms = jiff::Timestamp::now().as_millisecond();
             match self.believed(now_unix_ms).await {
                 Ok(now_unix_ms) => {
                     let kept_small = self.keep_small(retention, now_unix_ms);
-                    // It does not end by itself.
+                    // `keep_small` never returns, so this always times out.
                     let _ = tokio::time::timeout(RETAIN_EVERY, kept_small).await;
                 }
                 Err(error) => {
@@ -148,8 +151,8 @@ impl SqlLedger {
         }
     }
 
-    /// What the clock says, or less where it went on by more than a day since this was asked last: one that jumps ahead must
-    /// not take the whole history away.
+    /// Returns `now_unix_ms`, limited to one day after the result of the last call. A clock that
+    /// jumps ahead must not delete the whole history.
     pub(super) async fn believed(&self, now_unix_ms: i64) -> Result<i64, LedgerError> {
         self.write(move |sql| believed(sql, now_unix_ms)).await
     }
@@ -167,7 +170,7 @@ impl SqlLedger {
         }
     }
 
-    /// Comes back once it is.
+    /// Waits until the ledger is larger than `max_bytes`.
     async fn is_too_large(&self, max_bytes: u64) {
         let look = move |sql: &dyn Sql| is_too_large(sql, max_bytes);
         loop {
@@ -178,7 +181,7 @@ impl SqlLedger {
         }
     }
 
-    /// Has the writer do something beside appends.
+    /// Runs `work` in a write transaction on the writer thread.
     async fn write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn Sql) -> SqlResult<T> + Send + 'static,
@@ -188,7 +191,7 @@ impl SqlLedger {
             let done = engine
                 .transaction(SqlAccess::Write, work)
                 .map_err(|source| LedgerError::Read { source });
-            // Whoever asked may not wait any more.
+            // The caller may have stopped waiting.
             let _ = answer.send(done);
         };
         let gone = || LedgerError::NoAnswer {
@@ -294,7 +297,7 @@ impl Ledger for SqlLedger {
     }
 }
 
-/// The writer: takes what waits, commits it together, then answers.
+/// The writer thread: takes the queued appends, commits them together, then replies.
 fn write(engine: &DatabaseEngine, mut waiting: mpsc::Receiver<LedgerJob>, work: &WriterProgress) {
     while let Some(first) = waiting.blocking_recv() {
         let _piece = work.begin();
@@ -342,7 +345,7 @@ fn commit(engine: &DatabaseEngine, jobs: Vec<LedgerJob>) {
                 why: error_chain(error),
             },
         };
-        // Whoever asked may not wait any more: he will read again.
+        // The caller may have stopped waiting. It then reads the ledger again.
         let _ = answer.send(appended);
     }
 }

@@ -1,4 +1,4 @@
-//! The form of the ledger's file, and how an older form becomes the newest one.
+//! The schema of the ledger file and its migrations.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use rusqlite::{Connection, ErrorCode};
 use super::LedgerError;
 use crate::database::sqlite::keep_query_plans;
 
-/// Each brings the form to the next number. A row is never changed once it was released.
+/// The migrations. Each raises the schema version by one. Never change a released migration.
 pub(super) const STEPS: &[&str] = &[
     "
     CREATE TABLE head (
@@ -121,7 +121,7 @@ pub(super) const STEPS: &[&str] = &[
 ",
 ];
 
-/// Opens the file for writing, in the newest form.
+/// Opens the file for writing and migrates it to the newest schema version.
 pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     let failed = |source: rusqlite::Error| match source.sqlite_error_code() {
         Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => damaged(path, &source),
@@ -143,7 +143,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
             known,
         });
     }
-    // `quick_check` reads every page; only the comparison of indexes with their tables is left out.
+    // `quick_check` reads every page. It only skips comparing indexes with their tables.
     let health: String = connection
         .query_row("PRAGMA quick_check(1)", [], |row| row.get(0))
         .map_err(failed)?;
@@ -158,12 +158,13 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
         .and_then(|()| connection.pragma_update(None, "synchronous", "FULL"))
         .and_then(|()| keep_query_plans(&connection))
         .map_err(failed)?;
-    // Once more: after a look at every page and the change to WAL, SQLite calls its own table locked until it has read.
+    // Read again: after the check and the switch to WAL, SQLite reports its own table as locked
+    // until the next read.
     let found = form(&connection).map_err(failed)?;
     raise(&connection, path, found)?;
-    // A writer that was killed can have left what it had not synced: readable, and gone with the next power cut.
+    // A killed writer can leave unsynced data, which is readable but would not survive a power cut.
     match connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)") {
-        // Without room for that the log itself is made to last.
+        // There is no space for a checkpoint, so sync the log itself.
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::DiskFull) => sync_log(path)?,
         written_back => written_back.map_err(failed)?,
     }
@@ -210,7 +211,7 @@ fn raise(connection: &Connection, path: &Path, found: i64) -> Result<(), LedgerE
     Ok(())
 }
 
-/// Before its form is changed; the older program can read the copy.
+/// Saves a copy of the file before a migration. The older program can still read the copy.
 fn copy(connection: &Connection, path: &Path, form: i64) -> Result<(), LedgerError> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".form-{form}"));
@@ -218,7 +219,7 @@ fn copy(connection: &Connection, path: &Path, form: i64) -> Result<(), LedgerErr
     if to.exists() {
         return Ok(());
     }
-    // A copy that broke off is not taken for one.
+    // Write under a temporary name, so that a partial copy is never mistaken for a complete one.
     name.push(".part");
     let part = PathBuf::from(name);
     let failed = |source| LedgerError::Sync {

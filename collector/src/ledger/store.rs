@@ -1,7 +1,8 @@
-//! The ledger's file as the running collector has it: a file that cannot be opened is no reason not to watch.
+//! The running collector's handle to the ledger. Monitoring continues if the file cannot be opened.
 //!
-//! It is tried again, for a disk can get room or become writable. A damaged file is not: what is to become of it only a
-//! person can say, and until then nothing is kept. A file of a newer version ends the collector.
+//! Opening is retried, because a disk can gain space or become writable. A damaged file is not
+//! retried: a person must decide what to do with it, and nothing is stored until then. A file from
+//! a newer version stops the collector.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,13 +19,13 @@ use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
 use crate::database::postgres::Postgres;
 
-/// Between two attempts to open it.
+/// The interval between attempts to open the file.
 const AGAIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 enum StoreState {
     Open(Arc<SqlLedger>),
-    /// `again`: when it is tried again, if ever.
+    /// `again` is the time of the next attempt, if there is one.
     Closed {
         why: String,
         again: Option<Instant>,
@@ -40,7 +41,7 @@ pub struct LedgerStore {
 }
 
 impl LedgerStore {
-    /// Opens the file, or says why it is closed. An error only where this program may not touch it.
+    /// Opens the file, or logs why it stays closed. Fails only for a file from a newer version.
     pub async fn open(path: &Path) -> Result<Self, LedgerError> {
         let place = match open(path).await {
             Err(error @ LedgerError::Newer { .. }) => return Err(error),
@@ -59,7 +60,7 @@ impl LedgerStore {
         })
     }
 
-    /// The ledgers that all members share.
+    /// Creates a store for the ledgers that all members share.
     pub fn on_postgres(server: Arc<Postgres>) -> Result<Self, LedgerError> {
         let ledger = Arc::new(SqlLedger::on_postgres(server)?);
         Ok(Self {
@@ -69,12 +70,12 @@ impl LedgerStore {
         })
     }
 
-    /// Whether the last that was to be written could be.
+    /// Watches whether the last write succeeded.
     pub fn can_write(&self) -> watch::Receiver<bool> {
         self.can_write.subscribe()
     }
 
-    /// How the writer stands; one whose file is not open, or just being opened, has nothing to do.
+    /// Returns the state of the writer. It counts as idle while the file is closed or being opened.
     pub fn writer(&self) -> Writer {
         match self.place.try_lock().as_deref() {
             Ok(StoreState::Open(file)) => file.writer(),
@@ -82,7 +83,7 @@ impl LedgerStore {
         }
     }
 
-    /// Takes away what is too old or too many, for ever.
+    /// Enforces the retention limits. Never returns.
     pub async fn retain_for_ever(&self, retention: Retention) {
         loop {
             match self.file().await {
@@ -115,7 +116,7 @@ impl LedgerStore {
     }
 }
 
-/// It reads every page of the file.
+/// Opens the file on a blocking thread, because the integrity check reads every page.
 async fn open(path: &Path) -> Result<SqlLedger, LedgerError> {
     let path = path.to_owned();
     let opened = tokio::task::spawn_blocking(move || SqlLedger::open(&path)).await;
@@ -193,7 +194,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_damaged_file_is_said_and_left_as_it_is_and_nothing_is_kept_in_it() {
+    async fn damaged_file_is_reported_and_left_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ledger.db");
         let bytes = vec![b'x'; 8192];
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_of_a_newer_version_is_not_touched() {
+    async fn file_from_newer_version_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ledger.db");
         let newer = rusqlite::Connection::open(&path).unwrap();
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_cannot_be_opened_is_tried_again() {
+    async fn failed_open_is_retried() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("away/ledger.db");
         let store = LedgerStore::open(&path).await.unwrap();

@@ -1,6 +1,8 @@
-//! A ledger in memory that does, by a seed, everything nasty that a store may do: conflicts, answers that never come
-//! though the append did or did not happen or happens later, lost leadership, and a power cut that takes the tail
-//! which was neither acknowledged nor seen by anybody. For tests and simulations.
+//! An in-memory ledger with seeded fault injection, for tests and simulations.
+//!
+//! It simulates everything that a real store may do: conflicts, lost leadership, and missing
+//! replies to appends that happened, did not happen or happen later. A power cut drops the
+//! decisions that were neither acknowledged nor read.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,20 +16,20 @@ use super::{
     MAX_RECORDS_READ, MAX_STEPS_READ, Newest, NewestWanted, Snapshot,
 };
 
-/// How often something nasty happens, in a thousand appends.
+/// The rate of each fault, per thousand operations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Faults {
     /// Another writer was there first.
     pub conflict: u32,
-    /// It is there, but nobody says so.
+    /// The append is stored, but the reply is lost.
     pub unknown_done: u32,
-    /// It is not there, and nobody says so.
+    /// The append is not stored, and there is no reply.
     pub unknown_lost: u32,
-    /// Nobody says anything, and it comes later, if it still fits then.
+    /// There is no reply. The append is applied later if its revision and epoch are still valid.
     pub unknown_late: u32,
-    /// A writer of a higher epoch was there.
+    /// A writer with a higher epoch has taken over.
     pub not_leader: u32,
-    /// A look at it fails.
+    /// A read fails.
     pub unreadable: u32,
 }
 
@@ -40,7 +42,7 @@ struct Cluster {
     late: Vec<(Revision, u64, Arc<Decision>)>,
 }
 
-/// What a power cut leaves: how many records, events and steps, and what they add up to.
+/// The state that survives a power cut: the numbers of records, events and steps, and the snapshot.
 #[derive(Debug, Clone, Default)]
 struct Synced {
     records: usize,
@@ -65,7 +67,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// One that behaves.
+    /// Creates a ledger without faults.
     pub fn new() -> Self {
         Self::default()
     }
@@ -80,12 +82,12 @@ impl Memory {
         }
     }
 
-    /// From now on, other faults; none at all lets a simulation come to rest.
+    /// Changes the fault rates. With no faults, a simulation can settle.
     pub fn set_faults(&self, faults: Faults) {
         self.lock().faults = faults;
     }
 
-    /// The machine loses power: what was neither acknowledged nor seen by anybody is gone.
+    /// Simulates a power cut: everything that was neither acknowledged nor read is lost.
     pub fn power_cut(&self) {
         let store = &mut *self.lock();
         for (id, cluster) in &mut store.clusters {
@@ -98,7 +100,7 @@ impl Memory {
         }
     }
 
-    /// As [`Ledger::append`], at once.
+    /// The synchronous version of [`Ledger::append`].
     pub fn append_now(
         &self,
         cluster: &ClusterId,
@@ -109,7 +111,7 @@ impl Memory {
         self.lock().append(cluster, expected, epoch, decision)
     }
 
-    /// As [`Ledger::read`], at once.
+    /// The synchronous version of [`Ledger::read`].
     pub fn read_now(
         &self,
         cluster: &ClusterId,
@@ -123,7 +125,7 @@ impl Memory {
         Ok(records.cloned().collect())
     }
 
-    /// As [`Ledger::snapshot`], at once.
+    /// The synchronous version of [`Ledger::snapshot`].
     pub fn snapshot_now(&self, cluster: &ClusterId) -> Result<Snapshot, LedgerError> {
         let mut store = self.lock();
         store.may_fail()?;
@@ -131,7 +133,7 @@ impl Memory {
         Ok(cluster.snapshot.clone())
     }
 
-    /// As [`Ledger::events`], at once.
+    /// The synchronous version of [`Ledger::events`].
     pub fn events_now(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
         let mut store = self.lock();
         store.may_fail()?;
@@ -147,7 +149,7 @@ impl Memory {
         Ok(events.take(limit).cloned().collect())
     }
 
-    /// All that was ever decided about incidents of a cluster, in its order: to be added up by somebody else.
+    /// Returns all incident steps of a cluster in order, so that a test can fold them itself.
     pub fn all_steps(&self, cluster: &ClusterId) -> Vec<IncidentTransition> {
         let store = self.lock();
         let steps = store.clusters.get(cluster).into_iter();
@@ -157,7 +159,7 @@ impl Memory {
             .collect()
     }
 
-    /// As [`Ledger::steps`], at once.
+    /// The synchronous version of [`Ledger::steps`].
     pub fn steps_now(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
         let mut store = self.lock();
         store.may_fail()?;
@@ -166,7 +168,7 @@ impl Memory {
         Ok(steps.take(MAX_STEPS_READ).cloned().collect())
     }
 
-    /// As [`Ledger::newest`], at once.
+    /// The synchronous version of [`Ledger::newest`].
     pub fn newest_now(&self, wanted: &NewestWanted) -> Result<Newest, LedgerError> {
         let mut store = self.lock();
         store.may_fail()?;
@@ -278,7 +280,7 @@ impl Store {
         Ok(())
     }
 
-    /// 0 to 999, by the seed (splitmix64).
+    /// Returns a seeded random number from 0 to 999 (splitmix64).
     fn draw(&mut self) -> u32 {
         self.draws = self.draws.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.draws;

@@ -1,5 +1,6 @@
-//! Whether the ledger's writer gets on with its work, for who decides whether a new start would mend it. Counted, and not
-//! timed: whoever looks twice has a clock.
+//! Tracks the progress of the ledger's writer, to decide whether a restart would help.
+//!
+//! Jobs are counted, not timed. The caller compares two samples using its own clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,22 +8,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// The state of the ledger's writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writer {
-    /// Nothing is to be written.
+    /// The writer is idle.
     Rests,
-    /// It is at its piece of work of this number; each has another.
+    /// The writer is busy with the job of this number. Each job has a new number.
     Works(u64),
-    /// Its thread has ended, which it never does by itself.
+    /// The writer thread has ended, which never happens in normal operation.
     Gone,
 }
 
-/// The number of works that the writer began and ended; copies count the same.
+/// Counts the jobs that the writer started and finished. Clones share the counters.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WriterProgress {
     begun: Arc<AtomicU64>,
     ended: Arc<AtomicU64>,
 }
 
-/// A piece of work; it ends with this.
+/// A guard that marks a job as finished when dropped.
 #[derive(Debug)]
 pub(super) struct WorkPiece<'a>(&'a WriterProgress);
 
@@ -33,7 +34,8 @@ impl WriterProgress {
     }
 
     pub(super) fn standing(&self) -> Writer {
-        // In this order: what ends in between is taken for work that goes on, and not the other way round.
+        // Load in this order, so that a job that ends in between counts as running, never the
+        // reverse.
         let ended = self.ended.load(Ordering::SeqCst);
         let begun = self.begun.load(Ordering::SeqCst);
         if begun == ended {
@@ -55,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_piece_of_work_has_its_number() {
+    fn each_job_has_a_new_number() {
         let work = WriterProgress::default();
         assert_eq!(work.standing(), Writer::Rests);
         let piece = work.begin();
