@@ -1,5 +1,8 @@
-//! A member without the store cannot tell if the store is down, or if only it is cut off and others have taken its clusters.
-//! So it has its agents ask another member. It lets a cluster go when more than half of them hear of a newer decider.
+//! Hands clusters over to another member while this one cannot reach the store.
+//!
+//! Such a member cannot tell if the store is down, or if it alone is cut off and others have taken
+//! its clusters. So it has its agents ask another member. It releases a cluster when more than half
+//! of the connected agents report a newer decider.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +16,12 @@ use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::Keeper;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// After so many rounds it asks less often: the store is most likely down for all.
+/// After this many rounds the store is probably down for all members, so the rounds slow down.
 const QUICK_ROUNDS: usize = 15;
 const LATER_EVERY: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Never ends.
+/// Runs the hand-over checks. Never returns.
 pub(crate) async fn run(keepers: Arc<Keepers>) {
     let mut round = 0;
     loop {
@@ -46,7 +49,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
         };
         let mut asking = JoinSet::new();
         for (cluster, keeper) in keepers.all().await {
-            // Each node meets each address in time.
+            // Rotate so that each node eventually asks each address.
             let found = newer_decider(keeper, (*address).clone(), round / addresses.len());
             asking.spawn(async move { Some((cluster, found.await?)) });
         }
@@ -62,7 +65,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
     }
 }
 
-/// Asks one node, and all of them only if that one has news.
+/// Asks one node for a newer decider. If it reports one, asks all nodes and requires a majority.
 async fn newer_decider(keeper: Keeper, address: String, turn: usize) -> Option<String> {
     let view = keeper.view();
     let own_epoch = view.own.member_epoch?;

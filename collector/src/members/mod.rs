@@ -1,6 +1,7 @@
-//! Several collectors as one, on one PostgreSQL. One member decides for each cluster: the one that raised its epoch last.
+//! Several collectors that act as one, on a shared PostgreSQL.
 //!
-//! Clocks only say when to try. Each append and each verdict checks the epoch in the store.
+//! Each cluster has one decider: the member that last raised its epoch. Clocks only determine when
+//! to try a takeover. Every append and every verdict checks the epoch in the store.
 
 pub(crate) mod hand_over;
 pub(crate) mod pulse;

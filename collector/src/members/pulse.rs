@@ -1,4 +1,5 @@
-//! Once a second a member catches up on the identities, raises its counter, and takes the clusters that are its to take.
+//! A member's pulse: once a second it syncs the identities, raises its counter, and takes over the
+//! clusters that fall to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,10 +22,12 @@ use crate::identity::Identities;
 use crate::ledger::store::LedgerStore;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// Clusters that are taken in one pulse: the next pulse must not be late, and healthy clusters move a few at a time.
+/// The most clusters taken over in one pulse, so that the next pulse is not late. Healthy clusters
+/// move only a few at a time.
 const MAX_TAKEN: usize = 256;
 const MAX_TAKEN_FOR_BALANCE: usize = 4;
-/// A cluster whose nodes do not reach this member goes back, and stays there for so long.
+/// The minimum time between attempts to rebalance one cluster. If its nodes cannot reach this
+/// member, the cluster moves back and stays there for this long.
 const BALANCE_AGAIN: Duration = Duration::from_hours(24);
 
 struct MemberPulse {
@@ -32,13 +35,13 @@ struct MemberPulse {
     liveness: Liveness,
     run: u64,
     stranded: StrandedNodes,
-    /// When a cluster was taken from a living member.
+    /// The time at which each cluster was taken from a live member.
     balanced: BTreeMap<ClusterId, Instant>,
     last_began: Option<Instant>,
     placement: ClusterPlacement,
 }
 
-/// Ends only if it breaks down.
+/// Runs the pulse. Returns only if a pulse panics.
 pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: &LedgerStore) {
     if identities.membership().is_none() {
         return std::future::pending().await;
@@ -90,7 +93,8 @@ impl MemberPulse {
         let (own, store) = identities
             .membership()
             .context("this collector is not a member")?;
-        // First: a member that may have missed a revocation keeps no cluster.
+        // This comes first: a member that may have missed a revocation must not decide for any
+        // cluster.
         identities.catch_up()?;
         let (members, ca_key) = (identities.members()?, identities.newest_ca_key()?);
         ensure!(
@@ -158,7 +162,7 @@ impl MemberPulse {
         Ok(())
     }
 
-    /// Whether most nodes of a cluster come here because they do not reach its decider.
+    /// Whether most nodes of a cluster connect here because they cannot reach its decider.
     fn is_stranded(&self, cluster: &ClusterId, epoch: u64) -> Result<bool> {
         let Some(nodes) = self.stranded.get(&(cluster.clone(), epoch)) else {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! What members keep in PostgreSQL beside the ledger, and the statements on it.
+//! The members' own tables in PostgreSQL, and the queries on them.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use rusqlite::params;
 use crate::database::sql::{Sql, SqlResult, SqlRow, number};
 use crate::ledger::postgres_schema;
 
-/// Of all tables, also of identity.db's, which the list of changes names.
+/// The schema version of all tables, including those of `identity.db`, which the change log names.
 pub(crate) const FORMAT: u64 = 1;
 
 const TABLES: &str = "
@@ -24,7 +24,7 @@ pub(crate) fn create(sql: &dyn Sql, collector: &str) -> SqlResult<()> {
     )
 }
 
-/// The id of the collector that the database belongs to, and its format.
+/// Returns the id of the collector that owns the database, and the schema version.
 pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
     if sql.count("SELECT count(to_regclass('collector'))", &[])? == 0 {
         return Ok(None);
@@ -33,7 +33,8 @@ pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
     row.map(|row| Ok((row.get(0)?, row.count(1)?))).transpose()
 }
 
-/// Raises a member's counter, and gives the number of its run; `run` is 0 the first time. Gives 0 if a later run has begun.
+/// Raises a member's counter and returns its run number. Pass 0 as `run` on the first call. Returns
+/// 0 if a later run has started.
 pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64, ca_key: u32) -> SqlResult<u64> {
     sql.count(
         "INSERT INTO pulse VALUES (?1, 1, 1, ?3) ON CONFLICT (member) DO UPDATE
@@ -47,7 +48,7 @@ pub(super) fn counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
     by_name(sql, "SELECT member, counter FROM pulse")
 }
 
-/// The newest CA whose key each member has.
+/// Returns, for each member, the newest CA whose key it has.
 pub(crate) fn ca_keys(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
     by_name(sql, "SELECT member, ca_key FROM pulse")
 }
@@ -59,7 +60,7 @@ fn by_name(sql: &dyn Sql, select: &str) -> SqlResult<BTreeMap<String, u64>> {
         .collect()
 }
 
-/// Member and epoch of each cluster.
+/// Returns the decider and epoch of each cluster.
 pub(super) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64)>> {
     let decider = |row: &SqlRow| Ok((row.get(0)?, (row.get(1)?, row.count(2)?)));
     sql.query("SELECT cluster, decider, epoch FROM head", &[])?
@@ -68,7 +69,8 @@ pub(super) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64
         .collect()
 }
 
-/// Raises a cluster's epoch, if it is still the one that was seen and nobody writes for it just now.
+/// Takes over a cluster by raising its epoch. Returns `false` if the epoch is no longer
+/// `seen_epoch` or another transaction is writing for the cluster.
 pub(super) fn take(sql: &dyn Sql, cluster: &str, seen_epoch: u64, member: &str) -> SqlResult<bool> {
     if seen_epoch == 0 {
         sql.execute(

@@ -1,12 +1,14 @@
-//! Which members live, and which clusters this one is to take. No I/O and no clock: it counts its own pulses.
+//! Decides which members are alive and which clusters this member should take over.
+//!
+//! This module uses no I/O and no clock. Time is measured in this member's own pulses.
 
 use std::collections::BTreeMap;
 
 use proto::token::fingerprint;
 
-/// A member is dead when its counter stood still for so many pulses of this one.
+/// A member is dead when its counter has not changed for this many local pulses.
 const DEAD_AFTER: u32 = 5;
-/// Living members give clusters to a new one only after nobody came or went for so many pulses.
+/// Clusters are rebalanced only after the set of live members was stable for this many pulses.
 const STEADY_AFTER: u32 = 120;
 
 #[derive(Debug, Default)]
@@ -24,7 +26,7 @@ pub(super) enum TakeReason {
 }
 
 impl Liveness {
-    /// Takes in the counters of one pulse, and gives the members that raised theirs.
+    /// Records the counters of one pulse and returns the members that raised theirs.
     pub(super) fn see(&mut self, counters: BTreeMap<String, u64>) -> Vec<String> {
         let living: Vec<String> = self.living().cloned().collect();
         let before = std::mem::take(&mut self.counters);
@@ -48,7 +50,8 @@ impl Liveness {
         raised
     }
 
-    /// The store was away, maybe for the others too: those that lived get their full time again.
+    /// Restarts the timeout of all live members, because the store outage may have affected them
+    /// too.
     pub(super) fn store_was_away(&mut self) {
         let waiting = self
             .counters
@@ -69,7 +72,8 @@ impl Liveness {
         living.map(|(name, _)| name)
     }
 
-    /// Rendezvous hashing: all members find the same one for a cluster, and a member's death moves only its own clusters.
+    /// Returns why `own` should take over the cluster, if it should. With rendezvous hashing all
+    /// members pick the same decider, and a member's death moves only its own clusters.
     pub(super) fn reason_to_take(
         &self,
         cluster: &str,
@@ -77,7 +81,7 @@ impl Liveness {
         own: &str,
     ) -> Option<TakeReason> {
         if decider == own {
-            // An earlier run of this member had it.
+            // The cluster belonged to an earlier run of this member.
             return Some(TakeReason::NoDecider);
         }
         let best = self
@@ -105,7 +109,7 @@ mod tests {
         }
     }
 
-    /// How many of a hundred clusters of `decider` a member takes.
+    /// Counts how many of 100 clusters `own` takes over from `decider`.
     fn taken(liveness: &Liveness, decider: &str, own: &str) -> usize {
         (0..100)
             .filter_map(|cluster| liveness.reason_to_take(&cluster.to_string(), decider, own))
@@ -113,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clusters_of_a_dead_member_are_shared_out_and_no_others() {
+    fn only_clusters_of_dead_member_move_at_once() {
         let mut liveness = Liveness::default();
         pulses(&mut liveness, 0..5);
         assert_eq!(taken(&liveness, "c", "a"), 0);
@@ -127,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_dies_while_the_store_is_away() {
+    fn store_outage_restarts_liveness_timeout() {
         let mut liveness = Liveness::default();
         pulses(&mut liveness, 0..5);
         liveness.store_was_away();
