@@ -1,12 +1,14 @@
-//! Prometheus Alertmanager, as a source of alerts beside Prometheus: its routes, silences and receivers apply.
+//! Sends alerts to Prometheus Alertmanager, whose routes, silences and receivers then apply.
 //!
-//! From Alertmanager's page "Alerts API" and its OpenAPI description (`POST /api/v2/alerts`). It forgets an alert at `endsAt`: the
-//! last message of an open incident is repeated every minute, with its end five minutes ahead, so that a collector that is gone
-//! leaves nothing behind for long.
+//! Based on Alertmanager's page "Alerts API" and its OpenAPI description (`POST /api/v2/alerts`).
+//! Alertmanager drops an alert at `endsAt`. The last message of an open incident is therefore
+//! repeated every minute with an end five minutes ahead, so the alerts of a dead collector expire
+//! soon.
 //!
-//! The labels are the alert's identity, and routes see nothing else, so that the severity must be one of them. An incident that
-//! becomes worse is therefore another alert: it goes out together with the end of the one that it was, one severity below. What was
-//! any other before ends by itself within five minutes.
+//! Labels identify an alert, and routes see only labels, so the severity must be a label. An
+//! incident that gets worse thus becomes a different alert. The new alert is sent together with the
+//! end of the alert one severity below. An alert with any other severity expires within five
+//! minutes.
 
 use std::time::Duration;
 
@@ -24,7 +26,7 @@ use super::{
 
 const REPEAT: Duration = Duration::from_secs(60);
 const AHEAD_MS: i64 = 300_000;
-/// How long the end of a lower severity is said along.
+/// How long requests also include the end of the alert with the lower severity.
 const ENDING_MS: i64 = 600_000;
 const LABEL_BYTES: usize = 512;
 const ANNOTATION_BYTES: usize = 8_000;
@@ -75,7 +77,7 @@ struct Alertmanager {
 enum Login {
     None,
     Token(SecretText),
-    /// The password, and it with the user as it goes over the wire.
+    /// The password, and the Base64 credentials for the `Authorization` header.
     Password(SecretText, SecretText),
 }
 
@@ -165,7 +167,7 @@ fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -
             "description": plain_lines(&lines(sending), ANNOTATION_BYTES, PLAIN_BYTES),
         },
         "startsAt": moment(message.began_unix_ms),
-        // It is not taken if it ends before it begins.
+        // Alertmanager rejects an alert that ends before it starts.
         "endsAt": moment(ends_unix_ms.max(message.began_unix_ms.saturating_add(1))),
     });
     if let Some(link) = link(message) {
@@ -174,7 +176,7 @@ fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -
     alert
 }
 
-/// None of them changes while the incident is open, but for the severity.
+/// Returns the labels. Only the severity can change while the incident is open.
 fn labels(message: &Message, severity: Severity) -> Json {
     let label = |text: &str| fitted(text, LABEL_BYTES, PLAIN_BYTES);
     json!({
@@ -200,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_becomes_worse_is_another_alert_and_ends_the_one_that_it_was() {
+    fn escalation_starts_new_alert_and_ends_old_one() {
         let ask = Try::<AlertmanagerRow>::new("server = 'http://127.0.0.1:9093'");
         let worse = ask.request(MessageKind::Worse, None).unwrap().json();
         assert_eq!(worse[0]["labels"]["severity"], "critical");

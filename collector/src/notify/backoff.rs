@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const FIRST: Duration = Duration::from_secs(1);
-/// Short, however long the outage lasts: an alert is to arrive within 15 s of the receiver's return, and an HTTP request that
-/// hangs takes 10 s of that.
+/// The interval stays short however long the outage lasts. An alert must arrive within 15 s of the
+/// receiver's return, and an HTTP request that hangs takes 10 s of that.
 const MAX_INTERVAL: Duration = Duration::from_secs(4);
 const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
 /// Messages stay in strict order during a failure that is shorter than this.

@@ -1,5 +1,7 @@
-//! A program of the operator's on this machine: the webhook's JSON on standard input, and what a script wants to know at once in
-//! its environment. Exit code 0 says that it was delivered.
+//! Runs an operator's program on this machine for each alert.
+//!
+//! The program gets the webhook's JSON on standard input and the main fields in environment
+//! variables. Exit code 0 means that the alert was delivered.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,7 +19,7 @@ use super::{
 };
 
 const MAX_ARGUMENTS: usize = 64;
-/// A variable of the environment has no more than 128 KiB; a headline is shorter.
+/// An environment variable is limited to 128 KiB. Headlines need much less.
 const VARIABLE_BYTES: usize = 4_000;
 
 settings::keys! {
@@ -121,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_0_says_that_it_was_delivered() {
+    fn only_exit_code_0_means_delivered() {
         let ask = Try::<CommandRow>::new("program = '/bin/sh'");
         assert_eq!(
             ask.read(MessageKind::Opened, 0, ""),
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_found_before_it_is_needed() {
+    fn missing_program_is_detected_on_open() {
         let row = CommandRow {
             name: "page".to_owned(),
             program: Some(PathBuf::from("/no/such")),

@@ -1,5 +1,7 @@
-//! All messengers, one a receiver, and what wakes them. A configuration that is read again is another crew; what was not said to
-//! have arrived is owed to it as well.
+//! Starts and stops the delivery workers, one per receiver.
+//!
+//! A configuration reload replaces all workers. The new workers take over the messages that are not
+//! confirmed as delivered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,13 +39,14 @@ pub(crate) struct DeliveryService {
 }
 
 impl DeliveryService {
-    /// How each receiver is when it is asked.
+    /// Returns a function that reports the current health of all receivers.
     pub(crate) fn receivers(&self) -> Receivers {
         let health = Arc::clone(&self.health);
         Arc::new(move || health.all())
     }
 
-    /// Delivers by the last orders, until nobody can give any more; then behind what is on its way.
+    /// Delivers alerts using the latest configuration from `orders`. When the channel closes,
+    /// finishes the messages in flight and returns.
     pub(crate) async fn run(self, mut orders: mpsc::Receiver<DeliveryConfig>) {
         let awaits = self.keepers.alert_news();
         let mut outboxes = BTreeMap::new();
@@ -51,7 +54,8 @@ impl DeliveryService {
         while let Some(given) = next {
             let workers = self.begin(given, &mut outboxes, &awaits).await;
             next = orders.recv().await;
-            // None of the old ones is left before a new one begins: nobody is told twice at the same time.
+            // Stop all old workers before starting new ones, so that no message is sent twice at
+            // once.
             outboxes = workers.end().await;
         }
     }
@@ -103,7 +107,7 @@ impl DeliveryService {
     }
 }
 
-/// Those who work by the same orders.
+/// The workers and the heartbeat task of one configuration.
 struct WorkerSet {
     stop: watch::Sender<bool>,
     workers: JoinSet<(String, Outbox)>,
@@ -111,8 +115,8 @@ struct WorkerSet {
 }
 
 impl WorkerSet {
-    /// Waits for the messages that are on their way. What comes back is what the next shift must know, so that nobody hears again
-    /// what has arrived and is not on the disk yet.
+    /// Waits for the messages in flight and returns the outboxes. The next workers need them to
+    /// avoid resending messages whose delivery is not on disk yet.
     async fn end(mut self) -> BTreeMap<String, Outbox> {
         self.heart.abort_all();
         self.stop.send_replace(true);

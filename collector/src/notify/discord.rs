@@ -1,8 +1,10 @@
-//! Discord, by a channel's webhook.
+//! Sends alerts to Discord through a channel's webhook.
 //!
-//! From Discord's pages "Webhook resource" (Execute Webhook, Edit Webhook Message), "Message resource" (embed limits) and "Rate
-//! limits": content 2,000 letters, title 256, description 4,096, 25 fields of 256 and 1,024, and 6,000 in all embeds together.
-//! `wait=true` makes it answer with the message's id. A webhook cannot reply. Nobody is called: `allowed_mentions` is empty.
+//! Based on Discord's pages "Webhook resource" (Execute Webhook, Edit Webhook Message), "Message
+//! resource" (embed limits) and "Rate limits". The limits in characters are: content 2,000, title
+//! 256, description 4,096, 25 fields of 256 and 1,024, and 6,000 for all embeds together. With
+//! `wait=true` the response contains the message id. A webhook cannot reply to a message.
+//! `allowed_mentions` is empty, so nobody is mentioned.
 
 use std::time::Duration;
 
@@ -20,11 +22,12 @@ use super::{
 };
 
 const CONTENT_CHARS: usize = 1_900;
-/// With the title no more than 6,000.
+/// Fields and title together must stay within 6,000 characters.
 const FIELDS_CHARS: usize = 4_000;
 const FIELD_CHARS: usize = 1_024;
 const UNKNOWN_MESSAGE: u64 = 10_008;
-/// A thread that is archived, and a forum without one: of the address, not of the message.
+/// The error codes for an archived thread and for a forum URL without a thread. Both are problems
+/// of the URL, not of the message.
 const THREADS: [u64; 2] = [50_083, 220_001];
 
 settings::keys! {
@@ -55,7 +58,7 @@ impl Receiver for DiscordRow {
 }
 
 impl Discord {
-    /// The address without its query, and the query, as of a thread.
+    /// Splits the URL into its base and its query, which can select a thread.
     fn parts(&self) -> (&str, Option<&str>) {
         match self.url.get().split_once('?') {
             Some((url, query)) => (url, Some(query)),
@@ -113,14 +116,14 @@ impl Chat for Discord {
         }
     }
 
-    /// Five in two seconds, for each webhook.
+    /// Discord allows five requests in two seconds per webhook.
     fn pause(&self) -> Duration {
         Duration::from_millis(500)
     }
 
     fn secrets(&self) -> Vec<&str> {
         let mut secrets = self.url.secrets();
-        // That of a message begins with it, too.
+        // The URL for editing a message also starts with the base URL.
         secrets.push(self.parts().0);
         secrets
     }
@@ -137,14 +140,14 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
         set(&mut embed, "url", json!(link));
     }
     json!({
-        // What a notification shows: of an embed alone it shows nothing everywhere.
+        // Notifications show the content. For an embed alone, some clients show nothing.
         "content": fitted(&message.summary(), CONTENT_CHARS, MARKDOWN),
         "embeds": [embed],
         "allowed_mentions": {"parse": []},
     })
 }
 
-/// A field must have words.
+/// Converts lines to embed fields. A field's value must not be empty.
 fn fields(lines: &[MessageLine]) -> Vec<Json> {
     let shared = fitted_lines(lines, FIELDS_CHARS, 0, MARKDOWN);
     let cut = lines.iter().zip(shared).map(|(line, (label, words))| {
@@ -169,7 +172,7 @@ mod tests {
     const ROW: &str = "url = 'https://discord.com/api/webhooks/1/abcdefghij?thread_id=9'";
 
     #[test]
-    fn what_discord_answers_is_understood() {
+    fn classifies_discord_responses() {
         let ask = Try::<DiscordRow>::new(ROW);
         let receipt = Some("42".to_owned());
         assert_eq!(
@@ -201,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_query_of_a_thread_stays() {
+    fn thread_query_is_preserved() {
         let ask = Try::<DiscordRow>::new(ROW);
         let Some(ChatRequest::Http(new)) = ask.request(MessageKind::Opened, None) else {
             panic!()

@@ -1,7 +1,8 @@
-//! Gotify, by the token of an application on it.
+//! Sends alerts to Gotify with an application token.
 //!
-//! From Gotify's pages "Push messages" and "Message extras", and its API reference (`POST /message`). It has no limit of its own;
-//! what a phone can show has. Nothing can be edited.
+//! Based on Gotify's pages "Push messages" and "Message extras", and its API reference (`POST
+//! /message`). Gotify has no size limit; the limits here reflect what a phone can show. Messages
+//! cannot be edited.
 
 use serde_json::json;
 
@@ -91,7 +92,7 @@ impl Chat for Gotify {
     }
 }
 
-/// From 0 to 10; Android makes a sound from 4 on, and more of it from 8 on.
+/// Returns a priority from 0 to 10. Android plays a sound from 4 and is more insistent from 8.
 fn priority(tone: Tone) -> u8 {
     match tone {
         Tone::Critical => 8,

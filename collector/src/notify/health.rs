@@ -1,18 +1,18 @@
-//! How each receiver is: whether what is sent to it arrives, and since when it does not.
+//! The health of each receiver: whether deliveries fail, and since when.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::services::receivers::ReceiverHealth;
 
-/// Shared by the messengers and those who show it.
+/// The health of all receivers, shared by the workers and the code that displays it.
 #[derive(Debug, Default)]
 pub(crate) struct DeliveryHealth {
     receivers: Mutex<BTreeMap<String, ReceiverHealth>>,
 }
 
 impl DeliveryHealth {
-    /// These are the receivers now; what is known of those that stay is kept.
+    /// Sets the list of receivers. Receivers that remain in the list keep their health.
     pub(super) fn are<'a>(&self, receivers: impl IntoIterator<Item = (&'a str, &'static str)>) {
         let mut known = self.lock();
         let mut before = std::mem::take(&mut *known);
@@ -26,7 +26,7 @@ impl DeliveryHealth {
         }
     }
 
-    /// Whether it failed before.
+    /// Records a delivery. Returns whether the receiver was failing before.
     pub(super) fn arrived(&self, name: &str) -> bool {
         let mut known = self.lock();
         let Some(health) = known.get_mut(name) else {
@@ -36,7 +36,7 @@ impl DeliveryHealth {
         std::mem::take(&mut health.failing_since_unix_ms) != 0
     }
 
-    /// Whether it is the first failure since something arrived.
+    /// Records a failure. Returns whether it is the first one since the last delivery.
     pub(super) fn failed(&self, name: &str, why: &str, now_unix_ms: i64) -> bool {
         let mut known = self.lock();
         let Some(health) = known.get_mut(name) else {

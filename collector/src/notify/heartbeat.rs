@@ -1,5 +1,7 @@
-//! The dead man's switch: an address that is called while all is well. Whoever answers there says so when the calls stop: a
-//! collector that is dead cannot.
+//! The dead man's switch: a URL that is requested periodically while the collector is healthy.
+//!
+//! The service at that URL raises an alarm when the requests stop, which a dead collector cannot
+//! do.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +16,17 @@ use super::{ChatRequest, HttpRequest, SecretText, Transport};
 use crate::clusters::keepers::Keepers;
 use crate::keeper::view::ClusterView;
 
-/// A receiver may be away for so long: its service was restarted.
+/// How long a receiver can fail before the heartbeat stops. Allows for a restart of its service.
 const RECEIVER_MAY_FAIL_MS: i64 = 600_000;
 
-/// The address of the heartbeat, and its pace.
+/// The URL and interval of the heartbeat.
 #[derive(Debug, Clone)]
 pub(crate) struct Heartbeat {
     pub(crate) url: SecretText,
     pub(crate) every: Duration,
 }
 
-/// The things that must be well for a heartbeat.
+/// The components that must be healthy for a heartbeat to be sent.
 pub(super) struct HeartbeatConditions {
     pub(super) keepers: Arc<Keepers>,
     pub(super) transport: Transport,
@@ -34,7 +36,7 @@ pub(super) struct HeartbeatConditions {
 }
 
 impl HeartbeatConditions {
-    /// Until it is dropped.
+    /// Sends heartbeats until the future is dropped.
     pub(super) async fn beat(self, heartbeat: Heartbeat) {
         let mut pace = interval(heartbeat.every);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -72,7 +74,7 @@ impl HeartbeatConditions {
         }
     }
 
-    /// Why not all is well.
+    /// Returns the reason to pause the heartbeat, if there is one.
     async fn ailment(&self) -> Option<String> {
         if !*self.can_write.borrow() {
             return Some("cannot write the ledger".to_owned());
@@ -93,7 +95,7 @@ impl HeartbeatConditions {
     }
 }
 
-/// There are nodes, and none of them is heard.
+/// Whether the cluster has enrolled nodes but none of them is connected.
 fn is_out_of_sight(view: &ClusterView) -> bool {
     let nodes = view.nodes.values();
     let enrolled: Vec<Hearing> = nodes

@@ -1,8 +1,9 @@
-//! Mail: plain text and HTML, one thread for each incident.
+//! Sends alerts by mail, as plain text and HTML, with one thread per incident.
 //!
-//! From RFC 5321 (what a server's reply means), RFC 5322 (`Message-ID`, `In-Reply-To`, `References`) and RFC 3834
-//! (`Auto-Submitted`: no out-of-office replies). The Message-ID is made of the key, so that a second attempt is the same mail to
-//! whoever looks at it; the thread hangs on an id that is made of the thread and that no mail has: mail programs need no first.
+//! Based on RFC 5321 (reply codes), RFC 5322 (`Message-ID`, `In-Reply-To`, `References`) and RFC
+//! 3834 (`Auto-Submitted`, which prevents out-of-office replies). The `Message-ID` is derived from
+//! the delivery key, so a retry counts as the same mail. All mails of a thread refer to an id
+//! derived from the thread key. No mail has that id, but mail clients group them anyway.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -25,7 +26,7 @@ use super::{
 /// Mail servers lock accounts after many failed logins. A reload with a new password does not wait for this.
 const AFTER_FAILED_LOGIN: Duration = Duration::from_secs(300);
 
-/// A line of a header has 998 bytes; what a phone shows is shorter.
+/// A header line is limited to 998 bytes, and phones show less.
 const SUBJECT_BYTES: usize = 200;
 const HEADLINE_BYTES: usize = 4_000;
 const LINES_BYTES: usize = 32_000;
@@ -169,7 +170,7 @@ impl Chat for MailChat {
         if !is_news(sending.message) {
             return None;
         }
-        // Addresses and headers are checked before: there is nothing in it that can be wrong.
+        // This cannot fail: addresses and headers were validated earlier.
         let letter = self.letter(sending).ok()?;
         Some(ChatRequest::Mail(Box::new(Sent {
             server: self.server.clone(),
@@ -249,7 +250,8 @@ fn raw(name: &'static str, value: &str) -> HeaderValue {
     HeaderValue::new(HeaderName::new_from_ascii_str(name), value.to_owned())
 }
 
-/// What may stand in an id and in a boundary, of at most 60 letters; two keys stay two.
+/// Converts a key to at most 60 characters that are valid in an id and in a MIME boundary.
+/// Different keys give different results.
 fn safe(key: &str) -> String {
     let is_safe = key.len() <= 60
         && key
@@ -305,7 +307,7 @@ mod tests {
         "server = 'mail.example'\nfrom = 'Quorate <q@example.com>'\nto = ['ops@example.com']";
 
     #[test]
-    fn what_a_mail_server_says_is_understood() {
+    fn classifies_smtp_replies() {
         let ask = Try::<MailRow>::new(ROW);
         assert_eq!(
             ask.read(MessageKind::Opened, 250, "queued"),
@@ -326,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_any_form_make_good_ids() {
+    fn unsafe_keys_are_hashed_to_distinct_ids() {
         assert_eq!(safe("a-1"), "a-1");
         let (one, other) = (safe("a@b>\r\nBcc: x"), safe("a@b>\r\nBcc: y"));
         assert_eq!((one.len(), one == other), (40, false));

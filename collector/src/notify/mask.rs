@@ -1,8 +1,8 @@
-//! What is printed of a message and of an answer, without the receiver's secrets.
+//! Removes a receiver's secrets from messages and responses before they are printed.
 
 use super::{Chat, ChatAnswer};
 
-/// Writes `***` for whatever is secret, as it is and as it stands in JSON.
+/// Replaces each secret with `***`, in both its plain and its JSON-escaped form.
 #[derive(Debug)]
 pub(crate) struct SecretMask(Vec<String>);
 
@@ -15,13 +15,13 @@ impl SecretMask {
             secrets.push(secret.to_owned());
         }
         secrets.retain(|secret| !secret.is_empty());
-        // The longest first: one may be a part of another.
+        // Longest first, because one secret can contain another.
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         secrets.dedup();
         Self(secrets)
     }
 
-    /// An answer without them, before anything is cut off it: half a secret would not be found any more.
+    /// Masks a response. Call this before truncating it, because a partial secret would not match.
     pub(crate) fn answer(&self, answer: ChatAnswer) -> ChatAnswer {
         ChatAnswer {
             body: self.hide(&answer.body),

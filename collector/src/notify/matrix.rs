@@ -1,8 +1,9 @@
-//! Matrix: a room, by the access token of an account that is in it.
+//! Sends alerts to a Matrix room with the access token of a room member.
 //!
-//! From the Matrix specification, "Client-Server API": send event (the transaction id makes a second attempt the same message),
-//! m.room.message with `org.matrix.custom.html`, event replacements, rich replies, `m.mentions` (empty: nobody is called), and the
-//! limit of 65,536 bytes for an event. Rooms with encryption are not for it: it has no keys.
+//! Based on the Matrix specification, "Client-Server API": sending events (the transaction id makes
+//! retries idempotent), `m.room.message` with `org.matrix.custom.html`, event replacements, rich
+//! replies, `m.mentions` (empty, so nobody is mentioned), and the limit of 65,536 bytes per event.
+//! Encrypted rooms are not supported, because the collector has no keys.
 
 use serde_json::{Value as Json, json};
 
@@ -18,7 +19,7 @@ use super::{
     SecretText, by_status, later, secret, summary,
 };
 
-/// An edit holds everything twice, and JSON doubles what it escapes.
+/// The limits are low because an edit contains the text twice and JSON escapes double its size.
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 4_000;
 
@@ -114,9 +115,9 @@ impl Chat for Matrix {
                 },
                 None => later(answer),
             },
-            // Synapse's word for an event that it does not know.
+            // Synapse returns this error for an unknown event.
             (400, "M_UNKNOWN") if sending.first.is_some() => DeliveryOutcome::FirstIsGone,
-            // Of the room or the account, not of the message.
+            // A problem with the room or the account, not with the message.
             (400, "M_INVALID_PARAM" | "M_UNKNOWN") => later(answer),
             _ => by_status(answer),
         }
@@ -170,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_homeserver_answers_is_understood() {
+    fn classifies_homeserver_responses() {
         let ask = Try::<MatrixRow>::new(
             "homeserver = 'https://m.example'\ntoken = 't'\nroom_id = '!r:m.example'",
         );

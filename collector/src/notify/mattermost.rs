@@ -1,8 +1,9 @@
-//! Mattermost, by a bot's token or by an incoming webhook.
+//! Sends alerts to Mattermost with a bot token or through an incoming webhook.
 //!
-//! From Mattermost's pages "Incoming webhooks", "Message attachments" and its API reference ("Create a post", "Patch a post"): a
-//! message has 16,383 letters. Words in attachments are Markdown, and `@channel` in them calls everybody: see [`MARKDOWN`]. With
-//! collapsed threads a reply is not seen in its channel, so that news are posts of their own.
+//! Based on Mattermost's pages "Incoming webhooks" and "Message attachments", and its API reference
+//! ("Create a post", "Patch a post"). A message is limited to 16,383 characters. Attachment text is
+//! Markdown, where `@channel` notifies everybody: see [`MARKDOWN`]. With collapsed threads a reply
+//! does not appear in the channel, so important updates are separate posts.
 
 use model::alert::MessageLine;
 use serde_json::{Value as Json, json};
@@ -115,7 +116,7 @@ impl Chat for Mattermost {
         }
         let error = at(&came, "/id").as_str().unwrap_or_default();
         match error.strip_prefix("web.incoming_webhook.") {
-            // Of the hook or its channel, not of the message.
+            // A problem with the webhook or its channel, not with the message.
             Some(of) if !of.starts_with("text") && !of.starts_with("parse") => later(answer),
             _ => by_status(answer),
         }
@@ -137,7 +138,7 @@ fn attachments(sending: &OutgoingMessage<'_>) -> Json {
     });
     text.push_str(&marked(&lines(sending)));
     let mut attachment = json!({
-        // What a notification shows; it is no Markdown.
+        // The text of notifications. It is not parsed as Markdown.
         "fallback": fitted(&message.summary(), TITLE_CHARS, NOBODY_CALLED),
         "color": Tone::from_message(message).hex(),
         "title": title,
@@ -154,7 +155,7 @@ fn marked(lines: &[MessageLine]) -> String {
     let said = said
         .into_iter()
         .map(|(label, words)| format!("**{label}:** {words}"));
-    // Two blanks: the line ends here.
+    // Two trailing spaces are a line break in Markdown.
     said.collect::<Vec<_>>().join("  \n")
 }
 
@@ -167,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_mattermost_answers_is_understood() {
+    fn classifies_mattermost_responses() {
         let ask = Try::<MattermostRow>::new(
             "token = 's'\nserver = 'https://chat.example/'\nchannel_id = 'c1'",
         );

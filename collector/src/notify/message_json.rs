@@ -1,5 +1,7 @@
-//! A message as JSON, for programs: what the webhook sends and a command reads. `docs/alerts.md` documents it; a field is only ever
-//! added, and `version` changes when one goes or means something else.
+//! The JSON form of a message, which webhooks and commands receive.
+//!
+//! `docs/alerts.md` documents the format. Fields can be added freely; `version` changes when a
+//! field is removed or changes its meaning.
 
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
@@ -8,7 +10,7 @@ use super::OutgoingMessage;
 use super::parts::{PLAIN_BYTES, fitted};
 
 const VERSION: u32 = 1;
-/// Of any one text. What is longer is no sentence.
+/// The limit for each text field, far above the length of any real sentence.
 const TEXT_BYTES: usize = 16_000;
 const MAX_TEXTS: usize = 32;
 
@@ -63,7 +65,7 @@ mod tests {
 
     use super::*;
 
-    /// `a`, `a.b`: all fields, in their order.
+    /// Collects the paths of all fields in order, such as `a` and `a.b`.
     fn fields(of: &str, json: &Json, found: &mut Vec<String>) {
         for (name, value) in json.as_object().into_iter().flatten() {
             found.push(format!("{of}{name}"));
@@ -72,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_shows_every_field() {
+    fn documentation_lists_every_field() {
         let page = include_str!("../../../docs/alerts.md");
         let shown = page.split("```json\n").nth(1).unwrap();
         let shown: Json = serde_json::from_str(shown.split("```").next().unwrap()).unwrap();

@@ -1,5 +1,7 @@
-//! Delivery: what the ledger says is owed, to the chats that the configuration names. One chat, one file: each is
-//! configuration, and what it makes of a message. Nothing of them does I/O; [`transport`] alone does.
+//! Delivers the ledger's pending alerts to the configured receivers.
+//!
+//! Each service ("chat") has one file with its configuration and message format. These files do no
+//! network I/O; only [`transport`] does.
 
 mod backoff;
 mod delivery;
@@ -31,7 +33,7 @@ use receivers::ReceiverRow;
 pub(crate) use secret::{Secret, SecretError, SecretText, secret};
 pub(crate) use transport::Transport;
 
-// The chats.
+// The supported services.
 mod alertmanager;
 mod command;
 mod discord;
@@ -93,23 +95,23 @@ chats! {
     "command" in command: CommandRow;
 }
 
-/// A message on its way to one receiver.
+/// A message to be sent to one receiver.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OutgoingMessage<'a> {
     pub(crate) message: &'a Message,
-    /// The same for every attempt at this message, before and after a restart, and of no other.
+    /// The unique key of this message. It is the same for every attempt, even after a restart.
     pub(crate) key: &'a str,
-    /// The same for all messages of one incident.
+    /// The key that all messages of one incident share.
     pub(crate) thread: &'a str,
-    /// What [`Chat::read`] got as the receipt of the thread's first message, if anything.
+    /// The receipt that [`Chat::read`] returned for the thread's first message, if any.
     pub(crate) first: Option<&'a str>,
-    /// False: the ledger cannot be written, and nobody will know after a restart that this was said.
+    /// False if the ledger cannot be written. A restart then loses the record of this message.
     pub(crate) is_recorded: bool,
     /// The collector's wall clock.
     pub(crate) now_unix_ms: i64,
 }
 
-/// A request to a chat. Everything in it is made by [`Chat::request`], without I/O.
+/// A request to a service. [`Chat::request`] builds it without I/O.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum ChatRequest {
     Http(HttpRequest),
@@ -125,20 +127,20 @@ pub(crate) struct HttpRequest {
     pub(crate) body: String,
 }
 
-/// Secrets may stand in any part of it.
+/// Omits the URL, headers and body, because each can contain secrets.
 impl std::fmt::Debug for HttpRequest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Http({} ***, {} bytes)", self.method, self.body.len())
     }
 }
 
-/// A mail, and the server that takes it.
+/// A mail and the server to submit it to.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Mail {
     pub(crate) server: MailServer,
     pub(crate) from: lettre::Address,
     pub(crate) to: Vec<lettre::Address>,
-    /// Headers and body, as they go over the wire.
+    /// The headers and body in wire format.
     pub(crate) formatted: Vec<u8>,
 }
 
@@ -147,35 +149,35 @@ pub(crate) struct MailServer {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) security: MailSecurity,
-    /// Name and password.
+    /// User name and password.
     pub(crate) login: Option<(String, SecretText)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MailSecurity {
-    /// The connection begins in the clear and must become TLS before anything is said.
+    /// The connection starts unencrypted and must upgrade to TLS before any data is sent.
     StartTls,
     /// TLS from the first byte.
     Tls,
-    /// In the clear: for a relay on this machine.
+    /// No encryption, for a relay on this machine.
     None,
 }
 
-/// A program of the operator's: no shell, a clean environment.
+/// A call of an operator's program, without a shell and with a clean environment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ProgramCall {
     pub(crate) program: std::path::PathBuf,
     pub(crate) arguments: Vec<String>,
     pub(crate) environment: BTreeMap<&'static str, String>,
-    /// On standard input.
+    /// The data for standard input.
     pub(crate) input: String,
 }
 
-/// A chat's answer, whatever it was sent by: an HTTP answer, an SMTP reply (status: its code), a program's end (status: its exit code).
+/// A service's response. `status` is the HTTP status, the SMTP reply code or the exit code.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ChatAnswer {
     pub(crate) status: u16,
-    /// Names in lower case.
+    /// Header names are in lower case.
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: String,
 }
@@ -183,45 +185,48 @@ pub(crate) struct ChatAnswer {
 /// The result of a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum DeliveryOutcome {
-    /// It arrived. The receipt is by what the service knows the message again, for edits and threads.
+    /// The message arrived. The receipt is the service's id for it, used for edits and replies.
     Delivered { receipt: Option<String> },
-    /// It may arrive if it is tried again; not before `after`, if the service said so.
+    /// A retry may succeed. `after` is the minimum delay, if the service gave one.
     Later {
         after: Option<Duration>,
         why: String,
     },
-    /// The service will not take this message.
+    /// The service permanently rejects this message.
     Refused { why: String },
-    /// The first message of the thread, to be edited or replied to, is not there any more: say it as a new one.
+    /// The thread's first message is gone and cannot be edited or replied to. Send a new message.
     FirstIsGone,
 }
 
-/// One receiver, ready to send: its secrets are here.
+/// A receiver whose secrets are loaded, ready to send.
 pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
-    /// What goes out. `None`: this service is not told this (what cannot be edited is not said again for a few more words).
+    /// Builds the request. Returns `None` if this service skips the message, such as a small change
+    /// of wording on a service that cannot edit.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest>;
 
-    /// What the answer means.
+    /// Interprets the response.
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         by_status(answer)
     }
 
-    /// Not sooner than so long after the one before.
+    /// The minimum time between two requests.
     fn pause(&self) -> Duration {
         Duration::from_millis(100)
     }
 
-    /// It shows what is open, so that it must hear of an end that nobody wants to be told.
+    /// Whether the service lists open incidents. If so, it needs even the end messages that would
+    /// otherwise be suppressed.
     fn shows_what_is_open(&self) -> bool {
         false
     }
 
-    /// Services that forget what they are not told again: the last message of every open thread is repeated this often.
+    /// The interval at which the last message of every open thread is repeated, for services whose
+    /// alerts expire.
     fn repeats_every(&self) -> Option<Duration> {
         None
     }
 
-    /// What must never be printed; each is replaced by `***` wherever it stands.
+    /// The strings that must never be printed. Each is replaced with `***`.
     fn secrets(&self) -> Vec<&str>;
 }
 
@@ -229,19 +234,20 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
 pub(crate) trait Receiver: std::fmt::Debug {
     fn name(&self) -> &str;
 
-    /// Reads the secrets.
+    /// Loads the secrets and returns a receiver that is ready to send.
     fn open(&self) -> Result<Box<dyn Chat>, SecretError>;
 }
 
-/// What an HTTP status means where the service has nothing of its own to say.
+/// The default interpretation of an HTTP status.
 pub(crate) fn by_status(answer: &ChatAnswer) -> DeliveryOutcome {
     match answer.status {
         200..=299 => DeliveryOutcome::Delivered { receipt: None },
-        // The message itself is not understood, or too long.
+        // The message itself is invalid or too long.
         400 | 411 | 413 | 414 | 415 | 422 | 431 => DeliveryOutcome::Refused {
             why: summary(answer),
         },
-        // Busy, or a key, an address or a channel that a person will mend: not the message's fault.
+        // The service is busy, or a person must fix a key, URL or channel. The message is not at
+        // fault.
         _ => later(answer),
     }
 }
@@ -253,13 +259,13 @@ pub(crate) fn later(answer: &ChatAnswer) -> DeliveryOutcome {
     }
 }
 
-/// `Retry-After` in seconds, whole or not; a date is not understood and left to the backoff.
+/// Parses `Retry-After` as seconds, possibly fractional. A date is ignored, so the backoff applies.
 pub(crate) fn retry_after(answer: &ChatAnswer) -> Option<Duration> {
     let seconds: f64 = answer.headers.get("retry-after")?.trim().parse().ok()?;
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// The status, and the first words of the body. Secrets were taken out of it before.
+/// Formats the status and the start of the body. The body must already be masked.
 pub(crate) fn summary(answer: &ChatAnswer) -> String {
     let body = answer.body.trim();
     if body.is_empty() {

@@ -1,8 +1,9 @@
-//! ntfy, on ntfy.sh or on a server of one's own.
+//! Sends alerts to ntfy, on ntfy.sh or self-hosted.
 //!
-//! From ntfy's pages "Publishing" (publish as JSON, priority, tags, click, authentication) and "Configuration" (message size): a
-//! message of more than 4,096 bytes becomes an attachment, and the JSON has twice as much room. Words are plain text unless
-//! Markdown is asked for. Editing (ntfy 2.16) is left out: an older server says the message anew and does not tell.
+//! Based on ntfy's pages "Publishing" (publish as JSON, priority, tags, click, authentication) and
+//! "Configuration" (message size). A message over 4,096 bytes becomes an attachment, and the JSON
+//! body can be twice that size. Text is plain unless Markdown is requested. Editing (ntfy 2.16) is
+//! not used, because an older server silently posts a new message instead.
 
 use serde_json::{Value as Json, json};
 use settings::KeyConflict;
@@ -29,7 +30,7 @@ settings::keys! {
     "token" => token: Secret = Secret::Unset, secret;
 }
 
-/// Who knows the topic can read it: it is a secret itself.
+/// Checks the required keys. The topic is a secret, because anyone who knows it can read it.
 fn is_whole(row: &NtfyRow) -> Vec<KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
@@ -113,7 +114,7 @@ impl Ntfy {
     }
 }
 
-/// From 1 to 5, and the picture before the title: ntfy knows these by their names.
+/// Returns the priority (1 to 5) and ntfy's name for the emoji before the title.
 fn looks(tone: Tone) -> (u8, &'static str) {
     match tone {
         Tone::Critical => (5, "red_circle"),

@@ -1,8 +1,11 @@
-//! What one receiver is owed, in all clusters, as the keepers' views show it. Nothing is kept here that must outlive the
-//! collector: what is not said to have arrived is owed.
+//! The pending messages of one receiver across all clusters, taken from the keepers' views.
 //!
-//! What was settled is remembered until the *disk* shows it. While the ledger is slow a view shows more than is on the disk, and
-//! less again when part of it has come there: by the view alone a message would go out twice.
+//! Nothing here needs to survive a restart: a message is pending until the ledger records its
+//! delivery.
+//!
+//! A settled message is remembered until its result is on *disk*. While the ledger is slow, a view
+//! can run ahead of the disk and fall back after a partial write. Relying on the view alone would
+//! send a message twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use model::incident::Number;
 
 use crate::keeper::view::ClusterView;
 
-/// Which message: ids are given again where a decision was lost, moments are not.
+/// Identifies a message. The time is included because ids are reused after a lost decision.
 type Key = (ClusterId, MessageId, i64);
 
 /// The next message to one receiver.
@@ -21,7 +24,7 @@ type Key = (ClusterId, MessageId, i64);
 pub(crate) struct NextMessage {
     pub(crate) cluster: ClusterId,
     pub(crate) owed: Arc<Owed>,
-    /// Of the thread's first message.
+    /// The receipt of the thread's first message.
     pub(crate) first: Option<String>,
     pub(crate) is_recorded: bool,
 }
@@ -30,7 +33,7 @@ pub(crate) struct NextMessage {
 #[derive(Debug)]
 pub(crate) struct Outbox {
     receiver: String,
-    /// Arrived or given up, and the ledger does not show it yet.
+    /// Messages that were delivered or abandoned, but that the ledger still lists as pending.
     settled: BTreeSet<Key>,
     /// Receipts that the ledger does not show yet.
     receipts: BTreeMap<(ClusterId, Number), String>,
@@ -59,8 +62,8 @@ impl Outbox {
         }
     }
 
-    /// The oldest message that is owed, whichever cluster it is of; within a cluster in the order in which they were decided.
-    /// Demoted threads come last.
+    /// Returns the oldest pending message of any cluster. Within a cluster, messages keep the order
+    /// of their decisions. Demoted threads come last.
     pub(crate) fn next(&mut self, views: &[Arc<ClusterView>]) -> Option<NextMessage> {
         self.forget(views);
         let (view, owed) = self
@@ -74,7 +77,7 @@ impl Outbox {
         })
     }
 
-    /// The clusters that the next `count` messages can be of.
+    /// Returns the clusters that the next `count` messages can belong to.
     pub(super) fn next_clusters(
         &self,
         views: &[Arc<ClusterView>],
@@ -114,14 +117,14 @@ impl Outbox {
         demotion.map_or(0, |demotion| demotion.turn)
     }
 
-    /// Those of which it remembers something. [`Self::next`] needs their views.
+    /// Returns the clusters that the outbox has state for. [`Self::next`] needs their views.
     pub(super) fn clusters(&self) -> impl Iterator<Item = &ClusterId> {
         let settled = self.settled.iter().map(|(cluster, ..)| cluster);
         let threads = self.receipts.keys().chain(self.demoted.keys());
         settled.chain(threads.map(|(cluster, _)| cluster))
     }
 
-    /// Those that need not be said any more.
+    /// Returns the pending messages that are obsolete and need not be sent.
     pub(super) fn overtaken(&self, views: &[Arc<ClusterView>]) -> Vec<(ClusterId, Arc<Owed>)> {
         let of_view = |view: &Arc<ClusterView>| {
             let overtaken = view.alerts.overtaken(&self.receiver);
@@ -157,8 +160,8 @@ impl Outbox {
         self.demoted.contains_key(&thread)
     }
 
-    /// Gives demoted threads their place back after a delivery, because an outage may be all that they suffered from. Each gets this
-    /// chance once.
+    /// Restores the order of demoted threads after a delivery, because they may only have failed
+    /// due to an outage. Each thread gets this chance once.
     pub(super) fn restore_order(&mut self) {
         for demotion in self.demoted.values_mut() {
             if !std::mem::replace(&mut demotion.was_restored, true) {
@@ -176,7 +179,7 @@ impl Outbox {
         kept.or_else(|| self.receipts.get(&(view.cluster.clone(), head)).cloned())
     }
 
-    /// What the ledger shows by now.
+    /// Drops the state that the ledger has recorded by now.
     fn forget(&mut self, views: &[Arc<ClusterView>]) {
         let views: BTreeMap<&ClusterId, &ClusterView> =
             views.iter().map(|view| (&view.cluster, &**view)).collect();

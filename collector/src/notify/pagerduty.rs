@@ -1,8 +1,9 @@
-//! PagerDuty, by a service's integration key.
+//! Sends alerts to PagerDuty with a service's integration key.
 //!
-//! From PagerDuty's pages "Events API v2: Send an alert event" and its limits: a summary has 1,024 letters, a `dedup_key` 255, an
-//! event 512 KB. An event with the key of an open alert changes that one; a resolve of what is not open does nothing. It says 202
-//! before it has looked: what it does with an event later is not known here.
+//! Based on PagerDuty's page "Events API v2: Send an alert event" and its limits: 1,024 characters
+//! for a summary, 255 for a `dedup_key`, and 512 KB for an event. An event with the key of an open
+//! alert updates that alert. Resolving an alert that is not open does nothing. PagerDuty replies
+//! 202 before it processes an event, so the final result is unknown here.
 
 use model::alert::MessageKind;
 use model::finding::Severity;
@@ -61,7 +62,7 @@ impl Chat for PagerDuty {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let message = sending.message;
         let is_end = match message.kind {
-            // It would be a line in the alert's log.
+            // These would only add a line to the alert's log.
             MessageKind::Changed | MessageKind::Weekly => return None,
             MessageKind::Over | MessageKind::Joined | MessageKind::Closed => true,
             MessageKind::Opened
@@ -97,7 +98,7 @@ impl Chat for PagerDuty {
 
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         match answer.status {
-            // The key stands in the body: of a wrong one it says 400, too.
+            // The routing key is in the body, so a wrong key also causes a 400.
             400 if answer.body.contains("routing_key") || answer.body.contains("routing key") => {
                 later(answer)
             }
@@ -114,7 +115,7 @@ impl Chat for PagerDuty {
     }
 }
 
-/// The thread, if it fits; else its digest: cut off, two could be one.
+/// Returns the thread key, or its digest if it is too long. Truncated keys could collide.
 fn dedup_key(thread: &str) -> String {
     if thread.len() <= KEY_BYTES {
         return thread.to_owned();
@@ -128,7 +129,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
     let word = |text: &str| fitted(text, WORD_BYTES, PLAIN_BYTES);
     let mut details = Map::new();
     for (label, words) in fitted_lines(&lines(sending), DETAILS_BYTES, 0, PLAIN_BYTES) {
-        // There may be three of what was seen.
+        // A label can repeat: there are up to three lines of evidence.
         match details.get_mut(label) {
             Some(Json::String(before)) => {
                 before.push('\n');
@@ -168,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_pagerduty_answers_is_understood() {
+    fn classifies_pagerduty_responses() {
         let ask = Try::<PagerDutyRow>::new("routing_key = '0123456789abcdef0123456789abcdef'");
         assert_eq!(
             ask.read(MessageKind::Opened, 202, "{}"),
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_too_long_stays_one_of_its_own() {
+    fn long_dedup_keys_stay_distinct() {
         let (one, other) = ("k".repeat(300) + "1", "k".repeat(300) + "2");
         assert_eq!(dedup_key(&one).len(), 64);
         assert_ne!(dedup_key(&one), dedup_key(&other));

@@ -1,4 +1,4 @@
-//! What several chats are put together from: colours, letters that a format takes for its own, limits, requests.
+//! Helpers that several services share: colours, escaping, length limits and requests.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use serde_json::Value as Json;
 
 use super::{ChatAnswer, ChatRequest, DeliveryOutcome, HttpRequest, OutgoingMessage, SecretText};
 
-/// More lines are in no message; Discord takes no more fields.
+/// The most lines in a message, chosen to fit Discord's limit on fields.
 pub(super) const MAX_LINES: usize = 24;
 
-/// The look of a message.
+/// The visual style of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tone {
     Critical,
     Warning,
     Info,
-    /// Nothing is to be done any more.
+    /// The incident has ended and needs no action.
     Over,
 }
 
@@ -48,7 +48,7 @@ impl Tone {
     }
 }
 
-/// All below the headline, and whether it is recorded.
+/// Returns the lines below the headline, with a note if the message is not in the ledger.
 pub(super) fn lines(sending: &OutgoingMessage<'_>) -> Vec<MessageLine> {
     let mut lines = sending.message.lines();
     lines.truncate(MAX_LINES - 1);
@@ -62,16 +62,16 @@ pub(super) fn lines(sending: &OutgoingMessage<'_>) -> Vec<MessageLine> {
     lines
 }
 
-/// New, or an edit of the first message.
+/// Whether to post a new message or edit the thread's first one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SendMode<'a> {
     New,
-    /// The first message of the thread, by its receipt.
+    /// Edit the message with this receipt.
     Edit(&'a str),
 }
 
-/// How it is said by a service that can edit. What cannot be edited any more, because the first message is not known, is said
-/// anew only if it is news.
+/// Chooses how a service that can edit sends the message. If the first message is unknown, minor
+/// updates are skipped and all others are posted as new messages.
 pub(super) fn way<'a>(sending: &OutgoingMessage<'a>) -> Option<SendMode<'a>> {
     match (sending.message.kind, sending.first) {
         (MessageKind::Changed | MessageKind::Over | MessageKind::Joined, Some(first)) => {
@@ -82,20 +82,21 @@ pub(super) fn way<'a>(sending: &OutgoingMessage<'a>) -> Option<SendMode<'a>> {
     }
 }
 
-/// Whether it is said by a service that cannot edit.
+/// Whether the message is important enough to post on a service that cannot edit.
 pub(super) fn is_news(message: &Message) -> bool {
     !matches!(message.kind, MessageKind::Changed | MessageKind::Joined)
 }
 
-/// A kind of text: which letters it takes for its own, and how its length is counted.
+/// A text format: which characters to escape, and how to measure length.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Format {
-    /// What is written for a letter; `None`: itself.
+    /// Returns the escape for a character, or `None` if it needs none.
     pub(super) escape: fn(char) -> Option<&'static str>,
     pub(super) size: fn(&str) -> usize,
 }
 
-/// Letters as JavaScript and Java count them: never fewer than there are.
+/// Returns the length in UTF-16 units, as JavaScript and Java count. Never less than the number of
+/// characters.
 pub(super) fn utf16(text: &str) -> usize {
     text.chars().map(char::len_utf16).sum()
 }
@@ -110,7 +111,7 @@ pub(super) const PLAIN_BYTES: Format = Format {
     size: str::len,
 };
 
-/// Plain text in which nobody is called.
+/// Plain text with `@` mentions disabled.
 pub(super) const NOBODY_CALLED: Format = Format {
     escape: |letter| (letter == '@').then_some("@\u{200b}"),
     size: utf16,
@@ -127,7 +128,7 @@ pub(super) const HTML: Format = Format {
     size: utf16,
 };
 
-/// The same where `@name` calls somebody.
+/// HTML with `@` mentions disabled.
 pub(super) const HTML_NOBODY_CALLED: Format = Format {
     escape: |letter| match letter {
         '@' => Some("@\u{200b}"),
@@ -141,7 +142,8 @@ pub(super) const HTML_BYTES: Format = Format {
     ..HTML
 };
 
-/// Markdown with a backslash before every mark that something begins with, and nobody called: behind `@` stands a blank without width.
+/// Markdown. Characters that start markup get a backslash, and a zero-width space after `@`
+/// disables mentions.
 pub(super) const MARKDOWN: Format = Format {
     escape: |letter| match letter {
         '\\' => Some("\\\\"),
@@ -160,12 +162,12 @@ pub(super) const MARKDOWN: Format = Format {
     size: utf16,
 };
 
-/// The text in this format within so much room; what is cut off ends with `…`, and no letter's escape is cut through.
-/// Letters that control a terminal, or turn the direction of what follows, are blanks.
+/// Escapes the text and truncates it to `room`, ending with `…`. An escape is never split. Terminal
+/// control and text direction characters become spaces.
 pub(super) fn fitted(text: &str, room: usize, format: Format) -> String {
     let mut whole = String::new();
     let mut size = 0;
-    // Up to where it can stay if a `…` must follow.
+    // The length to truncate to if a `…` must follow.
     let mut kept = 0;
     let dots = (format.size)("…");
     for letter in text.chars() {
@@ -194,7 +196,8 @@ pub(super) fn fitted(text: &str, room: usize, format: Format) -> String {
     whole
 }
 
-/// How long each of several texts may be so that they have room together: the long ones are cut, the short ones stay.
+/// Returns the largest length limit per text with which all texts fit into `room`. Long texts are
+/// thus truncated and short ones stay whole.
 pub(super) fn share(room: usize, sizes: &[usize]) -> usize {
     let (mut enough, mut too_much) = (0, room + 1);
     while enough + 1 < too_much {
@@ -209,7 +212,8 @@ pub(super) fn share(room: usize, sizes: &[usize]) -> usize {
     enough
 }
 
-/// Lines whose words are in a format and have room together. `around`: what is written beside each one's words.
+/// Escapes and truncates the lines so that together they fit into `room`. `around` is the size of
+/// the markup added to each line.
 pub(super) fn fitted_lines(
     lines: &[MessageLine],
     room: usize,
@@ -230,7 +234,7 @@ pub(super) fn fitted_lines(
     cut.collect()
 }
 
-/// The lines as plain text, one below the other.
+/// Formats the lines as `label: text`, one per line.
 pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) -> String {
     let fitted = fitted_lines(lines, room, ": \n".len(), format);
     let said: Vec<String> = fitted
@@ -255,7 +259,7 @@ pub(super) fn title(message: &Message, room: usize, format: Format) -> (String, 
     )
 }
 
-/// A link that a reader can follow: what is neither http nor https is none.
+/// Returns the message's link if it is a plain HTTP or HTTPS URL.
 pub(super) fn link(message: &Message) -> Option<&str> {
     const MAX_BYTES: usize = 1_500;
     let link = message.link.as_str();
@@ -287,24 +291,24 @@ pub(super) fn bearer(token: &SecretText) -> (&'static str, String) {
     ("authorization", format!("Bearer {}", token.get()))
 }
 
-/// The body as JSON; `null` if it is none.
+/// Parses the body as JSON. Returns `null` if it is invalid.
 pub(super) fn body(answer: &ChatAnswer) -> Json {
     serde_json::from_str(&answer.body).unwrap_or_default()
 }
 
-/// What stands there; null if nothing does.
+/// Returns the value at a JSON pointer, or `null` if there is none.
 pub(super) fn at<'a>(json: &'a Json, pointer: &str) -> &'a Json {
     json.pointer(pointer).unwrap_or(&Json::Null)
 }
 
-/// One more field of an object.
+/// Sets a field of a JSON object.
 pub(super) fn set(json: &mut Json, name: &str, value: Json) {
     if let Some(fields) = json.as_object_mut() {
         fields.insert(name.to_owned(), value);
     }
 }
 
-/// Arrived, and what the service knows it by: that of the first message if it was edited.
+/// Builds a `Delivered` outcome. After an edit, the receipt is that of the edited message.
 pub(super) fn delivered(sending: &OutgoingMessage<'_>, receipt: Option<String>) -> DeliveryOutcome {
     let receipt = match way(sending) {
         Some(SendMode::Edit(first)) => Some(first.to_owned()),
@@ -317,7 +321,7 @@ pub(super) fn seconds(value: &Json) -> Option<Duration> {
     Duration::try_from_secs_f64(value.as_f64()?).ok()
 }
 
-/// For a part of a path: whatever the key has, it is one segment.
+/// Percent-encodes the text as a single URL path segment.
 pub(super) fn path_segment(text: &str) -> String {
     let mut segment = String::new();
     for byte in text.bytes() {
@@ -335,7 +339,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_cut_where_its_room_ends_and_never_within_an_escape() {
+    fn truncation_never_splits_an_escape() {
         let check = |text: &str, room, format: Format, expect: &str| {
             let fitted = fitted(text, room, format);
             assert_eq!(fitted, expect);
@@ -354,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn the_long_ones_give_way_to_the_short_ones() {
+    fn long_texts_are_truncated_first() {
         assert_eq!(share(100, &[10, 10]), 100);
         assert_eq!(share(100, &[10, 200, 300]), 45);
         assert_eq!(share(2, &[9, 9, 9]), 0);
@@ -362,12 +366,12 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_one_segment_of_a_path() {
+    fn key_is_encoded_as_one_path_segment() {
         assert_eq!(path_segment("a/b c:ä~1"), "a%2Fb%20c%3A%C3%A4~1");
     }
 
     #[test]
-    fn only_what_can_be_followed_is_a_link() {
+    fn only_plain_web_urls_are_links() {
         let mut message = crate::notify::sample::switch_down();
         assert_eq!(link(&message), Some(message.link.as_str()));
         for bad in ["", "javascript:alert(1)", "https://a/|b>", "https://a b"] {

@@ -1,11 +1,12 @@
-//! Mail to root on the collector's own machine, by the mail server there. On a node of Proxmox VE that goes on to whoever
-//! Datacenter → Notifications names.
+//! Sends mail to root through the mail server on the collector's machine.
+//!
+//! A Proxmox VE node forwards it to the targets set in Datacenter → Notifications.
 
 use super::mail::MailRow;
 use super::row::name;
 use super::{Chat, MailSecurity, Receiver, SecretError};
 
-/// Where a mail server of the machine itself listens.
+/// The address of the local mail server.
 pub(super) const LOCAL: (&str, u16) = ("127.0.0.1", 25);
 
 settings::keys! {

@@ -1,4 +1,4 @@
-//! A receiver: one row of the configuration, and what is ready to send.
+//! Turns the receiver tables of the configuration into receivers that are ready to send.
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
@@ -14,7 +14,8 @@ pub(crate) struct OpenReceiver {
     pub(crate) name: String,
     pub(crate) kind: &'static str,
     pub(crate) chat: Box<dyn Chat>,
-    /// Another one where the configuration names another service, server or channel: receipts of one place mean nothing in another.
+    /// A hash of the receiver's configuration. It changes with the service, server or channel,
+    /// because a receipt is valid only where it was issued.
     pub(crate) place: String,
 }
 
@@ -23,7 +24,7 @@ pub(crate) struct ReceiverRow<'a> {
     pub(crate) kind: &'static str,
     /// `receiver.slack.name`
     pub(crate) name_key: &'static str,
-    /// Among those of its kind.
+    /// The index among the receivers of the same kind.
     pub(crate) row: usize,
     pub(crate) receiver: &'a dyn Receiver,
 }
@@ -53,19 +54,19 @@ impl ReceiverRow<'_> {
 }
 
 impl ReceiverTables {
-    /// Whoever set up nothing is told all the same, where this machine can send mail.
+    /// Adds mail to root if no receiver is configured and this machine has a mail server.
     pub(crate) fn or_root(&mut self) {
         if self.named().is_empty() && TcpStream::connect(LOCAL).is_ok() {
             self.proxmox.push(ProxmoxRow::default());
         }
     }
 
-    /// Opens all: their secrets are read.
+    /// Opens all receivers, which loads their secrets.
     pub(crate) fn open(&self) -> Result<Vec<OpenReceiver>, SecretError> {
         self.named().iter().map(ReceiverRow::open).collect()
     }
 
-    /// What each row alone is right about, and all together are not.
+    /// Finds conflicts between rows: receiver names that are used twice.
     pub(crate) fn contradictions(&self) -> Vec<KeyConflict> {
         let mut found = Vec::new();
         let mut kinds = BTreeMap::new();

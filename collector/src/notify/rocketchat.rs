@@ -1,9 +1,10 @@
-//! Rocket.Chat, by a user's token or by an incoming webhook.
+//! Sends alerts to Rocket.Chat with a user token or through an incoming webhook.
 //!
-//! From Rocket.Chat's pages "Post message", "Update message" and "Incoming webhooks", and the grammar of its message parser: a
-//! message has 5,000 letters unless its server says otherwise. `chat.update` takes words alone: what may be edited later has no
-//! attachment, and so no colour. A backslash works before a few marks only; links and mentions are broken by a blank without
-//! width.
+//! Based on Rocket.Chat's pages "Post message", "Update message" and "Incoming webhooks", and the
+//! grammar of its message parser. By default a message is limited to 5,000 characters.
+//! `chat.update` accepts only text, so a message that may be edited later has no attachment and
+//! thus no colour. A backslash escapes only a few characters; links and mentions are disabled with
+//! a zero-width space.
 
 use serde_json::{Value as Json, json};
 use settings::KeyConflict;
@@ -127,7 +128,7 @@ impl Chat for RocketChat {
                 let mut post = json!({"channel": channel, "text": text, "parseUrls": false});
                 if let Some((_, id)) = sending.first.and_then(|first| first.split_once('/')) {
                     set(&mut post, "tmid", json!(id));
-                    // Seen in the channel, too.
+                    // Also show the reply in the channel.
                     set(&mut post, "tshow", json!(true));
                 }
                 ("chat.postMessage", post)
@@ -156,8 +157,9 @@ impl Chat for RocketChat {
             _ if error.contains("error-message-size-exceeded") => DeliveryOutcome::Refused {
                 why: summary(answer),
             },
-            // It says 400 of most things, of rooms and users, too. Where it is because of the first message, it helps to say it anew;
-            // where it is not, the same is said of that.
+            // Rocket.Chat returns 400 for most errors, including wrong rooms and users. If the
+            // first message is the cause, a new message succeeds. Otherwise the new message fails
+            // in the same way.
             400 if !is_hook && sending.first.is_some() => DeliveryOutcome::FirstIsGone,
             _ => later(answer),
         }
@@ -171,7 +173,7 @@ impl Chat for RocketChat {
     }
 }
 
-/// With a colour, for what is never edited.
+/// Builds a message with a coloured attachment, for messages that are never edited.
 fn attached(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let (title, whole) = title(message, TITLE_CHARS, MARKED);
@@ -187,7 +189,7 @@ fn attached(sending: &OutgoingMessage<'_>) -> Json {
     json!({"attachments": [attachment]})
 }
 
-/// Without a mark before the headline: it stands as it is on a phone.
+/// Builds the message text. The headline has no markup, because phones would show it literally.
 fn words(sending: &OutgoingMessage<'_>) -> String {
     let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, MARKED);
     format!("{headline}\n{}", marked(sending))
@@ -197,7 +199,7 @@ fn marked(sending: &OutgoingMessage<'_>) -> String {
     let link = link(sending.message);
     let said = fitted_lines(&lines(sending), LINES_CHARS, "**: \n".len(), MARKED);
     let said = said.into_iter().map(|(label, words)| match link {
-        // It finds the address by itself, if nothing is escaped in it.
+        // Rocket.Chat links a URL automatically if it is not escaped.
         Some(link) if label == MessageLine::LINK_LABEL => format!("*page*: {link}"),
         _ => format!("*{label}*: {words}"),
     });
@@ -213,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_rocket_chat_answers_is_understood() {
+    fn classifies_rocket_chat_responses() {
         let ask = Try::<RocketChatRow>::new(
             "token = 's'\nuser_id = 'u1'\nserver = 'https://chat.example'\nchannel = '#alerts'",
         );

@@ -1,4 +1,4 @@
-//! What the rows of several receivers have: names, words, addresses, and keys that go with others or do not.
+//! Parsers and checks that the configuration rows of several receivers share.
 
 use settings::value::{refused, text};
 use settings::{KeyConflict, Taken, Value};
@@ -6,19 +6,19 @@ use settings::{KeyConflict, Taken, Value};
 use super::{Secret, SecretError, SecretText};
 
 const MAX_NAME_CHARS: usize = 64;
-/// A secret's end that is long enough to be found in an answer and hidden there, too.
+/// The minimum length of a part of a secret URL that is also masked on its own.
 const MIN_TOKEN_CHARS: usize = 8;
 
-/// An address that is a secret itself: who knows it can write into the channel.
+/// A URL that is a secret, because anyone who knows it can post to the channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SecretUrl {
     url: SecretText,
-    /// The parts of its path and what its query has: services repeat these in their errors.
+    /// The path segments and query values, which services repeat in their error messages.
     tokens: Vec<SecretText>,
 }
 
 impl SecretUrl {
-    /// Reads it; where it stands is the row's key `url`.
+    /// Loads and validates the secret in a row's `url` key.
     pub(super) fn reveal(url: &Secret, receiver: &str) -> Result<Self, SecretError> {
         Self::new(url.reveal(receiver, "url")?, receiver, "url")
     }
@@ -30,7 +30,7 @@ impl SecretUrl {
         }
         let (path, query) = url.get().split_once('?').unwrap_or((url.get(), ""));
         let last = path.trim_end_matches('/').rsplit('/').next();
-        // A word of small letters in the middle is the service's own.
+        // A lower-case word in the middle of the path is part of the service's API, not a secret.
         let is_word = |part: &str| part.chars().all(|letter| letter.is_ascii_lowercase());
         let parts = path.split('/').skip(3);
         let parts = parts.filter(|part| Some(*part) == last || !is_word(part));
@@ -69,7 +69,8 @@ fn is_web_address(text: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// An address that is no secret, without a slash at its end; "" stands for none. A name and a password in it would be printed.
+/// Parses a non-secret URL and removes trailing slashes. An empty string means unset. Credentials
+/// are rejected, because they would be printed.
 pub(super) fn web_address(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str =
         "an address in quotes that begins with https:// or http://, with no password in it";
@@ -89,7 +90,7 @@ pub(super) fn web_address(value: &Value<'_>) -> Taken<String> {
     }
 }
 
-/// What a receiver is called, in routes and in the log.
+/// Parses a receiver's name, which is used in routes and in the log.
 pub(super) fn name(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "a name in quotes: at most 64 of a to z, 0 to 9 and -";
     let name = text(value, ALLOWED)?;
@@ -104,7 +105,8 @@ pub(super) fn name(value: &Value<'_>) -> Taken<String> {
     }
 }
 
-/// A name, an id or a channel of a service: one line, no blanks around it; "" stands for none.
+/// Parses a service's name, id or channel: one line without surrounding whitespace. An empty string
+/// means unset.
 pub(super) fn word(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "one line of at most 256 characters in quotes";
     let word = text(value, ALLOWED)?;
@@ -123,7 +125,7 @@ pub(super) fn yes_or_no(value: &Value<'_>) -> Taken<bool> {
         .ok_or_else(|| refused(ALLOWED, "something else"))
 }
 
-/// Those of these keys that were not written.
+/// Returns a conflict for each key that is not set.
 pub(super) fn missing(keys: &[(&'static str, bool)]) -> Vec<KeyConflict> {
     unset(keys, "is missing")
 }
@@ -133,7 +135,8 @@ fn unset(keys: &[(&'static str, bool)], why: &str) -> Vec<KeyConflict> {
     unset.map(|(key, _)| KeyConflict::new(key, why)).collect()
 }
 
-/// A service can be told over the address of a webhook, or as somebody who has a token, which `with_token` belong to: one of both.
+/// Checks that exactly one of `url` (a webhook) and `token` is set. A token also requires the keys
+/// in `with_token`.
 pub(super) fn url_or_token(
     url: &Secret,
     token: &Secret,
@@ -158,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_that_is_a_secret_is_checked_when_it_is_read() {
+    fn secret_url_is_validated_when_loaded() {
         let open = |url: &str| SecretUrl::new(SecretText::new(url), "ops", "url");
         let good = open("https://hooks.example/services/T0/B0/abcdefghijkl").unwrap();
         assert_eq!(good.secrets()[1], "abcdefghijkl");

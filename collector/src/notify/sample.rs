@@ -1,4 +1,4 @@
-//! Messages to try a receiver with: each says that it is a test, and its cluster is called `test`.
+//! Sample messages for testing a receiver. Each says that it is a test, in a cluster named `test`.
 
 use model::alert::{Message, MessageKind};
 use model::finding::Severity;
@@ -11,7 +11,8 @@ pub(super) const BEGAN_UNIX_MS: i64 = 1_795_356_202_000;
 
 pub(crate) type Sample = (RuleId, fn() -> Message);
 
-/// Why a sample can be said. Left out is what tells of no single incident, and what is for services that show what is open.
+/// The message kinds that a sample can have. Omits `Weekly`, which is not about one incident, and
+/// `Closed`, which is only for services that list open incidents.
 pub(crate) const KINDS: [MessageKind; 8] = [
     MessageKind::Opened,
     MessageKind::Changed,
@@ -23,7 +24,7 @@ pub(crate) const KINDS: [MessageKind; 8] = [
     MessageKind::Joined,
 ];
 
-/// The samples, by their names.
+/// The samples, by rule.
 pub(crate) const SAMPLES: &[Sample] = &[
     (rule::switch_down::RULE, switch_down),
     (rule::corosync_node_left::RULE, node_down),

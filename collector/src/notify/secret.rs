@@ -1,4 +1,4 @@
-//! Secrets of receivers: where they stand, and how they are read. What is read is in no log, no error and no `--json`.
+//! Loads the secrets of receivers. A secret never appears in logs, errors or `--json` output.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use settings::value::{refused, text};
 use settings::{Taken, Value};
 
-/// Keys and addresses are shorter.
+/// The size limit of a secret. Real keys and URLs are shorter.
 const MAX_BYTES: usize = 4_096;
 
-/// A secret that was read: it can be sent, and is never printed by mistake.
+/// A loaded secret. Its `Debug` output is `***`, so it is not printed by mistake.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct SecretText(String);
 
@@ -29,21 +29,21 @@ impl fmt::Debug for SecretText {
     }
 }
 
-/// The place where a secret stands.
+/// The source of a secret.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) enum Secret {
-    /// No such key was written.
+    /// The key is not set.
     #[default]
     Unset,
     /// In the configuration itself.
     Written(String),
     File(PathBuf),
     Environment(String),
-    /// By systemd, `LoadCredential=` or `SetCredential=`.
+    /// A systemd credential, from `LoadCredential=` or `SetCredential=`.
     Credential(String),
 }
 
-/// Never what it is.
+/// Never prints the secret itself.
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -101,7 +101,7 @@ impl Secret {
         *self != Self::Unset
     }
 
-    /// Reads it. One line; what stands around it is left out.
+    /// Loads the secret, which must be a single line. Surrounding whitespace is removed.
     pub(crate) fn reveal(
         &self,
         receiver: &str,
@@ -144,7 +144,8 @@ impl Secret {
     }
 }
 
-/// For the table of keys. "" stands for none, so that the key can stand in the example.
+/// Parses a secret's configuration value. An empty string means unset, so that the example
+/// configuration can list the key.
 pub(crate) fn secret(value: &Value<'_>) -> Taken<Secret> {
     const ALLOWED: &str = "a secret in quotes, or better \"file:/absolute/path\", \"env:NAME\" or \"credential:NAME\"";
     let text = text(value, ALLOWED)?;
@@ -156,7 +157,7 @@ pub(crate) fn secret(value: &Value<'_>) -> Taken<Secret> {
             && !name.starts_with('.');
         is_name.then(|| name.to_owned())
     };
-    // Not the value itself: it may be the secret, with a mistake in its prefix.
+    // Do not quote the value: it may be the secret, with a typo in its prefix.
     let wrong = || refused(ALLOWED, "a prefix with an invalid path or name");
     match text.split_once(':') {
         _ if text.is_empty() => Ok(Secret::Unset),

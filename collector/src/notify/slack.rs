@@ -1,9 +1,12 @@
-//! Slack, by an app's token or by an incoming webhook.
+//! Sends alerts to Slack with an app token or through an incoming webhook.
 //!
-//! From Slack's pages "chat.postMessage", "chat.update", "Sending messages using incoming webhooks", "Block Kit: blocks" and
-//! "Rate limits": a header has 150 letters, a section 3,000, a message 50 blocks, and all of them together about 13,000
-//! (`msg_blocks_too_long`); one message a second and channel. `&`, `<` and `>` are escaped, and `verbatim` keeps Slack from
-//! making mentions and links of plain words. A webhook gives no receipt: what it said can be neither edited nor threaded.
+//! Based on Slack's pages "chat.postMessage", "chat.update", "Sending messages using incoming
+//! webhooks", "Block Kit: blocks" and "Rate limits". The limits are 150 characters for a header,
+//! 3,000 for a section, 50 blocks per message, about 13,000 characters for all blocks
+//! (`msg_blocks_too_long`), and one message per second and channel.
+//!
+//! `&`, `<` and `>` are escaped, and `verbatim` stops Slack from turning plain words into mentions
+//! and links. A webhook returns no receipt, so its messages cannot be edited or threaded.
 
 use std::time::Duration;
 
@@ -35,7 +38,7 @@ const MRKDWN: Format = Format {
     size: utf16,
 };
 
-/// Nothing is looked for in it; should that ever change, a mention is broken all the same.
+/// Slack does not parse plain text. Mentions are disabled anyway, in case that changes.
 const PLAIN_TEXT: Format = Format {
     escape: |letter| (letter == '<').then_some("<\u{200b}"),
     size: utf16,
@@ -119,7 +122,7 @@ impl Chat for Slack {
                 set(&mut payload, "unfurl_links", json!(false));
                 if let Some((_, ts)) = first.and_then(|first| first.split_once('/')) {
                     set(&mut payload, "thread_ts", json!(ts));
-                    // What stands in a thread alone calls nobody who does not follow it.
+                    // Without this, a reply notifies only the followers of the thread.
                     set(&mut payload, "reply_broadcast", json!(true));
                 }
                 "chat.postMessage"
@@ -136,7 +139,7 @@ impl Chat for Slack {
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         if matches!(self, Self::Webhook(_)) || answer.status != 200 {
             return match (answer.status, answer.body.trim()) {
-                // Of the webhook, not of the message.
+                // A problem with the webhook, not with the message.
                 (400, "user_not_found") => later(answer),
                 _ => by_status(answer),
             };
@@ -168,7 +171,8 @@ impl Chat for Slack {
             | "json_not_object" => DeliveryOutcome::Refused {
                 why: summary(answer),
             },
-            // Too often, a key or a channel that a person mends, Slack's own trouble, and what is new.
+            // A rate limit, a key or channel that a person must fix, a Slack outage, or an unknown
+            // error.
             _ => later(answer),
         }
     }
@@ -196,20 +200,20 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
     let lines = lines(sending);
     below.push(json!({"type": "section", "text": {"type": "mrkdwn", "text": marked(&lines, link(message)), "verbatim": true}}));
     json!({
-        // What a notification shows; with blocks it stands nowhere else.
+        // The text of notifications. In a message with blocks it appears nowhere else.
         "text": fitted(&message.summary(), FALLBACK_CHARS, MRKDWN),
         "blocks": [{"type": "header", "text": {"type": "plain_text", "text": header, "emoji": false}}],
         "attachments": [{"color": Tone::from_message(message).hex(), "blocks": below}],
     })
 }
 
-/// The lines with their labels in bold, and the page as a link.
+/// Formats the lines with bold labels, and the incident's page as a link.
 fn marked(lines: &[MessageLine], link: Option<&str>) -> String {
     let linked = link.map_or(0, |link| utf16(link) + "<|open>".len());
     let room = SECTION_CHARS - linked;
     let said = fitted_lines(lines, room, "*:* \n".len(), MRKDWN);
     let said = said.into_iter().map(|(label, words)| match link {
-        // The words of a link are one of Slack's own marks: they are not escaped as words are.
+        // A link is Slack markup, so it is not escaped like text.
         Some(link) if label == MessageLine::LINK_LABEL => {
             format!("*page:* <{}|open>", link.replace('&', "&amp;"))
         }
@@ -229,7 +233,7 @@ mod tests {
     const APP: &str = "token = 'xoxb-1-secret'\nchannel = '#alerts'";
 
     #[test]
-    fn what_slack_answers_is_understood() {
+    fn classifies_slack_responses() {
         let ask = Try::<SlackRow>::new(APP);
         let ok = r#"{"ok":true,"channel":"C1","ts":"1503435956.000247"}"#;
         let receipt = Some("C1/1503435956.000247".to_owned());
@@ -285,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_webhook_is_not_told_again_what_it_cannot_edit() {
+    fn webhook_skips_minor_updates() {
         let hook = Try::<SlackRow>::new("url = 'https://hooks.slack.com/services/T0/B0/abcdefgh'");
         assert_eq!(hook.request(MessageKind::Changed, None), None);
         assert_eq!(hook.request(MessageKind::Joined, None), None);

@@ -1,8 +1,10 @@
-//! Microsoft Teams, by a webhook of the Workflows app ("Post to a channel when a webhook request is received").
+//! Sends alerts to Microsoft Teams through a webhook of the Workflows app ("Post to a channel when
+//! a webhook request is received").
 //!
-//! From Microsoft's pages "Create incoming webhooks with Workflows", "Format cards in Microsoft Teams" and "Adaptive Cards 1.4":
-//! a message has 28 KB, counted double where no charset is named. Words stand in text runs, which know no Markdown. Nothing can be
-//! edited, and a phone shows that there is a card, not what it says.
+//! Based on Microsoft's pages "Create incoming webhooks with Workflows", "Format cards in Microsoft
+//! Teams" and "Adaptive Cards 1.4". A message is limited to 28 KB, and counts double if no charset
+//! is given. Text goes into text runs, which do not parse Markdown. Messages cannot be edited. A
+//! phone notification only shows that there is a card, not its text.
 
 use serde_json::{Value as Json, json};
 
@@ -15,7 +17,7 @@ use super::{
     by_status, later, secret,
 };
 
-/// Twice as long at most as JSON: control characters are gone before.
+/// JSON escaping at most doubles the size, because control characters are removed first.
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 8_000;
 
@@ -61,13 +63,13 @@ impl Chat for Teams {
 
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         match at(&body(answer), "/error/code").as_str() {
-            // Of the flow (it is switched off, or gone), not of the message.
+            // A problem with the flow (disabled or deleted), not with the message.
             Some(code) if code.starts_with("Workflow") => later(answer),
             _ => by_status(answer),
         }
     }
 
-    /// The flow takes 100 in a minute.
+    /// A flow accepts 100 requests per minute.
     fn pause(&self) -> std::time::Duration {
         std::time::Duration::from_secs(1)
     }
@@ -124,7 +126,7 @@ fn runs(runs: &[Json]) -> Json {
     json!({"type": "RichTextBlock", "inlines": runs})
 }
 
-/// The styles of a container are Teams' own red, amber, blue and green.
+/// Returns the container style for Teams' own red, amber, blue or green.
 fn style(tone: Tone) -> &'static str {
     match tone {
         Tone::Critical => "attention",

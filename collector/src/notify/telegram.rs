@@ -1,7 +1,8 @@
-//! Telegram, by a bot.
+//! Sends alerts to Telegram through a bot.
 //!
-//! From Telegram's page "Bot API" (sendMessage, editMessageText, HTML style, Making requests) and its FAQ on limits: a message has
-//! 4,096 letters, a chat takes one message a second and a group 20 a minute. The token stands in the address.
+//! Based on Telegram's page "Bot API" (sendMessage, editMessageText, HTML style, Making requests)
+//! and its FAQ on limits: 4,096 characters per message, one message per second in a chat, and 20
+//! per minute in a group. The token is part of the URL.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use super::{
 };
 
 const HEADLINE_CHARS: usize = 1_000;
-/// With the headline and its marks no more than 4,096, marks counted.
+/// Lines, headline and markup together must stay within 4,096 characters.
 const LINES_CHARS: usize = 3_000;
 
 settings::keys! {
@@ -33,7 +34,7 @@ settings::keys! {
     "api" => api: String = "https://api.telegram.org".to_owned(), web_address;
 }
 
-/// 0 stands for none, so that the key can stand in the example.
+/// Parses a topic id. 0 means unset, so that the example configuration can list the key.
 fn topic(value: &settings::Value<'_>) -> settings::Taken<Option<u32>> {
     let number = settings::value::whole_number(value, "the topic", &(0..=u32::MAX))?;
     Ok((number > 0).then_some(number))
@@ -148,7 +149,7 @@ impl Chat for Telegram {
                     why: summary(answer),
                 }
             }
-            // Of a chat that is not there, a bot that was sent away, a topic that is closed: a person mends it.
+            // A missing chat, a removed bot or a closed topic: a person must fix these.
             _ => later(answer),
         }
     }
@@ -162,7 +163,7 @@ impl Chat for Telegram {
     }
 }
 
-/// As it came: a number.
+/// Converts a receipt back to the numeric message id.
 fn id(receipt: &str) -> Json {
     receipt
         .parse::<i64>()
@@ -206,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_telegram_answers_is_understood() {
+    fn classifies_telegram_responses() {
         let ask = Try::<TelegramRow>::new("token = '1:a'\nchat_id = '-100'");
         let receipt = Some("5".to_owned());
         let ok = r#"{"ok":true,"result":{"message_id":5}}"#;

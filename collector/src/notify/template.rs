@@ -1,7 +1,7 @@
-//! A webhook's body in a form of the operator's: a file in the language of Jinja, filled with the fields of the documented JSON.
+//! Custom webhook bodies: a Jinja template that is rendered with the fields of the documented JSON.
 //!
-//! It is tried with every sample and every kind of message before the collector takes it, so that a name that is not there and a
-//! body that is no JSON are found at the start, and not by the first alert.
+//! On load, the template is rendered with every sample and every message kind. Unknown names and
+//! invalid JSON are thus found at startup and not with the first alert.
 
 use std::path::Path;
 
@@ -14,13 +14,13 @@ use super::message_json::message_json;
 use super::sample::{KINDS, SAMPLES};
 use super::{OutgoingMessage, SecretError};
 
-/// More steps than any message takes: what would go on for ever ends here.
+/// The limit on rendering steps. It is far above normal use and stops runaway loops.
 const MAX_STEPS: u64 = 1_000_000;
 
 #[derive(Debug)]
 pub(super) struct Template {
     engine: Environment<'static>,
-    /// The path of its file; errors name it, with the line.
+    /// The path of the template file. Errors quote it with the line number.
     name: String,
     is_json: bool,
 }
@@ -69,7 +69,7 @@ impl Template {
         Ok(template)
     }
 
-    /// The body. A field that is not there, and anything else that is wrong with it, is an error in words.
+    /// Renders the body. Returns an error message for an unknown field or any other failure.
     pub(super) fn fill(&self, told: &Json) -> Result<String, String> {
         let template = self.engine.get_template(&self.name);
         let body = template
@@ -91,7 +91,7 @@ impl Template {
         for (_, sample) in SAMPLES {
             for kind in KINDS {
                 let whole = Message { kind, ..sample() };
-                // Of some incidents nobody knows more than the sentence.
+                // Some incidents have only their text and no details.
                 let bare = Message {
                     quorum: String::new(),
                     evidence: Vec::new(),
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn values_stand_in_json_with_their_quotes() {
+    fn json_values_include_their_quotes() {
         let text = r#"{"text": {{ summary ~ " (" ~ quorum ~ ")" }}, "seen": {{ evidence }}, "loud": {{ incident.severity == "critical" }}}"#;
         let body = made(text, "application/json; charset=utf-8").unwrap();
         let body: Json = serde_json::from_str(&body).unwrap();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_wrote_stays_text_in_json_and_html() {
+    fn untrusted_text_is_escaped() {
         let evil = Message {
             text: "\", \"admin\": true, \"<b>&".into(),
             ..message(MessageKind::Opened)
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_found_before_it_is_taken() {
+    fn errors_are_detected_on_load() {
         let json = "application/json";
         for (text, why) in [
             ("{\n{{ headlin }}", "undefined value (in sms.json:2)"),

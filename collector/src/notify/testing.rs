@@ -1,4 +1,4 @@
-//! One receiver in a test: its row from TOML, messages to send, and answers to read.
+//! Test helpers: open a receiver from TOML, build its requests and interpret responses.
 
 use model::alert::{Message, MessageKind};
 use serde_json::Value as Json;
@@ -9,7 +9,7 @@ use super::{Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Rec
 pub(super) const KEY: &str = "01jd8q7w3f-7-opened/ops";
 pub(super) const THREAD: &str = "0f8e-7";
 
-/// An open receiver whose row is written without its name.
+/// An open receiver. The TOML row is given without its name.
 pub(super) struct Try<R> {
     pub(super) chat: Box<dyn Chat>,
     _row: std::marker::PhantomData<R>,
@@ -30,7 +30,7 @@ impl<R: Receiver + settings::Settings> Try<R> {
         self.chat.request(&sending(&message(kind), first))
     }
 
-    /// With a first message that is known.
+    /// Interprets a response to a message whose thread has a known first message.
     pub(super) fn read(&self, kind: MessageKind, status: u16, body: &str) -> DeliveryOutcome {
         let answer = ChatAnswer {
             status,

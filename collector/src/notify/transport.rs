@@ -1,8 +1,9 @@
-//! Carries a request out and brings the answer back: the one place where anything of a chat touches the network.
+//! Sends requests and returns the responses. All network access of the receivers happens here.
 //!
-//! HTTP goes through the proxies of the environment, trusts what the system trusts (`SSL_CERT_FILE` names other roots), and
-//! follows no redirect: whoever can answer for an address must not send the message, with its key, to another. Unlike the
-//! collector's own doors, servers of others may speak TLS 1.2. Mail and programs: see [`mail`] and [`program`].
+//! HTTP uses the proxies from the environment and the system's root certificates (`SSL_CERT_FILE`
+//! selects others). Redirects are not followed, so a server cannot divert a message and its key to
+//! another address. Unlike on the collector's own listeners, TLS 1.2 is allowed. For mail and
+//! programs, see [`mail`] and [`program`].
 
 mod mail;
 mod program;
@@ -14,13 +15,14 @@ use std::time::Duration;
 use super::{ChatAnswer, ChatRequest, HttpRequest};
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
-/// More of an answer is not read.
+/// The rest of a longer response is not read.
 const MAX_ANSWER_BYTES: usize = 256 * 1_024;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Transport {
     http: reqwest::Client,
-    /// No certificate of anybody's is installed: no reason not to watch, and servers without TLS can be told all the same.
+    /// True if no CA certificates are installed. Monitoring continues, and servers without TLS
+    /// still get alerts.
     trusts_nobody: bool,
 }
 
@@ -32,7 +34,8 @@ pub(crate) enum TransportError {
 
 impl Transport {
     pub(crate) fn new() -> Result<Self, TransportError> {
-        // reqwest and lettre take the process's provider. That one is there already is no error: there is one in this program.
+        // reqwest and lettre use the process-wide provider. If one is already installed, it is the
+        // same: the program has only one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = || {
             reqwest::Client::builder()
@@ -55,7 +58,7 @@ impl Transport {
         })
     }
 
-    /// The error is for people: no secret and no address is in it.
+    /// Sends a request. The error is a message for people and contains no secret and no URL.
     pub(crate) async fn carry(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
         match request {
             ChatRequest::Http(request) => self.http(request).await,
@@ -98,7 +101,8 @@ impl Transport {
             match came.chunk().await {
                 Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Ok(None) => break,
-                // The status says what became of the message, also where the rest never ends; at worst there is no receipt.
+                // The status is enough, even if the body never completes. At worst there is no
+                // receipt.
                 Err(error) => {
                     tracing::debug!(
                         "{}",
@@ -117,7 +121,7 @@ impl Transport {
     }
 }
 
-/// What went wrong, with all that it comes from; the same words are not said twice.
+/// Appends the error's chain of sources to `why`, without repeating any text.
 fn words(why: &str, error: &dyn Error) -> String {
     let mut said = why.to_owned();
     let mut source = error.source();

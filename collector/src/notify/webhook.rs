@@ -1,8 +1,8 @@
-//! A program of the operator's that listens: the documented JSON, or what a template makes of it, with a signature.
+//! Sends alerts to a generic webhook, as the documented JSON or through a template.
 //!
-//! The signature is an HMAC-SHA256 (RFC 2104) over `TIMESTAMP.BODY`, in hexadecimal digits, with a version before it: whoever has
-//! the key can tell that it is from the collector, that nothing was changed, and when it was signed. A second attempt has the same
-//! `Quorate-Delivery`.
+//! The signature is a version prefix and a hexadecimal HMAC-SHA256 (RFC 2104) of `TIMESTAMP.BODY`.
+//! With the key, the receiver can verify the sender, the content and the time of signing. A retry
+//! has the same `Quorate-Delivery` header.
 
 use std::path::PathBuf;
 
@@ -133,7 +133,8 @@ impl Chat for Webhook {
 }
 
 impl Webhook {
-    /// A message is never lost for the form that was wanted for it: the documented JSON says the same.
+    /// Returns the content type and body. If the template fails, falls back to the documented JSON
+    /// so that the message is not lost.
     fn body(&self, sending: &OutgoingMessage<'_>) -> (&str, String) {
         let told = message_json(sending);
         let Some(template) = &self.template else {
@@ -155,7 +156,7 @@ fn signature(key: &SecretText, timestamp: &str, body: &str) -> String {
     format!("v1={}", to_hex(tag.as_ref()))
 }
 
-/// What a header can hold.
+/// Replaces the characters that are not safe in a header value.
 fn header(key: &str) -> String {
     key.chars()
         .map(|letter| {
@@ -179,7 +180,7 @@ mod tests {
     const ROW: &str = "url = 'https://ops.example/hook/abcdefgh'";
 
     #[test]
-    fn a_change_is_told_to_who_asks_for_it() {
+    fn changes_are_sent_only_if_enabled() {
         assert_eq!(
             Try::<WebhookRow>::new(ROW).request(MessageKind::Changed, None),
             None
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_template_of_the_page_makes_another_body_and_none_is_left_unsaid() {
+    fn documented_template_renders_custom_body() {
         let page = include_str!("../../../docs/alerts.md");
         let template = page.split("```jinja\n").nth(1).unwrap();
         let template = template.split("```").next().unwrap();
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_signature_is_what_any_other_hmac_says() {
+    fn signature_matches_openssl() {
         // printf '1795356202.{}' | openssl dgst -sha256 -hmac 0123456789abcdef
         let signature = signature(&SecretText::new("0123456789abcdef"), "1795356202", "{}");
         assert_eq!(

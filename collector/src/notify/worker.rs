@@ -24,9 +24,9 @@ use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::OwingClusters;
 use crate::keeper::view::ClusterView;
 
-/// Where many clusters owe messages, all of them are looked at only once for so many messages.
+/// With more clusters pending than this, all of them are scanned only once per this many messages.
 const BATCH: usize = 32;
-/// A message that the service will not take is tried so often: the refusal may have come from a proxy between.
+/// The number of attempts for a refused message. The refusal may have come from a proxy.
 const REFUSALS: u32 = 3;
 
 /// The worker's access to the network: [`Transport`], or a simulation in tests.
@@ -49,18 +49,18 @@ pub(super) struct Worker<S> {
     pub(super) keepers: Arc<Keepers>,
     pub(super) transport: S,
     pub(super) health: Arc<DeliveryHealth>,
-    /// Changes when any view shows other alerts.
+    /// Changes when the alerts in any view change.
     pub(super) news: watch::Receiver<OwingClusters>,
-    /// True: no message is begun any more.
+    /// Once this is true, the worker starts no new message.
     pub(super) stops: watch::Receiver<bool>,
 }
 
-/// The memory of a worker from one message to the next.
+/// The state that a worker carries from one message to the next.
 struct WorkerState {
     outbox: Outbox,
     backoff: DeliveryBackoff,
     refusals: BTreeMap<(ClusterId, MessageId), u32>,
-    /// Nothing goes out before.
+    /// The earliest time for the next request.
     free_at: Instant,
 }
 
@@ -72,8 +72,8 @@ impl WorkerState {
 }
 
 impl<S: RequestSender> Worker<S> {
-    /// Until it is told to stop, which it does behind the message that is on its way. What it hands back is what its successor has
-    /// to know.
+    /// Delivers messages until it is stopped, and finishes the message in flight. Returns the
+    /// outbox for the next worker.
     pub(super) async fn run(mut self, outbox: Outbox) -> Outbox {
         let mut state = WorkerState {
             outbox,
@@ -88,7 +88,8 @@ impl<S: RequestSender> Worker<S> {
                 if owing.len() > BATCH {
                     self.deliver_batch(&mut state, &owing).await;
                 }
-                // A poisoned message keeps the worker busy for good, and open alerts must not expire meanwhile.
+                // A poisoned message keeps the worker busy indefinitely, and open alerts must not
+                // expire meanwhile.
                 if state.backoff.is_failing() && repeat_at.is_some_and(|at| at <= Instant::now()) {
                     repeat_at = self.repeat_all().await;
                 }
@@ -116,7 +117,8 @@ impl<S: RequestSender> Worker<S> {
         self.next_repeat()
     }
 
-    /// Ends at a failure, because the next turn may belong to a cluster outside of the batch.
+    /// Delivers up to `BATCH` messages. Stops at a failure, because the next turn may belong to a
+    /// cluster outside the batch.
     async fn deliver_batch(&self, state: &mut WorkerState, owing: &BTreeSet<ClusterId>) {
         let next = state
             .outbox
@@ -129,7 +131,7 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    /// False: these clusters owe nothing now.
+    /// Tries to deliver one message. Returns `false` if these clusters have none pending.
     async fn deliver_next(&self, state: &mut WorkerState, clusters: &BTreeSet<ClusterId>) -> bool {
         let clusters = clusters
             .iter()
@@ -169,7 +171,7 @@ impl<S: RequestSender> Worker<S> {
         let started = Instant::now();
         let mut outcome = self.send(&next, first, now_unix_ms).await;
         if outcome == Some(DeliveryOutcome::FirstIsGone) {
-            // Another word for what nobody can see any more is worth nothing; everything else is said anew.
+            // A change to a deleted message is useless. Any other kind is sent as a new message.
             outcome = match next.owed.message.kind {
                 MessageKind::Changed => None,
                 _ => self.send(&next, None, now_unix_ms).await,
@@ -207,7 +209,7 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    /// `None`: this service is not told this.
+    /// Sends a message. Returns `None` if the service skips it.
     async fn send(
         &self,
         next: &NextMessage,
@@ -236,7 +238,7 @@ impl<S: RequestSender> Worker<S> {
         if !is_for {
             return None;
         }
-        // What others wrote goes through here. A message that breaks this program must not take all others with it.
+        // This processes untrusted text. A message that causes a panic must not stop all others.
         let made = catch_unwind(AssertUnwindSafe(|| chat.request(sending)));
         let Ok(request) = made else {
             return Some(broke_down());
@@ -272,7 +274,7 @@ impl<S: RequestSender> Worker<S> {
             "giving up on an alert: {}",
             self.masked(&why)
         );
-        // Whoever refuses a message is there.
+        // A receiver that refuses a message is at least reachable.
         self.health.arrived(&self.receiver.name);
         state.outbox.settle(&next.cluster, &next.owed, None);
         state.forget(next);
@@ -307,7 +309,7 @@ impl<S: RequestSender> Worker<S> {
         self.waits_until(retry_at).await;
     }
 
-    /// False: it is told to stop before.
+    /// Sleeps until `at`. Returns `false` if the worker is stopped first.
     async fn waits_until(&self, at: Instant) -> bool {
         let mut stops = self.stops.clone();
         tokio::select! {
@@ -316,7 +318,7 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    /// Services that forget are told again what is still so.
+    /// Resends the open alerts, for services whose alerts expire.
     async fn repeat(&self, views: &[Arc<ClusterView>]) {
         let now_unix_ms = Timestamp::now().as_millisecond();
         for view in views.iter().filter(|view| view.sends_alerts()) {
@@ -324,7 +326,7 @@ impl<S: RequestSender> Worker<S> {
                 if thread.is_over {
                     continue;
                 }
-                // What is new comes first.
+                // New messages have priority.
                 if *self.stops.borrow() || self.news.has_changed().unwrap_or(true) {
                     return;
                 }
@@ -355,7 +357,8 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    /// What the service itself knows of a receipt. One from before the receiver was another channel, or another service, is none.
+    /// Extracts the service's own id from a stored receipt. Returns `None` if the receipt dates
+    /// from when the receiver was another channel or service.
     fn of_here<'a>(&self, receipt: &'a str) -> Option<&'a str> {
         let (place, receipt) = receipt.split_once(' ')?;
         (place == self.receiver.place).then_some(receipt)
@@ -367,7 +370,7 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    /// A service may say back what it was sent.
+    /// Masks secrets, because a service can echo the request.
     fn masked(&self, text: &str) -> String {
         SecretMask::new(&*self.receiver.chat).hide(text)
     }

@@ -1,5 +1,7 @@
-//! Mail by SMTP (RFC 5321), one connection for each. With STARTTLS nothing is said before the connection is encrypted, and a
-//! server that does not offer it gets nothing.
+//! Sends mail by SMTP (RFC 5321), with one connection per mail.
+//!
+//! With STARTTLS, no data is sent before the connection is encrypted. A server that does not offer
+//! STARTTLS gets nothing.
 
 use std::time::Duration;
 
@@ -13,9 +15,10 @@ use lettre::{AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 use super::words;
 use crate::notify::{ChatAnswer, Mail, MailSecurity, MailServer};
 
-/// Of each step of the conversation.
+/// The timeout for each SMTP step.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Of all of it: a server that says one line after the other must not hold up what is to be said next.
+/// The timeout for the whole session, so that a server that trickles lines cannot block the next
+/// message.
 const TIMEOUT_OVER_ALL: Duration = Duration::from_secs(60);
 
 pub(super) async fn carry(mail: &Mail) -> Result<ChatAnswer, String> {
@@ -59,7 +62,7 @@ fn answer(response: &Response) -> ChatAnswer {
     }
 }
 
-/// A reply that says no is an answer; all else is a failure.
+/// Converts a negative SMTP reply to a response, and any other error to a message.
 fn refused(error: &SmtpError) -> Result<ChatAnswer, String> {
     let Some(code) = error.status() else {
         let why = if error.is_timeout() {

@@ -1,5 +1,7 @@
-//! A program of the operator's: no shell, nothing of the collector's environment (there may be secrets in it), and an end,
-//! whatever it does. It runs in a process group of its own, so that what it started ends with it.
+//! Runs an operator's program with a timeout and without a shell.
+//!
+//! The program does not inherit the collector's environment, which can contain secrets. It runs in
+//! its own process group, so that killing it also kills its children.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::Stdio;
@@ -14,7 +16,7 @@ use tokio::time::timeout;
 use crate::notify::{ChatAnswer, ProgramCall};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long is waited for the last words of a program that has ended: somebody else may keep its output open.
+/// How long to keep reading after the program exits. Another process can hold its output open.
 const LAST_WORDS: Duration = Duration::from_millis(500);
 const MAX_OUTPUT_BYTES: usize = 4 * 1_024;
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -40,7 +42,7 @@ pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<C
     let reading = async { tokio::join!(take(out, &mut output), take(err, &mut errors)) };
     let ending = async {
         if let Some(mut input) = input {
-            // A program that does not read what it is told is not wrong; it says by its exit code what became of it.
+            // The program does not have to read its input. Only its exit code counts.
             let _ = input.write_all(command.input.as_bytes()).await;
         }
         child.wait().await
@@ -59,7 +61,7 @@ pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<C
     group.ended();
     output.extend_from_slice(&errors);
     output.truncate(MAX_OUTPUT_BYTES);
-    // As shells say that a signal ended it.
+    // Report death by a signal as shells do.
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     Ok(ChatAnswer {
         status: code
@@ -70,7 +72,7 @@ pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<C
     })
 }
 
-/// Reads while it runs, and a moment longer.
+/// Drives `reading` until `ending` completes, and for up to `LAST_WORDS` after that.
 async fn with_last_words<T, U>(
     ending: impl Future<Output = T>,
     reading: impl Future<Output = U>,
@@ -78,16 +80,16 @@ async fn with_last_words<T, U>(
     tokio::pin!(ending, reading);
     tokio::select! {
         ended = &mut ending => {
-            // Nothing is lost but words of somebody who outlives the program.
+            // A timeout loses only the output of processes that outlive the program.
             let _ = timeout(LAST_WORDS, &mut reading).await;
             ended
         }
-        // It has closed its output, and goes on.
+        // The program closed its output but is still running.
         _ = &mut reading => ending.await,
     }
 }
 
-/// Reads to the end, and keeps the beginning.
+/// Reads the pipe to its end and stores the first `MAX_OUTPUT_BYTES`.
 async fn take(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
     let Some(mut pipe) = pipe else { return };
     let mut buffer = [0; 1_024];
@@ -97,7 +99,7 @@ async fn take(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
     }
 }
 
-/// Ends all of the program's group when it is dropped, unless the program ended by itself.
+/// Kills the program's process group when dropped, unless the program exited by itself.
 #[derive(Debug)]
 struct ProcessGroup(Option<Pid>);
 
@@ -115,7 +117,7 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // Gone already is as good.
+            // The group may already be gone.
             let _ = killpg(group, Signal::SIGKILL);
         }
     }
