@@ -1,9 +1,12 @@
-//! The collector's log. Standard error has it as lines for a person; where that is the journal, the journal has each line
-//! with its level and its fields (`journalctl QUORATE_NODE=pve-03`, `-p warning`), by its own protocol
-//! (<https://systemd.io/JOURNAL_NATIVE_PROTOCOL/>).
+//! Sets up logging.
 //!
-//! Not by the crate tracing-journald: it leaves the fields out of the line itself, so that `journalctl -u quorate-collector`
-//! would say "stream ended" and not whose; and a level at the beginning of a line (sd-daemon(3)) has no fields.
+//! The log goes to standard error as readable lines. If standard error is the journal, the
+//! collector uses its native protocol (<https://systemd.io/JOURNAL_NATIVE_PROTOCOL/>) instead, so
+//! each line has a level and fields (`journalctl QUORATE_NODE=pve-03`, `-p warning`).
+//!
+//! The crate tracing-journald is not used because it omits the fields from the message: `journalctl
+//! -u quorate-collector` would show "stream ended" without the node. A level prefix on each line
+//! (sd-daemon(3)) cannot carry fields.
 
 use std::fmt::{self, Write as _};
 use std::io;
@@ -22,12 +25,13 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 const JOURNAL: &str = "/run/systemd/journal/socket";
 const NAME: &str = "quorate-collector";
-/// What is less is for who looks for a mistake in the collector, and is not said.
+/// The most verbose level that is logged. Lower levels are only for debugging the collector.
 const MOST: Level = Level::INFO;
-/// What is longer is cut: no line of the collector comes near it, and every socket takes it at once.
+/// Longer values are truncated. Real log lines are much shorter, and this size fits in one
+/// datagram.
 const MAX_BYTES: usize = 48 << 10;
 
-/// From now on everything that is said goes there.
+/// Installs the global log subscriber.
 pub(crate) fn begin() {
     match JournalSocket::open() {
         Some(journal) => registry().with(journal).init(),
@@ -46,16 +50,16 @@ struct JournalSocket {
 }
 
 impl JournalSocket {
-    /// Nothing where standard error goes elsewhere, or nobody listens.
+    /// Returns `None` if standard error is not the journal, or if the journal is not listening.
     fn open() -> Option<Self> {
         is_journal().then(|| Self::at(Path::new(JOURNAL)).ok())?
     }
 
     fn at(path: &Path) -> io::Result<Self> {
         let socket = UnixDatagram::unbound()?;
-        // The journal drops an entry without fields; an error says that nobody is there.
+        // The journal ignores an empty entry. An error means that it is not listening.
         socket.send_to(b"", path)?;
-        // A journal that stands still must not stop the collector: what it does not take is lost.
+        // A stalled journal must not block the collector. Entries that it does not accept are lost.
         socket.set_nonblocking(true)?;
         let path = path.to_owned();
         Ok(Self { socket, path })
@@ -73,19 +77,19 @@ impl<S: Subscriber> Layer<S> for JournalSocket {
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut line = String::new();
-        // A field that cannot be printed is no reason to lose the line.
+        // Log the line even if a field cannot be formatted.
         let _ = DefaultFields::new().format_fields(Writer::new(&mut line), event);
         let mut entry = JournalEntry::default();
         entry.add("PRIORITY", priority(*event.metadata().level()));
         entry.add("SYSLOG_IDENTIFIER", NAME);
         entry.add("MESSAGE", cut(&line));
         event.record(&mut entry);
-        // Where the journal does not take it there is nobody to tell.
+        // If the journal rejects the entry, there is nowhere to report that.
         let _ = self.socket.send_to(&entry.bytes, &self.path);
     }
 }
 
-/// By the numbers of syslog(3).
+/// Maps a level to its syslog(3) priority.
 fn priority(level: Level) -> &'static str {
     match level {
         Level::ERROR => "3",
@@ -103,7 +107,7 @@ fn cut(text: &str) -> &str {
     text.get(..end).unwrap_or_default()
 }
 
-/// An entry as the journal takes it: a name, a length, and whatever bytes.
+/// An entry in the journal's binary format: a name, a length and a value for each field.
 #[derive(Debug, Default)]
 struct JournalEntry {
     bytes: Vec<u8>,
@@ -122,7 +126,7 @@ impl JournalEntry {
 
 impl Visit for JournalEntry {
     fn record_str(&mut self, field: &Field, value: &str) {
-        // The line has it already, with all fields.
+        // `MESSAGE` already contains the message, with all fields.
         if field.name() != "message" {
             let name = format!("QUORATE_{}", field.name().to_ascii_uppercase());
             self.add(&name, cut(value));
@@ -142,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    /// The fields of an entry, as journald reads it.
+    /// Parses an entry into fields, as journald does.
     fn fields(mut bytes: &[u8]) -> Vec<(String, String)> {
         let mut fields = Vec::new();
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
@@ -157,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_has_its_level_its_fields_and_a_line_that_says_all_of_it() {
+    fn entry_has_level_fields_and_full_message() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let journald = UnixDatagram::bind(&path).unwrap();
@@ -184,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_is_cut_between_two_letters() {
+    fn truncates_at_a_character_boundary() {
         assert_eq!(cut("short"), "short");
         let long = format!("x{}", "ü".repeat(MAX_BYTES));
         let cut = cut(&long);

@@ -1,4 +1,5 @@
-//! Which machine is this? What a node of a cluster could say too, if the collector runs on it or in a guest of it.
+//! Identifies the collector's machine by values that a node also reports, to detect whether the
+//! collector runs on a node or in one of its guests.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +11,7 @@ use model::topology::CollectorMachine;
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const INTERFACES: &str = "/sys/class/net";
 
-/// What cannot be read is not known, and then the collector is not found anywhere.
+/// Describes this machine. Unreadable values are omitted and then match no node.
 pub(crate) fn this() -> CollectorMachine {
     let boot_id = fs::read_to_string(BOOT_ID).ok();
     let interfaces = fs::read_dir(INTERFACES).into_iter().flatten().flatten();
@@ -27,7 +28,7 @@ fn card(interface: &Path) -> Option<HardwareAddress> {
     text.trim().parse().ok()
 }
 
-/// What this machine calls itself; the nodes may know it by another name.
+/// Returns this machine's host name. The nodes may know it by another name.
 pub(crate) fn host_name() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
     let name = name.trim();

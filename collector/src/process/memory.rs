@@ -1,12 +1,14 @@
-//! Whether there is memory for one more node. The limit is the lowest of the machine's and those of this process's control groups.
+//! Checks whether there is enough memory for one more node.
+//!
+//! The limit is the lowest of the machine's memory and the limits of this process's control groups.
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The rest is for nodes that are let in already, and for questions.
+/// The remaining memory is reserved for connected nodes and for queries.
 const FULL_PERCENT: u64 = 80;
-/// After a restart hundreds of agents come each second.
+/// How long a successful check is reused. After a restart, hundreds of agents connect per second.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +30,7 @@ pub(crate) fn check_room() -> Result<(), MemoryFull> {
     Ok(())
 }
 
-/// What cannot be read is no limit.
+/// Compares memory use with the limits. Unreadable limits are ignored.
 fn check(read: impl Fn(&Path) -> Option<String>) -> Result<(), MemoryFull> {
     let after = |file: &str, key: &str| {
         Some(
@@ -67,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_of_a_slice_counts_before_that_of_the_machine() {
+    fn slice_limit_applies_if_below_machine_memory() {
         let with = |used_mib: u64| {
             check(|path| {
                 Some(match path.to_str()? {

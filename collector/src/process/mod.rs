@@ -1,4 +1,4 @@
-//! The collector as a program on its machine.
+//! The collector's process: logging, memory, user, threads and systemd.
 
 pub(crate) mod log;
 pub(crate) mod machine;

@@ -1,6 +1,8 @@
-//! Whose the state is. The collector runs as a user of its own, and root sets it up: whatever root does in the state directory is
-//! done as whoever that belongs to. So nothing is made that the collector could not read, and what it could not read is not
-//! called good.
+//! Switches from root to the owner of the state directory.
+//!
+//! The collector runs as its own user, but root sets it up. Root therefore acts as that user in the
+//! state directory. It then cannot create files that the collector cannot read, or report such
+//! files as fine.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -10,8 +12,8 @@ use nix::unistd::{Gid, Uid, geteuid, setgid, setgroups, setuid};
 
 use crate::identity::audit::AuditActor;
 
-/// Root becomes the owner of the state directory, for good. Before there is one, and for anybody else, nothing happens. To be called
-/// before there are threads.
+/// If running as root, permanently switches to the owner of the state directory. Does nothing if
+/// the directory does not exist yet. Call this before starting any thread.
 pub(crate) fn take_on(state_dir: &Path) -> io::Result<()> {
     let Ok(about) = std::fs::metadata(state_dir) else {
         return Ok(());
@@ -19,7 +21,7 @@ pub(crate) fn take_on(state_dir: &Path) -> io::Result<()> {
     if !geteuid().is_root() || about.uid() == 0 {
         return Ok(());
     }
-    // Only now it is known who that is.
+    // Record the real user for the audit log while it is still known.
     AuditActor::terminal();
     let group = Gid::from_raw(about.gid());
     setgroups(&[group])?;

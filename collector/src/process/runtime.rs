@@ -1,10 +1,10 @@
-//! The collector's threads.
+//! The collector's async runtime.
 
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// About 2,000 agents: each has three tasks.
+/// The task count of about 2,000 agents, at three tasks each.
 const MANY_TASKS: usize = 6_000;
 const GATHER_FOR: Duration = Duration::from_millis(4);
 
@@ -15,7 +15,8 @@ pub(crate) fn start() -> std::io::Result<Runtime> {
         .build()
 }
 
-/// To wake a thread costs as much as a heartbeat. With thousands of agents, an idle thread lets some of them come together.
+/// Delays an idle thread so that work accumulates, if there are thousands of agents. Waking a
+/// thread costs as much as handling a heartbeat.
 fn gather_work() {
     if Handle::try_current().is_ok_and(|runtime| runtime.metrics().num_alive_tasks() > MANY_TASKS) {
         std::thread::sleep(GATHER_FOR);

@@ -1,13 +1,13 @@
-//! What systemd is told of the running collector, and when it is given no sign of life any more, so that it starts the
-//! collector anew.
+//! Reports the collector's status to systemd, and withholds watchdog pings when a restart would
+//! help.
 //!
-//! A new start mends what hangs in the program: a keeper that takes no turn, threads that all wait for each other, a
-//! keeper or a ledger's writer that has ended. It mends no disk: a collector on a disk that is full, slow or stands still goes on
-//! watching, and that is worth more than one that waits for the disk at its start. So the ledger's writer is taken to hang
-//! only when the same disk takes a file of somebody else meanwhile.
+//! A restart fixes hangs in the program: a stuck keeper, deadlocked threads, or a keeper or ledger
+//! writer that has ended. A restart does not fix a disk. On a full, slow or stalled disk the
+//! collector keeps monitoring, which is better than waiting for the disk at startup. The ledger's
+//! writer therefore counts as hung only if a test write to the same disk succeeds.
 //!
-//! The sign is given by the task that holds the collector together, after every keeper has taken a turn: if one of them
-//! stands still, so does the sign.
+//! The collector's main task sends the ping after every keeper has responded. If any of them is
+//! stuck, the pings stop.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,17 +25,18 @@ use crate::keeper::handle::Keeper;
 use crate::ledger::store::LedgerStore;
 use crate::ledger::writer::Writer;
 
-/// How often it is said how the collector is, where systemd does not wait for signs of life.
+/// The interval of status updates if systemd's watchdog is off.
 const PACE: Duration = Duration::from_secs(20);
-/// A keeper's turn takes milliseconds.
+/// The time that a keeper has to respond. It normally takes milliseconds.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
-/// One piece of the writer's work is at most the events of some minutes, or some of the oldest taken away.
+/// The time limit for one job of the writer. A job at most stores a few minutes of events or
+/// deletes a batch of old ones.
 const WRITER_TIMEOUT: Duration = Duration::from_mins(15);
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Beside the ledger, for a moment.
+/// The name of the temporary test file, next to the ledger.
 const TRIED: &str = "tried-whether-the-disk-writes";
 
-/// A hang that a new start would mend.
+/// A hang that a restart would fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum CollectorHang {
     #[error("the task of cluster {cluster} is stuck for {} s", TURN_TIMEOUT.as_secs())]
@@ -51,7 +52,7 @@ enum CollectorHang {
     WriterHangs,
 }
 
-/// The collector's end of the line to systemd.
+/// Sends readiness, status and watchdog notifications to systemd.
 #[derive(Debug)]
 pub(crate) struct SystemdWatchdog {
     systemd: Arc<Systemd>,
@@ -81,7 +82,7 @@ impl SystemdWatchdog {
         }
     }
 
-    /// Says that the collector is ready, and from then on how it is, for ever.
+    /// Reports readiness, then keeps sending the status and watchdog pings. Never returns.
     pub(crate) async fn attend(mut self) {
         if !self.systemd.is_there() {
             return std::future::pending().await;
@@ -110,7 +111,7 @@ impl SystemdWatchdog {
         }
     }
 
-    /// What hangs, if anything does.
+    /// Returns an error if a keeper or the ledger's writer hangs.
     async fn find_hang(&mut self) -> Result<(), CollectorHang> {
         if let Some(keepers) = self.keepers.at_hand() {
             all_take_a_turn(keepers).await?;
@@ -139,7 +140,7 @@ impl SystemdWatchdog {
     }
 }
 
-/// `heard`: how many nodes are connected, of how many.
+/// Formats the status line. `heard` is the number of connected nodes and the total.
 fn sentence(clusters: usize, heard: (usize, usize), can_write: bool) -> String {
     let watched = match clusters {
         0 => "Waiting for the first node to join".to_owned(),
@@ -172,13 +173,13 @@ async fn all_take_a_turn(keepers: Vec<(ClusterId, Keeper)>) -> Result<(), Collec
         });
     }
     while let Some(turn) = turns.join_next().await {
-        // It does not panic, and nobody breaks it off.
+        // These tasks do not panic and are never aborted.
         turn.unwrap_or(Ok(()))?;
     }
     Ok(())
 }
 
-/// Since when the writer is at the same piece of work.
+/// Tracks how long the writer has been on the same job.
 #[derive(Debug, Default)]
 struct WriterWatch {
     piece: Option<(u64, Instant)>,
@@ -207,7 +208,7 @@ impl WriterWatch {
 struct StateDisk {
     file: PathBuf,
     patience: Duration,
-    /// One that has not come back yet: there is never a second one.
+    /// The test write that is still running. There is never more than one.
     trial: Option<JoinHandle<bool>>,
 }
 
@@ -220,7 +221,7 @@ impl StateDisk {
         }
     }
 
-    /// Whether it takes a file, down to the disk itself, in good time.
+    /// Whether a file can be written and synced to the disk within the timeout.
     async fn writes(&mut self) -> bool {
         let file = self.file.clone();
         let trial = self
@@ -250,13 +251,13 @@ mod tests {
     const A_MOMENT: Duration = Duration::from_millis(1);
 
     #[test]
-    fn only_one_piece_of_work_for_a_long_time_is_late() {
+    fn writer_is_late_only_if_one_job_stalls() {
         let mut writing = WriterWatch::default();
         let began = Instant::now();
         let late = began + WRITER_TIMEOUT;
         assert!(!writing.is_late(Writer::Works(1), began));
         assert!(!writing.is_late(Writer::Works(1), late - A_MOMENT));
-        // Slow, but it gets on.
+        // The writer is slow, but it makes progress.
         assert!(!writing.is_late(Writer::Works(2), late));
         assert!(writing.is_late(Writer::Works(2), late + WRITER_TIMEOUT));
         assert!(!writing.is_late(Writer::Rests, late + WRITER_TIMEOUT));
@@ -264,16 +265,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_disk_that_takes_nothing_does_not_write() {
+    async fn disk_check_fails_if_write_fails() {
         let dir = tempfile::tempdir().unwrap();
         assert!(StateDisk::new(dir.path()).writes().await);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
         assert!(!StateDisk::new(&dir.path().join("gone")).writes().await);
     }
 
-    /// A pipe that nobody reads stands for a disk that stands still: who opens it waits.
+    /// A FIFO without a reader simulates a stalled disk: opening it blocks.
     #[tokio::test]
-    async fn a_disk_that_stands_still_is_tried_once() {
+    async fn stalled_disk_gets_only_one_test_write() {
         let dir = tempfile::tempdir().unwrap();
         let mut disk = StateDisk::new(dir.path());
         disk.patience = Duration::from_millis(20);
@@ -281,7 +282,7 @@ mod tests {
         nix::unistd::mkfifo(&disk.file, mode).unwrap();
         assert!(!disk.writes().await);
         assert!(!disk.writes().await);
-        // It comes back: the one trial ends.
+        // The disk recovers, and the single test write completes.
         let path = disk.file.clone();
         let mut text = String::new();
         let read = std::thread::spawn(move || {
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sentence_says_who_is_heard_and_that_nothing_is_kept() {
+    fn status_shows_connected_nodes_and_ledger_failure() {
         expect!["Waiting for the first node to join"].assert_eq(&sentence(0, (0, 0), true));
         expect!["3 of 4 nodes report, in 1 cluster"].assert_eq(&sentence(1, (3, 4), true));
         expect!["9 of 12 nodes report, in 2 clusters; cannot write the ledger: events are not saved, and maintenance cannot begin"].assert_eq(&sentence(2, (9, 12), false));
