@@ -1,5 +1,6 @@
-//! The service Alerts: what people say of alerts, and whether alerts reach anybody. Who may say what, and of which cluster, is the
-//! gate's to judge; what is said is kept by the keeper.
+//! The Alerts service: silences and acknowledgements.
+//!
+//! The gate authorizes each request, and the cluster's keeper stores the result.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,10 +17,10 @@ use crate::services::gate::GateService;
 use crate::services::lease::LeaseView;
 use crate::services::{lookup, silence};
 
-/// Two patterns and a reason fit well.
+/// The request size limit. Ample for two patterns and a reason.
 const MESSAGE_BYTES: usize = 64 << 10;
 
-/// The service.
+/// The implementation of the Alerts service.
 pub struct AlertsService {
     judge: Arc<GateService>,
 }
@@ -35,7 +36,7 @@ impl AlertsService {
         AlertsServer::new(Self { judge }).max_decoding_message_size(MESSAGE_BYTES)
     }
 
-    /// Asks the one who keeps the cluster; what was asked and became of it can be read in the log afterwards.
+    /// Passes a request to the cluster's keeper, and logs the request and its result.
     async fn ask(
         &self,
         asker: &Asker,
@@ -102,7 +103,7 @@ impl Alerts for AlertsService {
         self.ask(&asker, &cluster, "acknowledge", ask).await
     }
 
-    /// Where another collector decides, none here does not mean none.
+    /// Fails if this collector does not serve the cluster, because an empty list would mislead.
     async fn list_silences(
         &self,
         request: Request<v1::ListSilencesRequest>,

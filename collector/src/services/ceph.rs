@@ -1,6 +1,8 @@
-//! Ceph is asked where a verdict needs it: on nodes that stay, before the verdict, and not by the task that keeps the cluster,
-//! for whose turn everybody waits. The answers go along with the request, each with the moment at which it was asked for, and
-//! whoever judges holds them against the daemons that there are then. A cluster without Ceph is not held up by any of it.
+//! Queries Ceph before a verdict that depends on it.
+//!
+//! The queries go to nodes that stay up. They run outside the keeper, so they do not block it. The
+//! answers are attached to the request, each with the time of its query, and the gate compares them
+//! with the daemons that exist when it judges. A cluster without Ceph has no delay.
 
 use std::time::Duration;
 
@@ -18,15 +20,16 @@ use crate::declarations::Declarations;
 use crate::keeper::handle::Keeper;
 use crate::keeper::view::ClusterView;
 
-/// One node is waited for so long. Its agent lets `ceph` wait for 3 s until it finds a monitor.
+/// The timeout for one node. Its agent gives `ceph` 3 s to find a monitor.
 const ONE_NODE: Duration = Duration::from_secs(4);
-/// All nodes together, and the turn of others before. A terminal waits for 10 s.
+/// The timeout for all nodes, including the wait behind other queries. The CLI waits 10 s.
 const ALL_NODES: Duration = Duration::from_secs(7);
-/// So long an answer is shared by all who ask the same: an agent answers six of a kind in a minute.
+/// How long an answer is reused for the same question. An agent answers six queries of a kind per
+/// minute.
 const SHARED_MS: u64 = 10_000;
-/// And so long that there was none: by those who waited in line for it.
+/// How long a failure is reused, for the callers that queued behind it.
 const NONE_SHARED_MS: u64 = 2_000;
-/// Answers of a kind that are kept.
+/// The most cached answers per kind of daemon.
 const MOST_KEPT: usize = 32;
 
 const _: () = assert!(
@@ -34,7 +37,7 @@ const _: () = assert!(
     "what is shared must still count when it is judged"
 );
 
-/// The answers to all that must be known of Ceph for this request; empty where there is nothing to ask.
+/// Returns Ceph's answers for this request. The result is empty if there is nothing to ask.
 pub(crate) async fn answers(
     keeper: &Keeper,
     declared: &Declarations,
@@ -45,7 +48,7 @@ pub(crate) async fn answers(
     };
     let mut asked = JoinSet::new();
     for (nth, question) in asking.questions.into_iter().enumerate() {
-        // Not all of one node: it takes its questions one after the other.
+        // Spread the questions over the nodes, because each node answers them sequentially.
         let Some(of) = Candidates::choose(&asking.of, nth) else {
             continue;
         };
@@ -62,7 +65,7 @@ pub(crate) async fn answers(
     answers
 }
 
-/// Who is asked, and if he has no answer who else: each would say the same.
+/// The node to ask, and a fallback. Any node would give the same answer.
 struct Candidates {
     first: NodeName,
     second: Option<NodeName>,
@@ -88,7 +91,7 @@ async fn asking(
     }
     let (now, declared, request) = (keeper.now(), declared.clone(), request.clone());
     let asking = spawn_blocking(move || ceph_asking(&declared.scene(&view.seen, now), &request));
-    // Then nothing is asked, and the verdict says so.
+    // If this fails, nothing is asked and the verdict reports that.
     asking.await.ok().flatten()
 }
 
@@ -130,7 +133,7 @@ fn is_shared(answer: &CephAnswer, now_ms: u64) -> bool {
     now_ms.saturating_sub(answer.asked_at_ms) <= limit_ms
 }
 
-/// One node after the other, until one says yes or no.
+/// Asks the candidates in turn until one gives a clear yes or no.
 async fn ask(
     keeper: &Keeper,
     question: CephQuestion,

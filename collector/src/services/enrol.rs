@@ -1,5 +1,7 @@
-//! The service Enrolment: a token for a certificate. What is decided is decided in [`crate::identity::enrolment`];
-//! here strangers' nonsense is refused by name, and what they hear is chosen.
+//! The Enrolment service: exchanges a join token for a certificate.
+//!
+//! [`crate::identity::enrolment`] makes the decision. This module validates the requests and
+//! controls what unauthenticated clients learn from errors.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,16 +32,16 @@ use crate::identity::{Identities, IdentityError};
 use crate::services::witnesses;
 use crate::tls::handshakes::source;
 
-/// A nodelist of the largest cluster that corosync allows, and a key, fit well.
+/// The request size limit. Ample for a key and the nodelist of the largest corosync cluster.
 const MESSAGE_BYTES: usize = 64 << 10;
-/// Of a node, and of a cluster: longer ones are not repeated in an answer or in the log.
+/// The length limit of node and cluster names. Longer names are not echoed in responses or logs.
 const MOST_NAME_BYTES: usize = 255;
-/// Of one address in a minute. Guessing a secret of 160 bits is hopeless anyhow.
+/// The most failures per address and minute. Guessing a 160-bit secret is hopeless anyway.
 const MOST_FAILURES: u32 = 30;
-/// The same for every token that is not good: a stranger learns nothing of those that exist.
+/// The error for every bad token. It is always the same, to reveal nothing about existing tokens.
 const BAD_TOKEN: &str = "this token is invalid or expired: run `quorate-collector token create` on the collector for a new one";
 
-/// The service.
+/// The implementation of the Enrolment service.
 #[derive(Debug)]
 pub struct Enrol {
     identities: Arc<Identities>,
@@ -66,7 +68,7 @@ impl Enrol {
         EnrolmentServer::new(service).max_decoding_message_size(MESSAGE_BYTES)
     }
 
-    /// Decides on a thread that may wait for the disk.
+    /// Runs the enrolment on a blocking thread, because it writes to disk.
     async fn apply(
         &self,
         applicant: &Arc<Applicant>,
@@ -144,7 +146,7 @@ impl Enrolment for Enrol {
             ..
         }) = &issued
         {
-            // The witnesses speak to the member that decides.
+            // The witnesses are connected to the cluster's decider, so redirect the client there.
             if let Err(ref error @ KeepersError::Elsewhere(ref member)) =
                 self.keepers.member_epoch(&applicant.cluster.id)
             {
@@ -170,7 +172,7 @@ impl Enrolment for Enrol {
     }
 }
 
-/// The certificate as it travels.
+/// Converts an issued certificate to its wire message.
 pub(crate) fn credentials(
     identities: &Identities,
     issued: IssuedCertificate,
@@ -183,7 +185,7 @@ pub(crate) fn credentials(
     })
 }
 
-/// What the log counts it as, and what the stranger hears.
+/// Returns the refusal reason for the log and the status for the client.
 fn refusal_answer(refused: &NotEnrolled) -> (RefusalReason, Status) {
     match refused {
         NotEnrolled::OtherCa
@@ -222,7 +224,7 @@ fn refusal_answer(refused: &NotEnrolled) -> (RefusalReason, Status) {
     }
 }
 
-/// Takes the request apart; what makes no sense is named.
+/// Parses and validates the request. An error names the invalid field.
 pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
     let token: JoinToken = request
         .token
@@ -288,7 +290,7 @@ fn former(proof: v1::FormerCertificate) -> FormerProof {
     }
 }
 
-/// The names of a cluster, as a stranger or a node says them.
+/// Parses the node names of a cluster, as sent by an enrolling or enrolled node.
 pub(crate) fn nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
     if names.len() > MOST_NODES {
         return Err(Status::invalid_argument(format!(
@@ -300,13 +302,13 @@ pub(crate) fn nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status>
     names.collect()
 }
 
-/// A node's name that somebody said in this field.
+/// Parses a node name from the request field `field`.
 pub(crate) fn node_name(field: &str, name: String) -> Result<NodeName, Status> {
     bounded(field, &name)?;
     NodeName::new(name).map_err(|bad| Status::invalid_argument(format!("{field}: {bad}")))
 }
 
-/// Refuses a name that is too long to be repeated.
+/// Rejects a name that is too long to echo in errors and logs.
 pub(crate) fn bounded(field: &str, name: &str) -> Result<(), Status> {
     if name.len() <= MOST_NAME_BYTES {
         return Ok(());

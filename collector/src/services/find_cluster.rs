@@ -1,4 +1,4 @@
-//! Which clusters a question means, and whether another member has them.
+//! Finds the clusters that a request refers to, including those of other members.
 
 use facts::identity::ClusterId;
 use proto::v1;
@@ -8,7 +8,7 @@ use crate::access::role::Asker;
 use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::Keeper;
 
-/// The one cluster of this id or name that the caller may see.
+/// Returns the keeper of the only cluster with this id or name that the caller can see.
 pub(super) async fn cluster(
     keepers: &Keepers,
     asker: &Asker,
@@ -31,7 +31,8 @@ pub(super) async fn cluster(
     }
 }
 
-/// The members, and the wanted clusters that others have. If that is one and none is `here`, the caller is sent there.
+/// Returns the members and the matching clusters that other members decide for. If exactly one
+/// cluster matches there and none `here`, redirects the caller.
 pub(super) fn elsewhere(
     keepers: &Keepers,
     asker: &Asker,
@@ -60,7 +61,7 @@ pub(super) fn elsewhere(
 }
 
 pub(super) async fn clusters(keepers: &Keepers, asker: &Asker, wanted: &str) -> Vec<Keeper> {
-    // Those that this member has just taken may not run yet.
+    // The keepers of clusters that this member just took over may not be running yet.
     for (id, placed) in keepers
         .placement()
         .iter()
@@ -79,7 +80,7 @@ fn is_wanted(asker: &Asker, wanted: &str, id: &ClusterId, name: &str) -> bool {
     asker.may_see(id) && ["", id.as_str(), name].contains(&wanted)
 }
 
-/// `there are 2 clusters: say which, pve (0b9d…) or lab (4711…)`
+/// Formats the error for an ambiguous cluster. It lists the name and id of each match.
 fn several(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
     let named = |keeper: &Keeper| {
         let view = keeper.view();

@@ -1,5 +1,7 @@
-//! The Fleet service: the socket's end of a stream. Each stream has a task here that reads, decodes and patches; what
-//! is decided is the keeper's.
+//! The Fleet service: the network side of the agents' streams.
+//!
+//! Each stream has a task here that reads and decodes messages and applies patches. The keeper
+//! makes all decisions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,10 +35,11 @@ use crate::process::memory;
 
 /// How long a stream may be open without a Hello.
 const HELLO_WITHIN: Duration = Duration::from_secs(10);
-/// Streams of one node without a Hello: each can hold a whole message. An agent has one.
+/// The most streams per node that have not sent a Hello. Each can buffer a whole message, and an
+/// agent needs only one.
 const MAX_WITHOUT_HELLO: usize = 4;
 
-/// Certificates and tokens: what the Fleet service hands on to whoever keeps the identities.
+/// The certificate and token operations that the Fleet service delegates.
 #[tonic::async_trait]
 pub trait IdentityService: Send + Sync + 'static {
     async fn renew(
@@ -51,19 +54,19 @@ pub trait IdentityService: Send + Sync + 'static {
         request: v1::ClusterTokenRequest,
     ) -> Result<v1::ClusterTokenResponse, Status>;
 
-    /// The agent of this certificate opened a stream, and trusts these CAs.
+    /// Records that this peer's agent opened a stream and trusts these CAs.
     async fn spoke(&self, peer: &Peer, trust: Vec<Fingerprint>);
 
-    /// Where agents reach this collector.
+    /// Returns the addresses at which agents reach this collector.
     fn addresses(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// It keeps these now.
+    /// Records that the agent has now stored these CAs.
     async fn keeps_trust(&self, peer: &Peer, trust: Vec<Fingerprint>);
 }
 
-/// The service.
+/// The implementation of the Fleet service.
 pub struct FleetService {
     keepers: Arc<Keepers>,
     identities: Arc<dyn IdentityService>,
@@ -96,7 +99,7 @@ impl FleetService {
 }
 
 impl FleetService {
-    /// Counts and logs who gets neither certificate nor token.
+    /// Counts and logs a refused request for a certificate or token.
     fn refused(&self, peer: &Peer, status: Status) -> Status {
         let reason = match status.code() {
             Code::PermissionDenied => RefusalReason::NotListed,
@@ -137,7 +140,7 @@ impl Fleet for FleetService {
             refusals: Arc::clone(&self.refusals),
             messages: request.into_inner(),
         };
-        // Answered before the Hello came: some clients say nothing before they are answered.
+        // Respond before the Hello arrives: some clients send nothing until they get a response.
         tokio::spawn(Box::new(stream).run(to_agent, without_hello));
         let messages = ReceiverStream::new(from_here).map(|sent| sent.map(|boxed| *boxed));
         Ok(Response::new(Box::pin(messages)))
@@ -188,7 +191,7 @@ impl Fleet for FleetService {
     }
 }
 
-/// One stream, from its first byte to its end.
+/// The state of one agent's stream.
 struct AgentStream {
     cluster: ClusterId,
     node: NodeName,
@@ -199,11 +202,11 @@ struct AgentStream {
     messages: Streaming<v1::AgentMessage>,
 }
 
-/// The reason why a stream is not taken, or not read any further.
+/// The reason for rejecting or ending a stream.
 enum StreamStop {
-    /// What it said.
+    /// The collector refuses the agent or one of its messages.
     Refused(StreamRefusal),
-    /// What the transport made of it.
+    /// A transport error, or another gRPC status.
     Status(Status),
 }
 
@@ -226,13 +229,14 @@ impl AgentStream {
         without_hello: OwnedSemaphorePermit,
     ) {
         let members = self.keepers.members_change();
-        // Boxed, or the task would keep the room for it as long as the stream lasts.
+        // Boxed, so that the task does not hold this future's memory for the life of the stream.
         let greeted = Box::pin(self.greeted()).await;
         drop(without_hello);
         match greeted {
             Ok((keeper, greeting)) => {
                 let intake = Intake::new(greeting.version.clone(), greeting.spool);
-                // Nothing of the way is kept here: it would stay open after the keeper has ended the stream.
+                // Do not keep a copy of `to_agent`: it would hold the stream open after the keeper
+                // ends it.
                 if let Some(mailbox) = Box::pin(keeper.open(greeting, to_agent)).await {
                     tokio::select! {
                         () = self.read(intake, &keeper, &mailbox) => {}
@@ -243,7 +247,7 @@ impl AgentStream {
             }
             Err(why) => {
                 let why = self.log(why);
-                // Whoever has gone need not hear it.
+                // The agent may have disconnected.
                 let _ = to_agent.try_send(Err(why));
             }
         }
@@ -263,7 +267,7 @@ impl AgentStream {
             .keeper_or_living_decider(&self.cluster, &self.node)
             .await
             .map_err(Status::from)?;
-        // A node that was heard before has its memory already.
+        // A node that has reported before already has its memory allocated.
         if keeper
             .view()
             .nodes
@@ -314,7 +318,7 @@ impl AgentStream {
         }
     }
 
-    /// Says why, and hands out what the agent is told.
+    /// Logs why the stream ends and returns the status for the agent.
     fn log(&self, why: StreamStop) -> Status {
         let (cluster, node) = (&self.cluster, self.node.as_str());
         let (reason, status) = match why {
@@ -348,7 +352,7 @@ impl AgentStream {
     }
 }
 
-/// What the log counts it as; `None`: nobody is refused.
+/// Returns the reason to count in the log, or `None` if this is not a refusal of the client.
 fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
     match refusal {
         StreamRefusal::NoHello
@@ -369,7 +373,7 @@ fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
     }
 }
 
-/// For whom a certificate may speak here: a node, and nobody else.
+/// Returns the cluster and node of the peer's certificate. Fails unless the peer is a node.
 fn speaker(peer: &Peer) -> Result<(ClusterId, NodeName), Status> {
     match (peer.identity.role(), peer.identity.cluster()) {
         (Role::Node, Some(cluster)) => Ok((cluster.clone(), peer.identity.name().clone())),

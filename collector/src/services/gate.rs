@@ -1,5 +1,6 @@
-//! The service Gate: may I? And the lease. Whoever may ask is given the model's verdict on the cluster as it is seen now;
-//! whoever may not is refused.
+//! The Gate service: verdicts and leases.
+//!
+//! An authorized caller gets the model's verdict on the current view of the cluster.
 
 use std::sync::Arc;
 
@@ -30,10 +31,10 @@ use crate::services::tally::AnswerCounts;
 use crate::services::{lookup, node_questions};
 use crate::verdicts::VerdictRequest;
 
-/// The names of all nodes of a cluster, and a reason, fit well.
+/// The request size limit. Ample for all node names of a cluster and a reason.
 const MESSAGE_BYTES: usize = 64 << 10;
 
-/// The service.
+/// The implementation of the Gate service.
 #[derive(Debug)]
 pub struct GateService {
     identities: Arc<Identities>,
@@ -60,7 +61,7 @@ impl GateService {
         GateServer::from_arc(self).max_decoding_message_size(MESSAGE_BYTES)
     }
 
-    /// Whether this asker may ask it of these nodes; which cluster it is.
+    /// Checks that the caller may make this request for these nodes, and returns the cluster.
     pub(crate) fn authorise(
         &self,
         asker: &Asker,
@@ -105,7 +106,7 @@ impl GateService {
                 tracing::error!("cannot answer {}: {}", asker.name(), error_chain(&error));
                 Status::internal("the collector cannot look it up now; its log says why")
             }
-            // Whoever is of one cluster alone does not learn which others there are.
+            // A caller that is limited to one cluster must not learn which others exist.
             _ if asker.peer.identity.role() == Role::Node || own.is_some() => {
                 Status::permission_denied("cluster: it does not match the certificate")
             }
@@ -167,7 +168,7 @@ impl GateService {
         ))
     }
 
-    /// The same, where nothing but a list is asked for.
+    /// Like `judging_keeper`, but fails with a gRPC status. Used for list requests.
     async fn keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
         self.judging_keeper(cluster).await.map_err(|unknown| {
             let why = format!("cannot list maintenance here: {unknown}");
@@ -219,7 +220,7 @@ impl GateService {
         run_blocking(judge).await
     }
 
-    /// Looks at them as they are now, beside the tasks that serve.
+    /// Runs `look` on the current leases, on a blocking thread.
     pub(crate) async fn at_leases<T: Send + 'static>(
         &self,
         keeper: Keeper,
@@ -276,7 +277,7 @@ impl GateService {
     ) -> Result<v1::LeaseResponse, Status> {
         let declared = self.keepers.declared();
         lookup::check_lease_request(&keeper, declared, &ask).await?;
-        // The keeper decides in one turn, in which it cannot wait for nodes.
+        // Ask the nodes first: the keeper decides in a single step and cannot wait for them.
         if let LeaseRequest::Begin(begin) = &mut ask {
             begin.just_said = node_questions::ask(&keeper, declared, &begin.request).await;
         }
@@ -318,7 +319,7 @@ fn nodes_of(part: &Part) -> Vec<String> {
     }
 }
 
-/// All that is asked about.
+/// Returns the names of all nodes, switches and networks in the request.
 fn named(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
     let mut named = check.nodes.clone();
     for switch in &check.switches {
@@ -461,7 +462,7 @@ impl Gate for GateService {
         Ok(Response::new(list))
     }
 
-    /// Where another collector gives them, none here does not mean none.
+    /// Fails if another collector grants the leases, because an empty list would mislead.
     async fn list_leases(
         &self,
         request: Request<v1::ListLeasesRequest>,

@@ -1,4 +1,4 @@
-//! The cluster at a glance as messages: what the model sees in a view.
+//! Converts the model's overview of a cluster (`Glance`) to messages.
 
 use facts::name::NodeName;
 use model::glance::{

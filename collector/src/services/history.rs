@@ -1,7 +1,7 @@
-//! What happened, for whoever asks: events that agents told and steps of incidents, merged by when they were kept.
+//! Streams a cluster's history: agent events and incident steps, merged by storage time.
 //!
-//! Both are read page by page from the ledger, so that a long history costs no more memory than a short one. Each part
-//! that is sent says where its reader stands, and behind that place he can go on: nothing comes twice or is left out.
+//! Both are read from the ledger in pages, so memory use does not depend on the length of the
+//! history. Each entry has a cursor, from which a client can resume without duplicates or gaps.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -36,7 +36,7 @@ pub(crate) struct HistoryRequest {
     pub(crate) after: Option<v1::HistoryCursor>,
 }
 
-/// One caller who reads.
+/// Sends the history to one caller.
 pub(crate) struct HistoryReader {
     pub(crate) ledger: Arc<dyn Ledger>,
     pub(crate) cluster: ClusterId,
@@ -44,10 +44,10 @@ pub(crate) struct HistoryReader {
     pub(crate) parts: mpsc::Sender<Result<v1::ListHistoryResponse, Status>>,
 }
 
-/// The reason why nothing more is sent.
+/// The reason why the stream ends early.
 enum HistoryStop {
     Told(Status),
-    /// Whoever has gone need not hear it.
+    /// The caller disconnected, so no error is sent.
     CallerGone,
 }
 
@@ -69,7 +69,7 @@ impl HistoryReader {
         let mut place = self.start().await?;
         self.send(Item::Start(place)).await?;
         loop {
-            // Before the look: what is decided after it is seen then.
+            // Take these before reading, so that a later decision is not missed.
             let (revision, last_place) = {
                 let view = views.borrow_and_update();
                 (view.revision, view.last_place)
@@ -78,7 +78,7 @@ impl HistoryReader {
             if !self.wanted.follow {
                 return Ok(());
             }
-            // Of another node: the place moves on all the same.
+            // Advance the cursor past the events of other nodes too.
             place.event = place.event.max(last_place);
             tokio::select! {
                 more = views.wait_for(|view| view.revision != revision) => if more.is_err() { return Ok(()) },
@@ -87,7 +87,7 @@ impl HistoryReader {
         }
     }
 
-    /// Behind which place it begins.
+    /// Returns the cursor after which the stream starts.
     async fn start(&self) -> Result<v1::HistoryCursor, HistoryStop> {
         let HistoryRequest {
             node,
@@ -113,13 +113,13 @@ impl HistoryReader {
             }
             Some(place) => Ok(v1::HistoryCursor {
                 event: place.event,
-                // Steps of what is long over are taken away, also the last one.
+                // Retention deletes the steps of old incidents, possibly including the last step.
                 step: place.step.min(newest.last_step),
             }),
         }
     }
 
-    /// Sends all that is there now, and says up to where.
+    /// Sends all entries that exist now and returns the new cursor.
     async fn some(&self, mut place: v1::HistoryCursor) -> Result<v1::HistoryCursor, HistoryStop> {
         let mut events = Pages::new(place.event, MAX_EVENTS_READ);
         let mut steps = Pages::new(place.step, MAX_STEPS_READ);
@@ -169,7 +169,7 @@ impl HistoryReader {
     }
 }
 
-/// One of the two lists, as far as it was read.
+/// The paging state for either events or steps.
 struct Pages<T> {
     page: VecDeque<T>,
     read_up_to: u64,
@@ -198,12 +198,13 @@ impl<T> Pages<T> {
     }
 }
 
-/// What an agent told explains the incident that came of it, and stands before it.
+/// Whether the event comes before the step. On a tie it does, because events explain incidents.
 fn is_before(event: &KeptEvent, step: &KeptStep) -> bool {
     event.event.kept_unix_ms <= step.step.at_unix_ms
 }
 
-/// The place behind which the newest `last` of both together stand; without a number, all that were found.
+/// Returns the cursor before the newest `last` events and steps combined. With `None`, returns the
+/// cursor before all entries in `newest`.
 fn behind(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
     let mut events = newest.events.as_slice();
     let mut steps = newest.steps.as_slice();
@@ -218,7 +219,7 @@ fn behind(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
             (None, Some(_)) => Ordering::Less,
             (Some(event), Some(step)) => event.kept_unix_ms.cmp(&step.kept_unix_ms),
         };
-        // Of the same moment, the step is the newer one.
+        // At equal times, the step counts as newer.
         if order == Ordering::Greater {
             place.event = take(&mut events, place.event);
         } else {
@@ -236,7 +237,7 @@ fn take(marks: &mut &[HistoryMark], place: u64) -> u64 {
     first.place.saturating_sub(1)
 }
 
-/// Nothing for a number that was used up for nothing.
+/// Converts an event to an entry. Returns `None` for an event number that was skipped.
 fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
     let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
         HistoryStop::Told(Status::data_loss(format!(

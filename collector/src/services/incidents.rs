@@ -1,4 +1,4 @@
-//! Incidents as messages: what is on the disk of them, with what the rules find now.
+//! Converts incidents to messages, combining their stored state with the current findings.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::keeper::Now;
 use crate::keeper::view::ClusterView;
 use crate::services::silence::{acknowledgement, silence};
 
-/// Those that are open, and, if they are wanted, those that are over, the newest first.
+/// Returns the open incidents, followed by the closed ones (newest first) if requested.
 pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<v1::Incident> {
     let open = view.incidents.open();
     let closed: Vec<&Incident> = view.incidents.closed().collect();
@@ -128,7 +128,7 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
     }
 }
 
-/// The one that ends last of those that keep it back now.
+/// Returns the active silence that matches the incident and ends last.
 fn silence_of(view: &ClusterView, incident: &Incident, now: Now) -> Option<v1::Silence> {
     let holding = view
         .alerts

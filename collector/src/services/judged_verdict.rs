@@ -1,4 +1,4 @@
-//! May I? The model's verdict on the cluster as it is seen now, as a message.
+//! Prepares the request and the basis for a verdict, and stores the verdict.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::keeper::view::ClusterView;
 use crate::services::what_if::network;
 use crate::verdicts::{GivenVerdict, VerdictRequest};
 
-/// What is asked; an action that this version does not know is nothing that it can judge.
+/// Parses a check request. An action that this version does not know is an error.
 pub(crate) fn request(nodes: Vec<NodeName>, check: &v1::CheckRequest) -> Result<Request, Status> {
     let mut request = Request::of_nodes(nodes, action(check.action)?);
     let switches = check.switches.iter().cloned().map(Part::Switch);
@@ -42,7 +42,7 @@ fn action(action: i32) -> Result<Action, Status> {
     })
 }
 
-/// All that it is judged by, of what is published: nobody waits for the one who keeps it.
+/// Builds the basis of a verdict from the published view, without waiting for the keeper.
 pub(crate) fn basis(
     view: &ClusterView,
     declared: &Declarations,
@@ -65,7 +65,7 @@ pub(crate) fn basis(
     }
 }
 
-/// A verdict that was judged just now.
+/// A new verdict that is not stored yet.
 pub(crate) struct JudgedVerdict {
     pub(crate) asker: String,
     pub(crate) asked: VerdictRequest,
@@ -74,7 +74,7 @@ pub(crate) struct JudgedVerdict {
 }
 
 impl JudgedVerdict {
-    /// The verdict, with its id.
+    /// Stores the verdict and returns it with its id.
     pub(crate) fn keep(self, keepers: &Keepers, cluster: ClusterId, view: &ClusterView) -> Verdict {
         let id = keepers.verdicts().keep(GivenVerdict {
             cluster,

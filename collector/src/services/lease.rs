@@ -23,7 +23,7 @@ use crate::services::judged_verdict;
 
 const MAX_REQUEST_ID: usize = 64;
 
-/// What is asked for, as far as it is well formed.
+/// Parses and validates a request to begin a lease.
 pub(crate) fn begin(
     request: v1::BeginRequest,
     nodes: Vec<NodeName>,
@@ -69,7 +69,7 @@ fn request_id(text: String) -> Result<String, Status> {
     )))
 }
 
-/// The node or switch whose lease is spoken of.
+/// Parses the node or switch that identifies a lease.
 pub(crate) fn leased_part(node: String, switch: String) -> Result<Part, Status> {
     if switch.is_empty() {
         return Ok(Part::Node(node_name("node", node)?));
@@ -91,7 +91,7 @@ pub(crate) fn end(of: Part, by: String, not_rebooted: bool) -> LeaseRequest {
     LeaseRequest::End { of, by, reboot }
 }
 
-/// Why somebody does it: he is asked for it later.
+/// Parses a reason. It is required, so that the action can be explained later.
 pub(crate) fn reason(text: &str) -> Result<String, Status> {
     if text.trim().is_empty() {
         return Err(Status::invalid_argument("reason: it is required"));
@@ -109,7 +109,7 @@ pub(crate) fn line(field: &str, text: &str) -> Result<String, Status> {
     Ok(text.to_owned())
 }
 
-/// The names typed again, or nothing.
+/// Parses the override field, which must be empty or repeat the names in the request.
 fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
     if typed.is_empty() {
         return Ok(false);
@@ -141,7 +141,7 @@ pub(crate) struct LeaseView<'a> {
 }
 
 impl LeaseView<'_> {
-    /// What is decided about them.
+    /// Returns the leases, or an error if they could not be read from the ledger.
     pub(crate) fn decided(&self) -> Result<&lease::Leases, Status> {
         self.view.leases.as_deref().ok_or_else(|| {
             Status::failed_precondition(

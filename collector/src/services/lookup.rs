@@ -24,7 +24,7 @@ pub(crate) async fn check_parts(
     .await
 }
 
-/// Does the same for the names in a request to the keeper.
+/// Like `check_parts`, for the names in a request to the keeper.
 pub(crate) async fn check_lease_request(
     keeper: &Keeper,
     declared: &Declarations,
@@ -42,7 +42,7 @@ pub(crate) async fn check_lease_request(
     check_parts(keeper, declared, parts).await
 }
 
-/// Does the same for the subject of a silence or an acceptance.
+/// Like `check_parts`, for the subject of a silence or an acceptance.
 pub(crate) async fn check_subject(
     keeper: &Keeper,
     declared: &Declarations,

@@ -1,4 +1,5 @@
-//! What is answered over gRPC: one file a service (`enrol`, `fleet`, `gate`, `alerts`, `query`), and one for each thing that they tell.
+//! The gRPC services (`enrol`, `fleet`, `gate`, `alerts`, `query`) and their helpers, one file
+//! each.
 
 pub(crate) mod accepted;
 pub mod alerts;

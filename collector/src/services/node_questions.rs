@@ -1,5 +1,6 @@
-//! What nodes are asked just before a verdict, because what they said by themselves may be seconds old. Before they answer,
-//! they tell what was changed below `/etc/pve`.
+//! Queries the nodes just before a verdict, because their last reports can be seconds old.
+//!
+//! Before a node answers, it reports all pending changes under `/etc/pve`.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::keeper::handle::Keeper;
 use crate::keeper::state::QuestionError;
 use crate::services::ceph;
 
-/// The agent itself waits 2 s for `/etc/pve`, and 1.5 s at most until what was changed there is told.
+/// The agent waits up to 2 s for `/etc/pve`, and up to 1.5 s more to report the changes there.
 const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
 
 pub(crate) async fn ask(
@@ -32,7 +33,8 @@ pub(crate) async fn ask(
     FreshAnswers { ceph, hanging }
 }
 
-/// Who asks again and again takes nothing from who asks once: Ceph answers so often and no more.
+/// Like `ask`, but skips Ceph. Ceph queries are rate-limited, so callers that poll must not use up
+/// the quota of one-time callers.
 pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     FreshAnswers {
         ceph: Vec::new(),
@@ -40,7 +42,8 @@ pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     }
 }
 
-/// Whoever came before the nodes were asked shares their answer.
+/// Returns a finding for each node whose `/etc/pve` hangs. All callers that arrived before the
+/// nodes were asked share the result.
 async fn hanging(keeper: &Keeper) -> Vec<Finding> {
     let came_ms = keeper.now().mono_ms;
     let mut last = keeper.last_said().hanging.lock().await;
@@ -71,13 +74,13 @@ async fn hanging(keeper: &Keeper) -> Vec<Finding> {
         });
     }
     let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();
-    // What they told before they answered is in the view from then on.
+    // After this, the view includes everything that the nodes reported before they answered.
     keeper.takes_a_turn().await;
     *last = Some((asked_at_ms, found.clone()));
     found
 }
 
-/// The nodes that have read a list of members, which pmxcfs makes.
+/// Returns the nodes that could read the member list, which pmxcfs generates.
 fn with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
     let view = keeper.view();
     let nodes = view.nodes.iter().filter(|(_, node)| {

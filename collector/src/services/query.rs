@@ -1,4 +1,4 @@
-//! The Query service: what the keepers' views and the ledger say, put into messages. Nothing here has an effect.
+//! The Query service: read-only access to the keepers' views and the ledger.
 
 use std::fmt;
 use std::sync::Arc;
@@ -34,14 +34,14 @@ use crate::services::receivers::{self, ReceiverHealth, Receivers};
 use crate::services::what_if::{risks, what_if};
 use crate::verdicts::{VerdictLine, VerdictsError};
 
-/// A question is short.
+/// The request size limit. Queries are small.
 const MESSAGE_BYTES: usize = 64 << 10;
-/// Where nobody says how many.
+/// The default number of verdicts in a list.
 const VERDICTS_LISTED: u32 = 20;
-/// Events on their way to one caller.
+/// The most messages buffered for one caller.
 const MAX_UNSENT: usize = 64;
 
-/// The service.
+/// The implementation of the Query service.
 pub struct QueryService {
     keepers: Arc<Keepers>,
     receivers: Receivers,
@@ -258,7 +258,8 @@ impl Query for QueryService {
     }
 }
 
-/// A name that was mistyped must not look like a node of which there is nothing to tell.
+/// Parses a node name and checks that the node exists. A typo must not look like a node without
+/// data.
 fn known_node(keeper: &Keeper, name: &str) -> Result<NodeName, Status> {
     let node = node_name(name)?;
     let view = keeper.view();
@@ -279,14 +280,14 @@ impl EventListing {
     async fn run(mut self, keeper: Keeper, follow: bool) {
         let mut views = keeper.views();
         loop {
-            // Before the look: what comes after it is seen then.
+            // Take this before reading, so that later events are not missed.
             let last_place = views.borrow_and_update().last_place;
             loop {
                 match self.some().await {
                     Ok(0) => break,
                     Ok(_) => {}
                     Err(why) => {
-                        // Whoever has gone need not hear it.
+                        // The caller may have disconnected.
                         let _ = self.events.send(Err(why)).await;
                         return;
                     }
@@ -295,7 +296,7 @@ impl EventListing {
             if !follow {
                 return;
             }
-            // Of a node, or none that fits: the place moves on all the same.
+            // Advance past the events that did not match the node filter too.
             self.wanted.after = self.wanted.after.max(last_place);
             tokio::select! {
                 more = views.wait_for(|view| view.last_place > last_place) => if more.is_err() { return },
@@ -304,7 +305,7 @@ impl EventListing {
         }
     }
 
-    /// Sends what one look brings, and says how much it was.
+    /// Sends one page of events and returns their number.
     async fn some(&mut self) -> Result<usize, Status> {
         let found = self.ledger.events(&self.wanted).await;
         let found = found.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -340,7 +341,7 @@ fn node_name(name: &str) -> Result<NodeName, Status> {
     NodeName::new(name).map_err(|error| Status::invalid_argument(format!("node: {error}")))
 }
 
-/// What takes a while must not keep a thread from the streams.
+/// Runs slow work on a blocking thread, so that it does not delay the streams.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Status> + Send + 'static,
 ) -> Result<T, Status> {
@@ -348,7 +349,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     done.map_err(|error| Status::internal(format!("the simulation failed: {error}")))?
 }
 
-/// One cluster at a glance, at this moment.
+/// Builds the current status of one cluster.
 fn cluster_status(
     view: &ClusterView,
     receivers: &[ReceiverHealth],
@@ -409,7 +410,7 @@ fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
     }
 }
 
-/// The votes of the node itself, as it sees them.
+/// Returns the node's own votes, as it reports them.
 fn own_votes(corosync: &Corosync) -> Option<u32> {
     let members = corosync.members.as_ref()?;
     let own = members
@@ -422,7 +423,8 @@ fn no_verdicts(error: &VerdictsError) -> Status {
     Status::unavailable(error_chain(error))
 }
 
-/// Links of which the text names the single peers. A peer that is not known to be connected does not count as it.
+/// Returns the links for which corosync lists the individual peers. A peer in an unknown state does
+/// not count as connected.
 fn links(corosync: &Corosync) -> Vec<v1::LinkStatus> {
     let own = corosync.node_id;
     let count = |link: &LinkStatus| {

@@ -10,17 +10,17 @@ use crate::keeper::view::ClusterView;
 /// The health of one receiver.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReceiverHealth {
-    /// As the configuration has it.
+    /// The name from the configuration.
     pub name: String,
     /// `slack`, as in `[[receiver.slack]]`.
     pub kind: String,
-    /// Since when nothing arrives though it should; 0: all is well.
+    /// The time since which deliveries fail, or 0 if they succeed.
     pub failing_since_unix_ms: i64,
-    /// Why the last attempt failed; empty: it did not.
+    /// The error of the last attempt, or empty if it succeeded.
     pub why: String,
 }
 
-/// All receivers of the collector, in the order of its configuration, as they are when it is called.
+/// A function that returns the current health of all receivers.
 pub type Receivers = Arc<dyn Fn() -> Vec<ReceiverHealth> + Send + Sync>;
 
 /// The receivers, each with the number of this cluster's alerts that wait for it.

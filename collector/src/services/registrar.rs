@@ -1,4 +1,5 @@
-//! What the Fleet service asks of the identities. They write to disk, so they are asked on threads that may wait.
+//! Implements the identity operations of the Fleet service. They write to disk, so they run on
+//! blocking threads.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::identity::{Identities, IdentityError};
 use crate::services::fleet;
 use crate::services::renew;
 
-/// Gives nodes new certificates, and tokens for their clusters.
+/// Issues new certificates to nodes, and tokens for their clusters.
 #[derive(Debug)]
 pub struct Registrar {
     pub identities: Arc<Identities>,
@@ -63,8 +64,8 @@ impl fleet::IdentityService for Registrar {
 }
 
 impl Registrar {
-    /// What cannot be kept is said again with the next stream, and is no reason to refuse this one: until then the agent
-    /// counts as one that does not trust a new CA.
+    /// Stores which CAs an agent trusts. A failure does not reject the stream, because the next
+    /// stream reports them again. Until then the agent counts as not trusting a new CA.
     async fn note(
         &self,
         peer: &Peer,

@@ -1,5 +1,4 @@
-//! What enrolled nodes ask for: a new certificate in time, and a token for their cluster's join file. The service Fleet
-//! calls these.
+//! Certificate renewal and join file tokens for enrolled nodes. The Fleet service calls these.
 
 use facts::identity::{ClusterId, Role};
 use facts::text::error_chain;
@@ -17,8 +16,8 @@ use crate::services::enrol::{credentials, nodelist};
 
 const NOT_NOW: &str = "the collector cannot do this now; its log says why";
 
-/// Fleet.Renew: a certificate for the node that asks, whatever its request says. It writes to disk: not for a thread
-/// that must not wait.
+/// Implements `Fleet.Renew`. The certificate is for the calling node, whatever name the request
+/// contains. Blocks on disk writes.
 pub fn renew(
     identities: &Identities,
     peer: &Peer,
@@ -47,7 +46,8 @@ pub fn renew(
     })
 }
 
-/// Fleet.ClusterToken: a token for the nodes of the cluster of the node that asks. It writes to disk, as [`renew`] does.
+/// Implements `Fleet.ClusterToken`: creates a token for the calling node's cluster. Blocks on disk
+/// writes, as [`renew`] does.
 pub fn cluster_token(
     identities: &Identities,
     told: &AgentAddresses,

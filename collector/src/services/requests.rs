@@ -1,4 +1,4 @@
-//! What people asked of leases and alerts, in the log; and in the audit log, if it was done.
+//! Logs requests about leases and alerts. Successful changes also go to the audit log.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::identity::Identities;
 use crate::identity::audit::AuditActor;
 use crate::identity::node::KnownCluster;
 
-/// The end of a request's line in the log.
+/// The result of a request, which ends its log line.
 #[derive(Debug)]
 pub(crate) struct LoggedResult {
     /// Only changes go into the audit log.
@@ -56,7 +56,8 @@ impl From<&v1::LeaseResponse> for LoggedResult {
     }
 }
 
-/// `what`: begin, end, silence and so on, of these things of the cluster.
+/// Logs a request. `what` is the verb (begin, end, silence and so on), and `things` are its
+/// objects.
 pub(crate) async fn log_request(
     identities: &Arc<Identities>,
     asker: &Asker,
@@ -77,12 +78,12 @@ pub(crate) async fn log_request(
     }
     let identities = Arc::clone(identities);
     let record = move || {
-        // It is done, and stays done.
+        // The change stays in effect even if it cannot be recorded.
         if let Err(error) = identities.record(&actor, &did, Timestamp::now()) {
             let why = error_chain(&error);
             tracing::error!("{actor} {did}; the audit log cannot be written: {why}");
         }
     };
-    // An error: the collector ends.
+    // An error means that the collector is shutting down.
     let _ = tokio::task::spawn_blocking(record).await;
 }

@@ -1,6 +1,7 @@
-//! What is answered behind the listener for agents and people: Fleet, Query, health and reflection. Who may call what
-//! is checked before, and the listener with its TLS is somewhere else. What health says later is told with the
-//! reporter that comes with the services.
+//! The services on the listener for agents and people: Fleet, Query, health and reflection.
+//!
+//! Authorization, TLS and the listener itself are in other modules. Use the returned reporter to
+//! update the health status.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::services::fleet::{FleetService, IdentityService};
 use crate::services::query::QueryService;
 use crate::services::receivers::Receivers;
 
-/// The services; others are added with [`Routes::add_service`].
+/// Builds the routes. Add more services with [`Routes::add_service`].
 pub async fn routes(
     keepers: Arc<Keepers>,
     identities: Arc<dyn IdentityService>,
@@ -30,7 +31,7 @@ pub async fn routes(
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    // Most clients that are out there speak the older of the two.
+    // Most clients still use the older of the two reflection versions.
     let routes = Routes::new(fleet)
         .add_service(query)
         .add_service(health_service)

@@ -9,13 +9,13 @@ use tonic::Status;
 use crate::keeper::state::AlertAnswer;
 use crate::services::lease::{LeaseView, line, reason};
 
-/// What is to be quiet, as far as it is well formed.
+/// Parses and validates a request for a silence.
 pub(crate) fn parse_request(
     request: &v1::SilenceRequest,
     by: String,
 ) -> Result<SilenceRequest, Status> {
     Ok(SilenceRequest::Silence(Silence {
-        // Both are given when it is taken.
+        // The keeper sets these two fields when it accepts the silence.
         id: 0,
         from_unix_ms: 0,
         rule: pattern("rule", &request.rule)?,
@@ -39,7 +39,7 @@ pub(crate) fn parse_acknowledgement(
     })
 }
 
-/// Nothing where nothing is written: then it is not what the silence is about.
+/// Parses a pattern. Returns `None` for empty text: the silence does not filter on that field.
 fn pattern(field: &str, text: &str) -> Result<Option<Pattern>, Status> {
     let text = line(field, text)?;
     if text.is_empty() {
@@ -50,7 +50,7 @@ fn pattern(field: &str, text: &str) -> Result<Option<Pattern>, Status> {
     Ok(Some(pattern))
 }
 
-/// How an ask is named in the log.
+/// Describes the request's objects for the log.
 pub(crate) fn named(ask: &SilenceRequest) -> Vec<String> {
     match ask {
         SilenceRequest::Silence(asked) => {
@@ -121,9 +121,9 @@ pub(crate) fn response(outcome: RequestOutcome) -> v1::AlertResponse {
     }
 }
 
-/// Those that hold, then those that were over lately, the newest first.
+/// Lists the active silences, followed by the recently ended ones, newest first.
 pub(crate) fn list(known: &LeaseView<'_>) -> Result<v1::ListSilencesResponse, Status> {
-    // Both are read together: where leases are not known, silences are not either.
+    // Leases and silences are read together, so they are unknown together.
     if known.view.leases.is_none() {
         return Err(Status::failed_precondition(
             "cannot read the silences; the collector's log says why",

@@ -1,10 +1,10 @@
-//! How often the gate gave each of its answers since the collector started.
+//! Counts the gate's answers since the collector started.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use proto::v1::Answer;
 
-/// Questions of those who ask again and again as long as they watch are not in it.
+/// The count of each answer. Repeated checks from watching clients are not counted.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCounts {
     go: AtomicU64,
@@ -19,13 +19,13 @@ impl AnswerCounts {
             Answer::Go => &self.go,
             Answer::Warn => &self.warn,
             Answer::NoGo => &self.no_go,
-            // No answer is none that anybody may go by.
+            // A missing answer counts as unknown.
             Answer::Unknown | Answer::Unspecified => &self.unknown,
         };
         count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Each answer as people read it, and how often it was given.
+    /// Returns each answer's display name and count.
     pub(crate) fn counts(&self) -> [(&'static str, u64); 4] {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         [

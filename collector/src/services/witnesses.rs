@@ -1,5 +1,7 @@
-//! Which nodes see that another one joins. It announces its request below `/etc/pve`, where only a node of the living, quorate
-//! cluster can write: the others read it there.
+//! Asks other nodes to confirm that a node is joining.
+//!
+//! The joining node announces its request under `/etc/pve`, where only a node of the running,
+//! quorate cluster can write. The other nodes read it there.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,13 +17,14 @@ use crate::clusters::keepers::Keepers;
 use crate::identity::name_claim::Witnesses;
 use crate::keeper::handle::Keeper;
 
-/// For all nodes together.
+/// The timeout for all nodes, which are asked concurrently.
 const WITHIN: Duration = Duration::from_secs(4);
-/// What was written on one node is on the others a moment later.
+/// The retry delay. A write on one node takes a moment to reach the others.
 const AGAIN_AFTER: Duration = Duration::from_millis(300);
 const ATTEMPTS: u32 = 3;
 
-/// Asks the nodes that have a vote on the nodelist; `None`: the cluster is not known. Whoever only has a token has none.
+/// Asks the nodes that have a vote on the nodelist. A token alone gives no such vote. Returns
+/// `None` if the cluster is unknown.
 pub(super) async fn ask(
     keepers: &Keepers,
     voters: BTreeSet<NodeName>,
