@@ -1,5 +1,5 @@
-//! The connections that are open, by whose they are: so that one that may speak no more is closed at once, with every
-//! stream on it.
+//! Tracks open connections by owner, so that a client that loses access can be disconnected at
+//! once, with all its streams.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 /// One open connection.
 #[derive(Debug)]
 struct OpenConnection {
-    /// The serial of its certificate, or where a stranger is.
+    /// The serial of the client's certificate, or the address of an unauthenticated client.
     owner: String,
     address: SocketAddr,
     not_after: Option<Timestamp>,
@@ -38,7 +38,7 @@ impl ConnectionTable {
         number
     }
 
-    /// Closes one; where it was.
+    /// Closes a connection and returns its peer address.
     fn remove(&mut self, number: u64) -> Option<SocketAddr> {
         let open = self.open.remove(&number)?;
         self.by_owner.remove(&(open.owner, number));
@@ -55,7 +55,7 @@ impl ConnectionTable {
             .collect()
     }
 
-    /// The oldest first.
+    /// Returns the numbers of an owner's connections, oldest first.
     fn owned_by(&self, owner: &str) -> Vec<u64> {
         let own = self
             .by_owner
@@ -64,7 +64,7 @@ impl ConnectionTable {
     }
 }
 
-/// All of one door.
+/// The open connections of one listener.
 #[derive(Debug)]
 pub struct Connections {
     most: usize,
@@ -72,7 +72,7 @@ pub struct Connections {
     table: Mutex<ConnectionTable>,
 }
 
-/// Its connection is in the table as long as this lives.
+/// A guard that removes its connection from the table when dropped.
 #[derive(Debug)]
 pub(crate) struct ConnectionEntry {
     number: u64,
@@ -100,8 +100,8 @@ impl Connections {
         })
     }
 
-    /// Takes one in. The receiver is ready when the connection must end; the address is that of one which had to go
-    /// because there were too many.
+    /// Registers a connection. The returned receiver completes when the connection must close. The
+    /// returned address belongs to a connection that was evicted because a limit was reached.
     pub(crate) fn enter(
         self: &Arc<Self>,
         owner: String,
@@ -133,7 +133,7 @@ impl Connections {
         (place, closed, victim)
     }
 
-    /// Whose connections are open, each once.
+    /// Returns the distinct owners of open connections.
     pub fn owners(&self) -> Vec<String> {
         let table = self.table();
         let mut owners: Vec<String> = table
@@ -145,14 +145,14 @@ impl Connections {
         owners
     }
 
-    /// Closes all of an owner; where they were.
+    /// Closes all connections of an owner and returns their peer addresses.
     pub fn close(&self, owner: &str) -> Vec<SocketAddr> {
         let mut table = self.table();
         let own = table.owned_by(owner);
         table.remove_all(&own)
     }
 
-    /// Closes those whose certificate is over; where they were.
+    /// Closes the connections whose certificate has expired and returns their peer addresses.
     pub fn close_expired(&self, now: Timestamp) -> Vec<SocketAddr> {
         let mut table = self.table();
         let expired = table.by_expiry.range(..=(now, u64::MAX));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_is_closed_when_its_certificate_is_over() {
+    fn connection_closes_when_certificate_expires() {
         let connections = Connections::new(10, 10);
         let at = |second| Timestamp::from_second(second).unwrap();
         let (_place, mut soon, _) = connections.enter("a".to_owned(), from(1), Some(at(100)));
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_of_one_cost_its_oldest_and_too_many_of_all_the_oldest_of_all() {
+    fn limits_evict_the_oldest_connection() {
         let connections = Connections::new(3, 2);
         let mut places = Vec::new();
         let mut enter = |owner: &str, port| {

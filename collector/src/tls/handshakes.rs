@@ -1,16 +1,19 @@
-//! Which handshakes are in flight. There is always room for one more: the oldest gives way, of the same address if that
-//! has more than its share. An honest client is through in milliseconds; one that holds a handshake open on purpose is
-//! soon the oldest, so that thousands of them keep nobody out.
+//! Tracks the TLS handshakes in flight.
+//!
+//! A new handshake is always accepted. At a limit the oldest one is evicted, from the same address
+//! if that address has used up its share. An honest client finishes in milliseconds. A handshake
+//! that is held open on purpose soon becomes the oldest, so even thousands of them lock nobody out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-/// In flight at the same time.
+/// The most handshakes in flight.
 pub(super) const MOST: usize = 4_096;
-/// Of them from one address; a test machine may have 2,000 agents on it, which come back all at once.
+/// The most handshakes from one address. A test machine can run 2,000 agents that all reconnect at
+/// once.
 pub(super) const MOST_OF_ONE: usize = 3_072;
 
-/// The part of an address that costs something to change: of IPv6 the first 64 bits.
+/// Returns the part of an address that a client cannot cheaply change: for IPv6, the first 64 bits.
 pub(crate) fn source(address: SocketAddr) -> IpAddr {
     match address.ip().to_canonical() {
         IpAddr::V6(ip) => {
@@ -41,12 +44,12 @@ impl<T> Handshakes<T> {
         }
     }
 
-    /// The number that the next one will have.
+    /// Returns the number that the next handshake will get.
     pub(super) fn next(&self) -> u64 {
         self.next
     }
 
-    /// Lets one in, and gives back the one that must give way for it.
+    /// Registers a handshake and returns the one that it evicts, if any.
     pub(super) fn enter(&mut self, from: IpAddr, what: T) -> Option<T> {
         let of_same = self.by_source.get(&from);
         let victim = match of_same {
@@ -61,7 +64,7 @@ impl<T> Handshakes<T> {
         victim
     }
 
-    /// It is over, in one way or another.
+    /// Removes a handshake that succeeded or failed.
     pub(super) fn leave(&mut self, number: u64) -> Option<T> {
         let (from, what) = self.open.remove(&number)?;
         if let Some(same) = self.by_source.get_mut(&from) {
@@ -73,7 +76,7 @@ impl<T> Handshakes<T> {
         Some(what)
     }
 
-    /// Gives up the oldest: there is no descriptor left for another one.
+    /// Evicts the oldest handshake, to free a file descriptor.
     pub(super) fn drop_oldest(&mut self) -> Option<T> {
         self.oldest().and_then(|number| self.leave(number))
     }
@@ -92,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_pushes_out_only_itself() {
+    fn address_limit_evicts_only_that_address() {
         let mut handshakes = Handshakes::new(4, 3);
         assert_eq!(handshakes.enter(from("192.0.2.1"), "good"), None);
         for slow in ["slow 1", "slow 2", "slow 3"] {
@@ -107,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn when_all_are_too_many_the_oldest_goes() {
+    fn total_limit_evicts_the_oldest() {
         let mut handshakes = Handshakes::new(2, 2);
         assert_eq!(handshakes.enter(from("192.0.2.1"), 1), None);
         assert_eq!(handshakes.enter(from("192.0.2.2"), 2), None);
@@ -117,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_ipv6_is_one_address() {
+    fn ipv6_prefix_counts_as_one_address() {
         assert_eq!(from("2001:db8::1"), from("2001:db8::ffff:1"));
         assert_ne!(from("2001:db8::1"), from("2001:db8:0:1::1"));
         assert_eq!(from("::ffff:192.0.2.1"), from("192.0.2.1"));

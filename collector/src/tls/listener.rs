@@ -1,4 +1,4 @@
-//! A door: takes connections, makes their TLS handshakes, and lets in whoever may come in.
+//! A TLS listener: accepts connections, performs their handshakes and admits permitted clients.
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,60 +28,61 @@ use crate::access::rate_limit::RateLimit;
 use crate::access::refusal::{RefusalReason, Refusals};
 use crate::identity::Identities;
 
-/// From the connection to the end of its handshake.
+/// The timeout for a handshake.
 const HANDSHAKE: Duration = Duration::from_secs(5);
-/// Handshakes that begin in one round of all tasks. Thousands at once would all miss their deadline, and agents that are
-/// connected would seem silent.
+/// The most handshakes started before yielding to other tasks. Thousands at once would all time
+/// out, and connected agents would appear silent.
 const BEGUN_A_ROUND: usize = 8;
-/// Connections that wait for that.
+/// The most connections that can wait for their handshake to start.
 const MOST_WAITING: usize = 16_384;
-/// A client that has waited longer is sent away before it costs anything.
+/// A client that has waited longer is dropped before its handshake starts.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
-/// Connections that the kernel holds for us, and that are through and wait for tonic.
+/// The kernel's accept backlog, and the queue of established connections that wait for tonic.
 const BACKLOG: u32 = 4_096;
 const THROUGH: usize = 256;
-/// Handshakes of one address in a minute: an agent that is refused makes ten.
+/// The most handshakes per address and minute. An agent that is refused makes ten.
 const MOST_IN_A_MINUTE: u32 = 12_000;
-/// After an error of `accept` that is not of one connection: no descriptors, no memory.
+/// The pause after an `accept` error that affects all connections, such as a lack of file
+/// descriptors or memory.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
-/// A connection before its handshake, and when it came.
+/// A connection that waits for its handshake, with its arrival time.
 type WaitingClient = (TcpStream, SocketAddr, Instant);
 
-/// Somebody who may come in.
+/// A client that is allowed to connect.
 #[derive(Debug)]
 pub struct AdmittedClient<G> {
     pub guest: G,
-    /// Under whom the connection stands in the table.
+    /// The key of the connection in the connection table.
     pub owner: String,
-    /// When it ends at the latest.
+    /// The time at which the connection must end.
     pub not_after: Option<Timestamp>,
 }
 
-/// Somebody who may not.
+/// The rejection of a client.
 #[derive(Debug)]
 pub struct Refusal {
     pub reason: RefusalReason,
-    /// What the log says besides; it may be empty.
+    /// Details for the log. Can be empty.
     pub more: String,
 }
 
-/// Decides who may come in, and for how long.
+/// Decides which clients can connect, and for how long.
 pub trait Admission: Send + Sync + 'static {
     type Guest: Clone + Send + Sync + 'static;
 
-    /// Whose connection this is.
+    /// Identifies the client, or refuses it.
     fn admit(
         &self,
         certificates: Option<&[CertificateDer<'_>]>,
         address: SocketAddr,
     ) -> Result<AdmittedClient<Self::Guest>, Refusal>;
 
-    /// How long a connection may last whoever it is.
+    /// The maximum lifetime of any connection.
     fn longest(&self) -> Option<Duration>;
 }
 
-/// The host of agents and people.
+/// Admits agents and people by their certificates.
 #[derive(Debug)]
 pub struct PeerAdmission {
     pub identities: Arc<Identities>,
@@ -123,7 +124,7 @@ impl Admission for PeerAdmission {
     }
 }
 
-/// The host of those who have no certificate, and need none.
+/// Admits unauthenticated clients, for enrolment.
 #[derive(Debug)]
 pub struct EnrolmentAdmission {
     pub longest: Option<Duration>,
@@ -149,7 +150,8 @@ impl Admission for EnrolmentAdmission {
     }
 }
 
-/// Binds, so that whoever is in the backlog of a collector that just ended does not keep the port.
+/// Binds with `SO_REUSEADDR`, so that leftover connections of a previous collector do not block the
+/// port.
 pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     bind_with_send_buffer(address, None)
 }
@@ -172,7 +174,8 @@ pub(crate) fn bind_with_send_buffer(
     socket.listen(BACKLOG)
 }
 
-/// Connections that are through, for `serve_with_incoming`. Dropping it closes the listener.
+/// The stream of established connections, for `serve_with_incoming`. Dropping it closes the
+/// listener.
 #[derive(Debug)]
 pub struct Incoming<G> {
     through: mpsc::Receiver<Connection<G>>,
@@ -193,7 +196,7 @@ impl<G> Stream for Incoming<G> {
     }
 }
 
-/// The parts that all handshakes of a listener need.
+/// The state that all handshakes of a listener share.
 struct TlsListener<H: Admission> {
     host: H,
     tls: TlsAcceptor,
@@ -204,7 +207,7 @@ struct TlsListener<H: Admission> {
     through: mpsc::Sender<Connection<H::Guest>>,
 }
 
-/// Opens the door.
+/// Starts accepting connections on `listener`.
 pub fn open<H: Admission>(
     listener: TcpListener,
     tls: Arc<ServerConfig>,
@@ -251,10 +254,11 @@ impl<H: Admission> TlsListener<H> {
         }
     }
 
-    /// Only handshakes that begin take a turn, and count against their address.
+    /// Starts the queued handshakes at a limited pace. Only handshakes that start count towards the
+    /// round and towards their address's rate limit.
     async fn pace(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
         let mut begun = 0;
-        // Outside of tokio's budget, which a flood of connections uses up in `accept`.
+        // Bypass tokio's cooperative budget, which a connection flood uses up in `accept`.
         while let Some((tcp, address, came)) = tokio::task::unconstrained(waiting.recv()).await {
             if came.elapsed() > LONGEST_WAIT {
                 self.refusals.refuse(RefusalReason::GaveWay, address, "");
@@ -271,7 +275,7 @@ impl<H: Admission> TlsListener<H> {
         }
     }
 
-    /// Counts it, if it is not.
+    /// Whether the address is over its rate limit. If not, counts this handshake.
     fn is_too_often(&self, address: SocketAddr) -> bool {
         let (from, now) = (source(address), Instant::now());
         let mut of_late = self.of_late.lock().unwrap_or_else(PoisonError::into_inner);
@@ -304,7 +308,7 @@ impl<H: Admission> TlsListener<H> {
     }
 
     async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
-        // Whoever does not get its packets at once waits longer, and is let in all the same.
+        // If this fails, the connection only has more latency.
         let _ = tcp.set_nodelay(true);
         let tls = match timeout(HANDSHAKE, Box::pin(self.tls.accept(tcp))).await {
             Ok(Ok(tls)) => tls,
@@ -334,11 +338,11 @@ impl<H: Admission> TlsListener<H> {
             is_closed: false,
             _place: place,
         };
-        // It may have been revoked before it stood in the table, where it would be found.
+        // Check again: a revocation before the connection was in the table would have missed it.
         if self.admit(&connection.tls, address).is_none() {
             return;
         }
-        // An error: the door was closed meanwhile.
+        // An error means that the listener was closed meanwhile.
         let _ = self.through.send(connection).await;
     }
 
@@ -375,7 +379,7 @@ impl<H: Admission> TlsListener<H> {
     }
 }
 
-/// accept(2) hands on errors of the connection itself.
+/// Whether an accept(2) error concerns only the new connection and not the listener.
 pub(crate) fn is_of_one_connection(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -386,7 +390,7 @@ pub(crate) fn is_of_one_connection(error: &io::Error) -> bool {
     )
 }
 
-/// What an error of a handshake says of the other end.
+/// Maps a handshake error to a refusal reason and details for the log.
 fn why(error: &io::Error) -> (RefusalReason, String) {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
     let Some(tls) = inner else {
@@ -416,7 +420,7 @@ fn why(error: &io::Error) -> (RefusalReason, String) {
     (reason, more)
 }
 
-/// A connection that is through; it ends when it is closed in the table.
+/// An established connection. Its I/O fails once it is closed in the connection table.
 #[derive(Debug)]
 pub struct Connection<G> {
     tls: TlsStream<TcpStream>,

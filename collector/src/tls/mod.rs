@@ -1,8 +1,9 @@
-//! The doors: TLS 1.3 alone, a client certificate on the one for agents and people, none on the one for enrolment.
+//! TLS for the gRPC listeners, version 1.3 only. The listener for agents and people requires a
+//! client certificate; the enrolment listener does not.
 //!
-//! tonic's own TLS takes 1.2, resumes sessions (whoever was revoked would come back with one), cannot change its
-//! certificate, and has no limit on handshakes in flight. So the handshakes are made here, and tonic gets connections
-//! that are through.
+//! tonic's own TLS accepts version 1.2, resumes sessions (which would let revoked clients back in),
+//! cannot change its certificate, and does not limit handshakes in flight. So this module performs
+//! the handshakes and passes established connections to tonic.
 
 pub mod connections;
 pub(crate) mod handshakes;
@@ -23,20 +24,20 @@ use tonic::transport::Server;
 use crate::identity::{Identities, IdentityError};
 use verify::ClientVerifier;
 
-/// A client that is silent is asked whether it lives, and is gone if it does not answer.
+/// The HTTP/2 ping interval. A client that does not answer a ping in time is disconnected.
 const KEEPALIVE: Duration = Duration::from_secs(20);
 const KEEPALIVE_ANSWER: Duration = Duration::from_secs(10);
-/// Calls at the same time on one connection.
+/// The most concurrent calls on one connection.
 const STREAMS: u32 = 32;
 const FRAME_BYTES: u32 = 16 << 10;
 const HEADER_BYTES: u32 = 16 << 10;
-/// What a client may send before it was taken: on one stream, and on a connection.
+/// The HTTP/2 flow-control windows, per stream and per connection.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 512 << 10;
-/// Streams that a client opened and gave up before they were looked at.
+/// The most streams that a client can reset before the server has accepted them.
 const RESET_STREAMS: usize = 20;
 
-/// The certificate that the collector shows; another one takes its place without a restart.
+/// The collector's server certificate. It can be replaced without a restart.
 #[derive(Debug)]
 pub struct OwnCertificate {
     identities: Arc<Identities>,
@@ -68,7 +69,7 @@ impl OwnCertificate {
         })
     }
 
-    /// Another one is shown from now on; connections that are open stay.
+    /// Replaces the certificate. Open connections are not affected.
     pub fn renew(&self) -> Result<(), IdentityError> {
         let next = ServedCertificate::make(&self.identities)?;
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
@@ -76,8 +77,8 @@ impl OwnCertificate {
         Ok(())
     }
 
-    /// One of the CA that signs now. Looked at in every handshake: whoever has a certificate of a new CA shall find the
-    /// collector with one, too.
+    /// Renews the certificate if another CA signs now. This runs in every handshake, so that a
+    /// client with a certificate from a new CA always gets a server certificate from it too.
     pub(crate) fn follow(&self) -> Result<(), IdentityError> {
         if self.identities.signs()? == self.current().ca {
             return Ok(());
@@ -95,13 +96,14 @@ impl OwnCertificate {
 
 impl ResolvesServerCert for OwnCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        // The one of before is shown where this fails, and the look after identity.db says why.
+        // On failure the old certificate is used, and the identity watch logs the cause.
         let _ = self.follow();
         Some(self.current().key)
     }
 }
 
-/// TLS for agents and people: a certificate that was given out here, and lives.
+/// Builds the TLS configuration for agents and people. Clients need a valid certificate from this
+/// collector.
 pub fn with_certificates(
     identities: &Arc<Identities>,
     own: Arc<OwnCertificate>,
@@ -114,7 +116,7 @@ pub fn with_certificates(
     Ok(finished(config.with_cert_resolver(own)))
 }
 
-/// TLS for enrolment: whoever comes has no certificate yet.
+/// Builds the TLS configuration for enrolment, where clients have no certificate yet.
 pub fn for_strangers(own: Arc<OwnCertificate>) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
@@ -131,7 +133,7 @@ fn finished(mut config: ServerConfig) -> Arc<ServerConfig> {
     Arc::new(config)
 }
 
-/// gRPC behind a door, with what one connection may ask of it.
+/// Builds a gRPC server with per-connection limits.
 pub fn server() -> Server {
     Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))

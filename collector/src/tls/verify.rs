@@ -1,5 +1,5 @@
-//! Which client certificates are good: those of a CA of this collector that is not retired, in their time, that were given
-//! out and not revoked.
+//! Verifies client certificates. A certificate must come from a CA of this collector that is not
+//! retired, be within its validity period, be recorded as issued, and not be revoked.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 
 use crate::identity::Identities;
 
-/// Adds to rustls's own checks that the certificate is one of identity.db, and not revoked. The client is told which
-/// by TLS's own alert, so that an agent can say it.
+/// Extends the checks of rustls: the certificate must be in `identity.db` and not revoked. The two
+/// failures send different TLS alerts, so that an agent can report the cause.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     identities: Arc<Identities>,
@@ -26,10 +26,10 @@ impl ClientVerifier {
         Self { identities }
     }
 
-    /// rustls's own checks, by the CAs of this moment: a CA that was retired a moment ago vouches for nobody.
+    /// Builds the rustls verifier from the current CAs, so that retiring a CA takes effect at once.
     fn chains(&self) -> Result<Arc<dyn ClientCertVerifier>, Error> {
         let trust = self.identities.trust();
-        // A database that cannot be read vouches for nobody.
+        // Reject the client if the database cannot be read.
         let trust = trust.map_err(|error| Error::General(error_chain(&error)))?;
         let trust = roots(&trust.cas);
         let trust = trust.map_err(|error| Error::General(error_chain(&error)))?;
@@ -40,7 +40,8 @@ impl ClientVerifier {
 }
 
 impl ClientCertVerifier for ClientVerifier {
-    /// None: they change while the collector runs, and whoever comes here has one certificate for it.
+    /// Returns no hints: the CAs change at run time, and a client has only one certificate to
+    /// offer.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -55,7 +56,7 @@ impl ClientCertVerifier for ClientVerifier {
             .chains()?
             .verify_client_cert(end_entity, intermediates, now)?;
         let known = self.identities.certificate(end_entity);
-        // A database that cannot be read vouches for nobody.
+        // Reject the client if the database cannot be read.
         let known = known.map_err(|error| Error::General(error_chain(&error)))?;
         match known {
             Some(certificate) if certificate.revoked.is_none() => Ok(verified),
