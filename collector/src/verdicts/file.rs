@@ -1,5 +1,7 @@
-//! Verdicts in one SQLite file. Readings, leases and declarations hardly change from one verdict to the next: each is a piece
-//! that is kept once, by its hash, and a verdict names the pieces that it rests on.
+//! Stores verdicts in one SQLite file.
+//!
+//! Readings, leases and declarations rarely change between verdicts. Each is therefore stored once
+//! as a *piece*, keyed by its hash, and a verdict refers to the pieces of its basis.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -14,7 +16,7 @@ use serde_json::{Error as JsonError, Value};
 
 use super::{GivenVerdict, VerdictLine, VerdictsError};
 
-/// Of the file; a newer one is not touched.
+/// The schema version. A file with a newer version is left untouched.
 const FORM: i64 = 1;
 const TABLES: &str = "
     CREATE TABLE piece (
@@ -35,15 +37,16 @@ const TABLES: &str = "
     CREATE INDEX verdict_at ON verdict (at_unix_ms);
 ";
 const HOUR_MS: i64 = 3_600_000;
-/// Verdicts are kept for so long, unless the file grows too large before.
+/// The retention period of verdicts. They are deleted earlier if the file grows too large.
 const MAX_AGE_MS: i64 = 30 * 24 * HOUR_MS;
 const MAX_BYTES: i64 = 512 << 20;
-/// Verdicts that go at once where the file is too large, which is looked at after as many new ones.
+/// How many verdicts are deleted at once if the file is too large. The size is also checked after
+/// this many new verdicts.
 const GO_AT_ONCE: u32 = 1_000;
-/// A piece is marked as used at most so often.
+/// The minimum interval between updates of a piece's time of last use.
 const MARKED_EVERY_MS: i64 = HOUR_MS;
 
-/// The value that a piece was made of. As long as it is held here, nothing else lies at its address.
+/// The value that a piece was made from. Holding the `Arc` prevents reuse of its address.
 #[derive(Debug)]
 enum PieceSource {
     Fact(Arc<facts::report::Fact>),
@@ -83,7 +86,7 @@ struct StoredPiece {
     marked_unix_ms: i64,
 }
 
-/// Those of a cluster's last verdict, by their addresses: most of the next one's are the same.
+/// The pieces of a cluster's last verdict, by memory address. The next verdict reuses most of them.
 type Pieces = HashMap<usize, StoredPiece>;
 
 #[derive(Debug)]
@@ -92,11 +95,11 @@ pub(super) struct VerdictFile {
     connection: Connection,
     pieces: HashMap<ClusterId, Pieces>,
     tidied_unix_ms: i64,
-    /// Kept since then.
+    /// The number of verdicts stored since the last cleanup.
     new: u32,
 }
 
-/// A verdict as it is read, beside its basis.
+/// The stored JSON form of a verdict and its basis.
 #[derive(Serialize)]
 struct VerdictBody<'a> {
     id: &'a str,
@@ -146,7 +149,7 @@ impl VerdictFile {
 
     pub(super) fn keep(&mut self, id: &str, given: &GivenVerdict) -> Result<(), VerdictsError> {
         let at_unix_ms = given.basis.now.unix_ms;
-        // Also where the clock was set back.
+        // Also clean up if the clock was set back.
         let since_ms = at_unix_ms.saturating_sub(self.tidied_unix_ms);
         if since_ms.unsigned_abs() >= HOUR_MS.unsigned_abs() || self.new >= GO_AT_ONCE {
             self.tidy(at_unix_ms, MAX_BYTES)?;
@@ -163,7 +166,7 @@ impl VerdictFile {
             },
         })?;
         transaction.commit().map_err(failed)?;
-        // Only what is in the file is known to be there.
+        // Cache the pieces only after the commit, when they are certain to be in the file.
         self.pieces.insert(given.cluster.clone(), pieces);
         self.new += 1;
         Ok(())
@@ -235,10 +238,10 @@ impl VerdictFile {
         lines().map_err(|source| failed(&self.path, source))
     }
 
-    /// The oldest go, and the pieces that no verdict names any more.
+    /// Deletes the oldest verdicts, and the pieces that no verdict refers to.
     pub(super) fn tidy(&mut self, now_unix_ms: i64, max_bytes: i64) -> Result<(), VerdictsError> {
         (self.tidied_unix_ms, self.new) = (now_unix_ms, 0);
-        // What is known by its address may be gone then.
+        // The cached pieces may be deleted.
         self.pieces.clear();
         let tidied = tidy(&mut self.connection, now_unix_ms, max_bytes);
         tidied.map_err(|source| failed(&self.path, source))
@@ -258,7 +261,7 @@ enum NotWritten {
     Json(#[from] JsonError),
 }
 
-/// The pieces of this verdict.
+/// Writes a verdict and returns its pieces.
 fn write(
     transaction: &Transaction<'_>,
     id: &str,
@@ -349,7 +352,7 @@ fn put(
         .query_row(params![hash.as_ref(), at_unix_ms, body], |row| row.get(0))
 }
 
-/// Where pieces stand in a basis: [`model::gate::Basis::to_json`].
+/// Returns the positions of the pieces in the output of [`model::gate::Basis::to_json`].
 fn places(basis: &mut Value) -> Vec<&mut Value> {
     let mut places = Vec::new();
     for (key, value) in basis.as_object_mut().into_iter().flatten() {
@@ -378,7 +381,8 @@ fn tidy(
     loop {
         forget_pieces(connection, now_unix_ms)?;
         let bytes = bytes(connection)?;
-        // Where nothing more is won the rest is young pieces, which the next hours forget.
+        // If the size no longer drops, only recent pieces remain. They are deleted in the next
+        // hours.
         if bytes <= max_bytes || bytes >= before {
             return Ok(());
         }
@@ -394,7 +398,7 @@ fn tidy(
     }
 }
 
-/// A piece was marked at the latest an hour before the last verdict that names it.
+/// Deletes unused pieces. A piece's time of last use lags its newest verdict by at most an hour.
 fn forget_pieces(connection: &Connection, now_unix_ms: i64) -> Result<(), rusqlite::Error> {
     let oldest: Option<i64> =
         connection.query_row("SELECT MIN(at_unix_ms) FROM verdict", [], |row| row.get(0))?;
@@ -405,7 +409,7 @@ fn forget_pieces(connection: &Connection, now_unix_ms: i64) -> Result<(), rusqli
     Ok(())
 }
 
-/// What is in use of the file: it does not shrink, and what is free is written again.
+/// Returns the bytes in use. The file itself never shrinks; free pages are reused.
 fn bytes(connection: &Connection) -> Result<i64, rusqlite::Error> {
     let number = |pragma: &str| -> Result<i64, rusqlite::Error> {
         connection.query_row(&format!("PRAGMA {pragma}"), [], |row| row.get(0))

@@ -1,10 +1,11 @@
-//! Every verdict that was given, with all that it was judged by: `quorate replay` judges it again, and who must find out why a GO
-//! was wrong has more than a sentence.
+//! Stores every verdict with its basis, so that `quorate replay` can judge it again and a wrong GO
+//! can be investigated.
 //!
-//! It is written beside: no verdict waits for it or depends on it, and the last ones can be lost in a power cut. What cannot be
-//! written is counted and said, and its verdict has no id.
+//! Writes happen in the background. No verdict waits for them or depends on them, and a power cut
+//! can lose the latest ones. A verdict that cannot be queued is counted and logged, and has no id.
 //!
-//! Those by which a lease was given have a file and a thread of their own: whoever only asks cannot push them out.
+//! Verdicts on lease requests have their own file and thread, so that plain checks cannot push them
+//! out.
 
 mod file;
 #[cfg(test)]
@@ -25,13 +26,13 @@ use tokio::sync::oneshot;
 use crate::ledger::decision::Revision;
 use file::VerdictFile;
 
-/// Below the state directory.
+/// The file for verdicts on lease requests, in the state directory.
 pub const VERDICTS: &str = "verdicts.db";
-/// Beside it: those that only answered a question.
+/// The file for verdicts on plain checks, next to `VERDICTS`.
 const CHECKS: &str = "checks.db";
-/// How many may wait to be written: more than are given while a disk takes a breath.
+/// The capacity of the write queue. Enough to bridge a short disk stall.
 const MAX_WAITING: usize = 256;
-/// The most that are listed.
+/// The most verdicts in a list.
 pub(crate) const MAX_LISTED: u32 = 1_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +54,7 @@ pub enum VerdictsError {
     Damaged { id: String, what: String },
 }
 
-/// The method that a verdict was asked by.
+/// The gRPC method that requested a verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VerdictRequest {
@@ -61,13 +62,13 @@ pub enum VerdictRequest {
     Begin,
 }
 
-/// One verdict, and where it comes from.
+/// A verdict with its basis and origin.
 #[derive(Debug)]
 pub struct GivenVerdict {
     pub cluster: ClusterId,
     pub asker: String,
     pub asked: VerdictRequest,
-    /// Of the collector.
+    /// The collector's version.
     pub version: &'static str,
     pub revision: Revision,
     pub epoch: u64,
@@ -75,7 +76,7 @@ pub struct GivenVerdict {
     pub verdict: Verdict,
 }
 
-/// One of a list.
+/// The summary of a verdict in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerdictLine {
     pub id: String,
@@ -106,8 +107,8 @@ pub struct Verdicts {
 }
 
 impl Verdicts {
-    /// `path` is the file of those by which a lease was given. One that cannot be used is no reason not to judge: it is said, and
-    /// none are kept.
+    /// Opens both files. `path` is the file for verdicts on lease requests. An unusable file does
+    /// not stop the gate: the error is logged, and its verdicts are not stored.
     pub fn open(path: &Path) -> Self {
         Self {
             begun: VerdictStore::open(path),
@@ -115,7 +116,8 @@ impl Verdicts {
         }
     }
 
-    /// By which it can be asked for again; empty where it is not kept.
+    /// Queues a verdict for storage and returns its id, or an empty string if it will not be
+    /// stored.
     pub fn keep(&self, given: GivenVerdict) -> String {
         match given.asked {
             VerdictRequest::Begin => self.begun.keep(given),
@@ -123,7 +125,7 @@ impl Verdicts {
         }
     }
 
-    /// As JSON, each piece in its place.
+    /// Returns a verdict as JSON, with all pieces inlined.
     pub async fn read(
         &self,
         cluster: ClusterId,
@@ -135,7 +137,7 @@ impl Verdicts {
         }
     }
 
-    /// The newest first.
+    /// Lists a cluster's verdicts, newest first.
     pub async fn list(
         &self,
         cluster: ClusterId,
@@ -152,7 +154,7 @@ impl Verdicts {
 /// One file, and the thread that writes it.
 #[derive(Debug, Default)]
 struct VerdictStore {
-    /// `None`: nowhere.
+    /// `None` if verdicts are not stored.
     jobs: Option<SyncSender<VerdictJob>>,
     not_kept: AtomicU64,
 }
@@ -228,7 +230,7 @@ impl VerdictStore {
     }
 }
 
-/// Sorted as they were given, and no two alike: milliseconds and chance.
+/// Creates a unique id that sorts by time: the milliseconds and a random suffix.
 fn id(now_unix_ms: i64) -> String {
     let chance = RandomState::new().hash_one(now_unix_ms) & 0xf_ffff;
     format!("{now_unix_ms:011x}{chance:05x}")
@@ -245,7 +247,7 @@ fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
                 }
                 in_trouble = kept.is_err();
             }
-            // Whoever asked may not wait any more.
+            // The caller may have stopped waiting.
             VerdictJob::Read {
                 cluster,
                 id,
