@@ -1,4 +1,4 @@
-//! `quorate-collector`: holds the reports of all nodes of its clusters against each other.
+//! `quorate-collector`: compares the reports of all nodes in each of its clusters.
 
 pub mod access;
 pub mod addresses;
@@ -78,12 +78,12 @@ enum CollectorCommand {
     AlertTest(alert_test::Args),
 }
 
-/// The table of commands, for the manual.
+/// Returns the command-line definition, for the manual.
 pub fn command() -> clap::Command {
     CollectorCli::command()
 }
 
-/// The program.
+/// Runs the program.
 pub fn main() -> ExitCode {
     let cli = match CollectorCli::try_parse() {
         Ok(cli) => cli,
@@ -120,7 +120,7 @@ pub fn main() -> ExitCode {
 
 /// Prints help, the version or a usage error, and returns the exit code for it.
 fn usage(error: &clap::Error) -> ExitCode {
-    // If it cannot be printed, the code still tells.
+    // If printing fails, the exit code still reports the result.
     let _ = error.print();
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => ExitCode::SUCCESS,

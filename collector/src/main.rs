@@ -1,4 +1,4 @@
-//! `quorate-collector`: the program; everything is in the library beside it, where the tests find it too.
+//! The `quorate-collector` binary. All code is in the library, so that tests can use it.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! The running collector: both listeners, and what looks after them.
+//! The running collector: its two gRPC listeners and the tasks that manage them.
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,15 +28,16 @@ pub const LISTENING_ON: &str = "listening for agents and people on";
 pub const ENROLMENT_OPEN_ON: &str = "enrolment is open on";
 pub const ENROLMENT_CLOSED: &str = "enrolment is closed: there is no valid token";
 
-/// Of agents and people, together and of one certificate: an agent has one, and one more while it renews.
+/// The connection limits for agents and people, in total and per certificate. An agent uses one
+/// connection, and a second while it renews.
 const MOST_CONNECTIONS: usize = 60_000;
 const MOST_OF_A_CERTIFICATE: usize = 16;
-/// Of strangers, together and of one address.
+/// The connection limits for enrolment, in total and per address.
 const MOST_ENROLMENTS: usize = 256;
 const MOST_ENROLMENTS_OF_ONE: usize = 128;
 const LONGEST_ENROLMENT: Duration = Duration::from_secs(10);
-/// Between two attempts to open the enrolment listener. Its predecessor may not be gone yet: so many fail before it is
-/// said.
+/// The pause between attempts to open the enrolment listener. The previous listener may not be
+/// closed yet, so an error is logged only after `ATTEMPTS` failures.
 const PAUSE: Duration = Duration::from_millis(200);
 const ATTEMPTS: u32 = 10;
 
@@ -60,16 +61,16 @@ pub enum ServeError {
     Ended,
 }
 
-/// The addresses to listen on, and those that agents are told.
+/// The addresses to listen on, and the addresses to advertise to agents.
 #[derive(Debug, Clone)]
 pub struct Listen {
     pub fleet: SocketAddr,
     pub enrolment: SocketAddr,
-    /// Empty: those that `init` was told.
+    /// If empty, the addresses given to `init` are advertised.
     pub addresses: Vec<String>,
 }
 
-/// A collector that listens, and does not answer yet.
+/// A collector that has bound its port but does not serve requests yet.
 #[derive(Debug)]
 pub struct Collector {
     identities: Arc<Identities>,
@@ -85,7 +86,7 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// Binds, and fails before anybody was answered.
+    /// Binds the ports, so that errors appear before any client is served.
     pub async fn bind(identities: Identities, listen: &Listen) -> Result<Self, ServeError> {
         let bound = |key, address| {
             let listener = listener::bind(address).and_then(|it| Ok((it.local_addr()?, it)));
@@ -96,7 +97,7 @@ impl Collector {
             })
         };
         let (fleet, listener) = bound("listen", listen.fleet)?;
-        // Closed again at once: this shows that it will go, and which port 0 is.
+        // Bind and close again, to check that the port is available and to resolve port 0.
         let (enrolment, _) = bound("enrolment.listen", listen.enrolment)?;
         let texts = match listen.addresses.as_slice() {
             [] => identities.addresses()?,
@@ -120,7 +121,7 @@ impl Collector {
         })
     }
 
-    /// Announces what is written into identity.db, by whomever.
+    /// Subscribes to changes of `identity.db`, made by any process.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
@@ -133,12 +134,13 @@ impl Collector {
         Arc::clone(&self.refusals)
     }
 
-    /// What whoever has a certificate passes before the services hear of it.
+    /// Returns the authorization layer that authenticated requests pass before they reach a
+    /// service.
     pub(crate) fn screen(&self) -> AuthLayer {
         self.screen.clone()
     }
 
-    /// Those of agents and people.
+    /// Returns the open connections of agents and people.
     pub fn connections(&self) -> Arc<Connections> {
         Arc::clone(&self.connections)
     }
@@ -147,18 +149,18 @@ impl Collector {
         self.told.clone()
     }
 
-    /// Where agents and people are answered.
+    /// Returns the address of the listener for agents and people.
     pub fn fleet(&self) -> SocketAddr {
         self.fleet
     }
 
-    /// Where nodes enrol, while that is open.
+    /// Returns the address of the enrolment listener, which is not always open.
     pub fn enrolment(&self) -> SocketAddr {
         self.enrolment
     }
 
-    /// Answers until it is told to end. The routes are the services behind the listener for agents and people; what
-    /// each caller may do there is checked before they are asked ([`crate::access::role`]).
+    /// Serves requests until `until` completes. `routes` are the services for agents and people.
+    /// Each caller's permissions are checked before a service is called ([`crate::access::role`]).
     pub async fn serve(
         self,
         routes: Routes,
@@ -216,7 +218,7 @@ impl Collector {
     }
 }
 
-/// The listener that is there only while somebody could enrol.
+/// The enrolment listener. It is open only while a valid token exists.
 struct Enrolment {
     address: SocketAddr,
     tls: Arc<rustls::ServerConfig>,
@@ -226,7 +228,7 @@ struct Enrolment {
 }
 
 impl Enrolment {
-    /// Ends when nobody says any more whether it is to be open.
+    /// Opens and closes the listener as `is_open` changes. Returns when the sender is dropped.
     async fn run(self, mut is_open: watch::Receiver<bool>) {
         let mut failed = 0;
         while is_open.wait_for(|is_open| *is_open).await.is_ok() {
