@@ -1,7 +1,9 @@
-//! The secrets that open the page. Login links and sessions are of a person, keys of a screen or a program.
+//! The secrets that give access to the page: login links and sessions for people, keys for screens
+//! and programs.
 //!
-//! They are kept beside identity.db and not in it, so that no backup brings back one that was ended. Of each only the hash is on
-//! the disk. A session and a link are good as long as the certificate of their person is ([`super::visitor`]).
+//! They are stored outside `identity.db`, so that restoring a backup cannot bring back a revoked
+//! one. Only their hashes are on disk. A session or link is valid only while its person's
+//! certificate is valid ([`super::visitor`]).
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,11 +17,11 @@ use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior, params};
 
 use crate::identity::{IdentityError, random};
 
-/// In the state directory.
+/// The database file in the state directory.
 const DATABASE: &str = "page.db";
 const BUSY: Duration = Duration::from_secs(5);
 const SECRET_BYTES: usize = 24;
-/// Of one person or screen and of one kind; beyond it the oldest end.
+/// The most tokens per holder and kind. Above this, the oldest are deleted.
 const MOST_OF_ONE: u32 = 32;
 pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(15 * 60);
 pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
@@ -49,18 +51,19 @@ fn doing(doing: &'static str) -> impl FnOnce(rusqlite::Error) -> AccessTokenErro
     move |source| AccessTokenError::Database { doing, source }
 }
 
-/// What a token opens.
+/// The kind of access that a token gives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AccessTokenKind {
-    /// Makes one session. Its holder is the serial of a person's certificate.
+    /// A login link, good for one session. Its holder is the serial of a person's certificate.
     Link,
-    /// The cookie of a browser. Its holder is the serial of a person's certificate.
+    /// A browser's session cookie. Its holder is the serial of a person's certificate.
     Session,
-    /// The wall and the glance. Its holder is an identity of its own.
+    /// A key for the wall and the glance. Its holder is a separate identity.
     Wall,
-    /// Verdicts as pictures, and nothing else: it stands in notes that many read. Its holder is an identity of its own.
+    /// A key for verdict images only, because it appears in notes that many people read. Its holder
+    /// is a separate identity.
     Badge,
-    /// All that a viewer sees, as JSON. Its holder is an identity of its own.
+    /// A key for everything that a viewer sees, as JSON. Its holder is a separate identity.
     Api,
 }
 
@@ -75,7 +78,7 @@ impl AccessTokenKind {
         }
     }
 
-    /// `None`: until it is revoked.
+    /// Returns `None` if the token is valid until it is revoked.
     fn lifetime(self) -> Option<Duration> {
         match self {
             Self::Link => Some(LINK_LIFETIME),
@@ -85,7 +88,7 @@ impl AccessTokenKind {
     }
 }
 
-/// A key as it is listed.
+/// The listing of one key, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListedKey {
     pub(crate) kind: String,
@@ -93,7 +96,7 @@ pub(crate) struct ListedKey {
     pub(crate) made_unix_s: i64,
 }
 
-/// All tokens of a collector for its page.
+/// The database of all access tokens for the page.
 #[derive(Debug)]
 pub(crate) struct AccessTokens {
     database: Mutex<Connection>,
@@ -112,7 +115,7 @@ impl AccessTokens {
         })
     }
 
-    /// Makes one; this is the only moment at which its secret can be told.
+    /// Creates a token and returns its secret, which cannot be retrieved later.
     pub(crate) fn make(
         &self,
         kind: AccessTokenKind,
@@ -146,7 +149,7 @@ impl AccessTokens {
         Ok(secret)
     }
 
-    /// Whose token this is; `None`: nobody's, or not any more.
+    /// Returns the token's holder, or `None` if the token is unknown or expired.
     pub(crate) fn holder(
         &self,
         kind: AccessTokenKind,
@@ -165,7 +168,8 @@ impl AccessTokens {
             .map_err(doing("looking up a token"))
     }
 
-    /// Ends it, and says whether there was one: of two who use the same link one is told yes.
+    /// Deletes a token and returns whether it existed. If two callers use the same link, only one
+    /// gets `true`.
     pub(crate) fn end(
         &self,
         kind: AccessTokenKind,
@@ -180,7 +184,7 @@ impl AccessTokens {
             .map_err(doing("ending a token"))
     }
 
-    /// Those of screens and programs, the oldest first.
+    /// Lists the keys of screens and programs, oldest first.
     pub(crate) fn keys(&self) -> Result<Vec<ListedKey>, AccessTokenError> {
         let database = self.database();
         let sql = "SELECT kind, holder, made_unix_s FROM pass WHERE kind IN ('wall', 'badge', 'api') ORDER BY made_unix_s, rowid";
@@ -196,7 +200,7 @@ impl AccessTokens {
             .map_err(doing("listing keys"))
     }
 
-    /// Ends all keys of whoever is called so, of whichever cluster; how many there were.
+    /// Deletes all keys with this name, in any cluster, and returns their number.
     pub(crate) fn end_keys(&self, name: &str) -> Result<usize, AccessTokenError> {
         self.database()
             .execute(
@@ -211,7 +215,7 @@ impl AccessTokens {
     }
 }
 
-/// 192 random bits need no slow one.
+/// Hashes a secret. With 192 random bits, a slow hash is unnecessary.
 fn hash(secret: &str) -> [u8; 32] {
     fingerprint(secret.as_bytes())
 }
@@ -221,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_good_for_its_kind_its_time_and_until_it_is_ended() {
+    fn token_is_limited_by_kind_expiry_and_revocation() {
         let dir = tempfile::tempdir().unwrap();
         let tokens = AccessTokens::open(dir.path()).unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
@@ -236,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_badge_opens_no_wall_and_ends_with_the_other_keys_of_its_name() {
+    fn badge_key_opens_no_wall_and_is_revocable() {
         let dir = tempfile::tempdir().unwrap();
         let tokens = AccessTokens::open(dir.path()).unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
@@ -251,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn no_secret_is_on_the_disk_and_nobody_has_more_than_so_many() {
+    fn tokens_are_hashed_and_limited_per_holder() {
         let dir = tempfile::tempdir().unwrap();
         let tokens = AccessTokens::open(dir.path()).unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();

@@ -1,6 +1,6 @@
-//! Removes people from the messages that a wall screen is made of.
+//! Removes personal data from the messages that a wall screen is rendered from.
 //!
-//! Texts name nobody (`model::text`), so this only drops fields.
+//! Texts contain no names of people (`model::text`), so it is enough to drop fields.
 
 use page::now::{TakeDown, TakeDownAnswer};
 use proto::v1::{ClusterStatus, Lease};
@@ -50,7 +50,7 @@ mod tests {
 
     use super::*;
 
-    /// Every name, reason and note below.
+    /// The marker used for every name, reason and note in these tests.
     const PRIVATE: &str = "zebulon";
 
     fn private() -> String {
@@ -61,7 +61,8 @@ mod tests {
         NodeName::new(name).unwrap()
     }
 
-    /// A healthy cluster after a forced maintenance of pve-02 took these steps, and the question whether pve-01 can reboot.
+    /// Builds a request to reboot pve-01 in a healthy cluster, after a forced maintenance of pve-02
+    /// went through `steps`.
     fn basis(steps: &[LeaseStep]) -> Basis {
         let saved = include_str!("../../../model/testdata/verdicts/healthy.json");
         let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
@@ -119,7 +120,7 @@ mod tests {
         }
     }
 
-    /// The HTML of the wall, and the messages that it is made of.
+    /// Returns the wall's HTML and the debug output of the messages behind it.
     fn wall(basis: &Basis, hides: bool) -> (String, String) {
         let mut leases = [Lease {
             nodes: vec!["pve-02".to_owned()],

@@ -1,5 +1,5 @@
-//! The page's answers for programs: the objects that the terminal prints with `--json`, and a glance of ten flat fields.
-//! [`openapi`] lists them.
+//! The page's JSON API: the objects that the CLI prints with `--json`, and a glance of ten flat
+//! fields. [`openapi`] lists them.
 
 use std::sync::Arc;
 
@@ -69,8 +69,9 @@ pub(super) async fn show(
 }
 
 impl WebServer {
-    /// A program with a key, or a person who looks at it in his browser. The key of a wall opens the glance alone, and may stand in the
-    /// address; others may not, because proxies write addresses into their logs.
+    /// Authenticates a program by its key, or a person by the browser session. A wall key gives
+    /// access to the glance only and can be in the URL. Other keys cannot, because proxies log
+    /// URLs.
     fn program(&self, parts: &Parts, query: &str, name: &str) -> Option<Peer> {
         let of_wall = |key: &str| {
             let of_wall = self.of_key(AccessTokenKind::Wall, key, HERE);

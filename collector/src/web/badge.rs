@@ -1,4 +1,4 @@
-//! Verdicts as pictures, for pages of others that show pictures.
+//! Verdicts as SVG badges, for embedding in other pages.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::forms::ClusterQuery;
 use super::reader::HERE;
 use super::server::WebServer;
 
-/// `/badge/KEY/pve-01.svg`
+/// Handles `/badge/KEY/pve-01.svg`.
 pub(super) async fn show(
     State(server): State<Arc<WebServer>>,
     Path((key, picture)): Path<(String, String)>,
@@ -35,7 +35,7 @@ pub(super) async fn show(
         Some(TakeDownAnswer::Ask | TakeDownAnswer::Unknown) | None => Answer::Unknown,
     };
     let svg = page::badge::svg(name, answer, Timestamp::now());
-    // A picture cannot load a file of styles.
+    // An image cannot load a style sheet, so allow inline styles.
     let policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
     (
         [

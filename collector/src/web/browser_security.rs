@@ -1,5 +1,7 @@
-//! What every request passes, and what every answer says to the browser: scripts, styles and forms are ours alone, and no other site
-//! has a request sent in a person's name.
+//! Middleware that checks every request and adds security headers to every response.
+//!
+//! Only our own scripts, styles and forms are allowed, and other sites cannot send requests in a
+//! user's name.
 
 use std::sync::Arc;
 
@@ -34,7 +36,7 @@ pub(super) async fn protect_browser(
             (StatusCode::FORBIDDEN, format!("{why}\n")).into_response()
         }
     };
-    // A page with buttons in the frame of another one would have people press them unseen.
+    // Only the wall can be framed. A framed page with buttons would allow clickjacking.
     let frames: &[String] = match is_wall {
         true => &server.settings.frames,
         false => &[],
@@ -43,7 +45,7 @@ pub(super) async fn protect_browser(
     response
 }
 
-/// Why it is not answered.
+/// Returns the reason to reject the request, if there is one.
 fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
     let of_uri = request
         .uri()
@@ -57,8 +59,8 @@ fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
         );
     }
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
-    // Every browser says it to https:// and to this machine, and no page can make it say another thing. Without TLS nobody says it, and
-    // the cookie (SameSite) and the token of each form are what protects.
+    // All browsers send this header over HTTPS and to localhost, and pages cannot forge it. Without
+    // TLS it is absent, and the SameSite cookie and each form's token give the protection.
     let site = request.headers().get(SEC_FETCH_SITE);
     if !is_read && site.is_some_and(|site| site != "same-origin") {
         return Some("this form came from another site: reload the page and try again");
@@ -66,7 +68,7 @@ fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
     None
 }
 
-/// `frames`: who may show it in a frame.
+/// Adds the security headers. `frames` lists the origins that can embed the page in a frame.
 fn add_headers(frames: &[String], headers: &mut HeaderMap) {
     let frames = match frames {
         [] => "'none'".to_owned(),
@@ -88,7 +90,7 @@ fn add_headers(frames: &[String], headers: &mut HeaderMap) {
     for (name, value) in fixed {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    // Whatever says nothing else is of one person and of this moment.
+    // By default a response is personal and short-lived, so it must not be cached.
     headers
         .entry(header::CACHE_CONTROL)
         .or_insert(HeaderValue::from_static("no-store"));

@@ -1,5 +1,8 @@
-//! The certificate that browsers see: the operator's, read again when it changes, or one that the collector made for itself. It is
-//! never from the CA of the nodes: a browser that trusted that one would trust whatever it signs.
+//! The page's TLS certificate: either the operator's, reloaded when it changes, or a self-signed
+//! one.
+//!
+//! It never comes from the nodes' CA, because a browser that trusted this CA would trust everything
+//! that it signs.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -19,10 +22,10 @@ use rustls::sign::CertifiedKey;
 use rustls::{ServerConfig, version};
 use tokio::time::sleep;
 
-/// The collector's own, with its key, in the state directory.
+/// The file in the state directory with the self-signed certificate and its key.
 const OWN: &str = "page.pem";
 const PACE: Duration = Duration::from_secs(10);
-/// The oldest browsers that speak TLS 1.3 ask for no more than HTTP/1.1.
+/// The ALPN protocols. The oldest browsers with TLS 1.3 offer only HTTP/1.1.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +52,7 @@ pub(crate) enum PageCertificateError {
     Tls(#[source] rustls::Error),
 }
 
-/// Where it stands.
+/// The paths of the certificate and its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CertificateFiles {
     certificate: PathBuf,
@@ -57,11 +60,11 @@ pub(crate) struct CertificateFiles {
     is_own: bool,
 }
 
-/// The texts of both files.
+/// The contents of the certificate file and the key file.
 type FileTexts = [Vec<u8>; 2];
 
 impl CertificateFiles {
-    /// Those of the operator.
+    /// Uses the operator's files.
     pub(crate) fn named(certificate: PathBuf, key: PathBuf) -> Self {
         Self {
             certificate,
@@ -70,7 +73,7 @@ impl CertificateFiles {
         }
     }
 
-    /// The collector's own, which is made if it is not there yet, for these names.
+    /// Uses the self-signed certificate. If it does not exist yet, creates it for `names`.
     pub(crate) fn own(state_dir: &Path, names: Vec<String>) -> Result<Self, PageCertificateError> {
         let path = state_dir.join(OWN);
         if !path.exists() {
@@ -83,7 +86,8 @@ impl CertificateFiles {
         })
     }
 
-    /// By which a person knows it, as browsers write it; `None` where a CA vouches for it.
+    /// Returns the fingerprint of the self-signed certificate, formatted as browsers show it.
+    /// Returns `None` for the operator's certificate.
     pub(crate) fn fingerprint(&self) -> Result<Option<String>, PageCertificateError> {
         if !self.is_own {
             return Ok(None);
@@ -120,7 +124,7 @@ impl CertificateFiles {
     }
 }
 
-/// It has no end: nobody but the people who have seen its fingerprint goes by it.
+/// Creates a self-signed certificate that never expires. People trust it only by its fingerprint.
 fn self_signed(names: Vec<String>) -> Result<String, rcgen::Error> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = DistinguishedName::new();
@@ -137,7 +141,7 @@ fn make(path: &Path, names: Vec<String>) -> Result<(), PageCertificateError> {
         path: path.to_owned(),
         source,
     };
-    // Whoever comes second must not take its place: its fingerprint may have been told already.
+    // Never overwrite an existing file: its fingerprint may have been shown already.
     let file = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -154,7 +158,7 @@ fn make(path: &Path, names: Vec<String>) -> Result<(), PageCertificateError> {
     }
 }
 
-/// The certificate that is shown now.
+/// The certificate that is currently served.
 #[derive(Debug)]
 pub(crate) struct PageCertificate {
     files: CertificateFiles,
@@ -162,7 +166,7 @@ pub(crate) struct PageCertificate {
 }
 
 impl PageCertificate {
-    /// TLS with it, and what is to be polled so that it stays that of the files.
+    /// Returns the TLS configuration, and a future that must be polled to reload changed files.
     pub(crate) fn open(
         files: CertificateFiles,
     ) -> Result<(Arc<ServerConfig>, impl Future<Output = ()>), PageCertificateError> {
@@ -181,7 +185,8 @@ impl PageCertificate {
         Ok((Arc::new(config), shown.follow(texts)))
     }
 
-    /// Files that are being replaced, or are no good, leave the one of before in force.
+    /// Reloads the files when they change. While they are missing or invalid, the old certificate
+    /// stays in use.
     async fn follow(self: Arc<Self>, mut seen: FileTexts) {
         loop {
             sleep(PACE).await;
@@ -222,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_collectors_own_is_made_once_and_known_by_its_fingerprint() {
+    fn self_signed_certificate_is_created_once() {
         let dir = tempfile::tempdir().unwrap();
         let own = |name: &str| CertificateFiles::own(dir.path(), vec![name.to_owned()]).unwrap();
         let first = own("quorate.example").fingerprint().unwrap().unwrap();

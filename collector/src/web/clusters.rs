@@ -1,5 +1,7 @@
-//! Which cluster an address means. It is found as the gate finds it, so that no page shows the answer of another cluster's node of
-//! the same name.
+//! Resolves the cluster that a URL refers to.
+//!
+//! The lookup matches the gate's, so a page never shows the answer for a node of the same name in
+//! another cluster.
 
 use axum::response::Redirect;
 use facts::identity::{ClusterId, Identity};
@@ -14,7 +16,7 @@ use super::target::{PagePlace, Target};
 use crate::identity::node;
 
 impl WebServer {
-    /// All that somebody may see, by name.
+    /// Returns the clusters that this identity can see, ordered by name.
     pub(super) fn clusters_of(&self, identity: &Identity) -> Result<Vec<Cluster>, Status> {
         let all = self.identities.clusters().map_err(|error| {
             tracing::error!("cannot show the page: {}", error_chain(&error));
@@ -28,7 +30,7 @@ impl WebServer {
         Ok(seen.collect())
     }
 
-    /// What its pages are made of. `None`: nothing is known of it now.
+    /// Returns the data sources for a cluster's pages, or `None` if its keeper is unavailable.
     pub(super) async fn sources(&self, cluster: &Cluster) -> Option<PageSources> {
         let cluster = node::KnownCluster {
             id: ClusterId::new(cluster.id.as_str()).ok()?,
@@ -39,9 +41,10 @@ impl WebServer {
     }
 }
 
-/// The cluster with this id, or the only one of this name; with neither, the only one. `None`: there is none yet.
+/// Finds the cluster with this id, or the only one with this name. An empty `wanted` selects the
+/// only cluster. Returns `None` if there is no cluster yet.
 pub(super) fn find(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>, Status> {
-    // A name is what its nodes say: one that looks like another cluster's id does not stand in its way.
+    // Ids come first. Nodes choose the name, so a name must not shadow another cluster's id.
     if let Some(by_id) = clusters.iter().find(|it| it.id == wanted) {
         return Ok(Some(by_id.clone()));
     }
@@ -59,8 +62,9 @@ pub(super) fn find(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>
     Err(Status::not_found(why))
 }
 
-/// To the first cluster, where there are several and the address names none. What another cluster may have under the same name, such as
-/// a node or an incident, is not looked for there.
+/// Redirects to the first cluster if there are several and the URL names none. Only the start page
+/// and the wall redirect: a node name or incident number can mean something else in another
+/// cluster.
 pub(super) fn first_cluster(page: &RenderedPage, target: &Target) -> Option<Redirect> {
     if page.cluster.is_some() || !target.cluster.is_empty() {
         return None;
@@ -78,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_cluster_is_taken_for_another_one() {
+    fn find_never_picks_the_wrong_cluster() {
         let cluster = |id: &str, name: &str| Cluster {
             id: id.to_owned(),
             name: name.to_owned(),

@@ -1,5 +1,5 @@
-//! Compression that keeps no compressor alive while a client reads. One takes about 300 kB, a hundred times the size of a typical
-//! response.
+//! Response compression that frees the compressor before the client reads. A compressor uses about
+//! 300 kB, a hundred times the size of a typical response.
 
 use std::io::Write as _;
 
@@ -56,7 +56,7 @@ pub(super) async fn finish_compression(response: Response) -> Response {
     }
 }
 
-/// `Accept-Encoding: br, gzip;q=0.8`
+/// Whether the request accepts gzip, as in `Accept-Encoding: br, gzip;q=0.8`.
 fn accepts_gzip(request: &HeaderMap) -> bool {
     let values = request.get_all(ACCEPT_ENCODING).iter();
     let lists = values.filter_map(|value| value.to_str().ok());

@@ -1,4 +1,5 @@
-//! What operators do on the page. Each form asks what the terminal's command asks, of the same service, which judges and refuses alike.
+//! Handlers for the operators' forms. Each sends the same request to the same service as the
+//! matching CLI command, so the same rules apply.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use super::maker::PageMaker;
 use super::server::WebServer;
 use super::visitor::Visitor;
 
-/// All fields that forms have; `token` is the frame's.
+/// The fields of all forms. `token` is the CSRF token from the page's frame.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ActForm {
@@ -37,7 +38,7 @@ pub(super) struct ClusterQuery {
     pub(super) cluster: String,
 }
 
-/// A person who sent a form that the page gave him.
+/// A form submission with a verified CSRF token.
 struct Acting<'a> {
     server: &'a WebServer,
     visitor: Visitor,
@@ -87,7 +88,8 @@ impl<'a> Acting<'a> {
         v1::Action::from_str_name(&self.form.action).unwrap_or(v1::Action::Reboot)
     }
 
-    /// What is done is shown by the page that stays true. What was refused can be mended in its form.
+    /// Redirects to the live maintenance page on success. After a refusal, shows the form again so
+    /// that it can be corrected.
     async fn maintenance(&self, answer: Result<v1::LeaseResponse, Status>) -> Response {
         let answer = match answer {
             Ok(answer) if answer.is_done() => {
@@ -107,7 +109,7 @@ impl<'a> Acting<'a> {
         self.server.answer(&page, &self.visitor, "")
     }
 
-    /// Back to the incident, or why it was not done.
+    /// Redirects to the incident on success, or shows the error.
     fn incident(&self, number: u64, answer: Result<v1::AlertResponse, Status>) -> Response {
         match answer.map(|answer| answer.outcome.unwrap_or_default()) {
             Ok(outcome) if outcome.is_done() => {
@@ -154,7 +156,7 @@ pub(super) async fn begin_maintenance(
         .await
 }
 
-/// Whoever sees the name of a switch types that, and not its id.
+/// Returns the override text. Users see and type a switch's name, so this maps it to the id.
 fn typed_again(acting: &Acting<'_>, switch: &str) -> String {
     let typed = acting.form.r#override.trim();
     let mut things = acting.maker.things().into_iter();

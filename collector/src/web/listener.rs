@@ -1,5 +1,5 @@
-//! The listener for browsers: HTTP/2 and HTTP/1.1 over TLS 1.3. On an address of this machine it may be without TLS, for a proxy that
-//! stands before it.
+//! The listener for browsers: HTTP/2 and HTTP/1.1 over TLS 1.3. On a local address it can run
+//! without TLS, behind a reverse proxy.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -25,21 +25,22 @@ use crate::tls::connections::Connections;
 use crate::tls::handshakes::source;
 use crate::tls::listener::{self, EnrolmentAdmission, PAUSE, is_of_one_connection};
 
-/// Together, and of one address: all who come through a proxy have the same.
+/// The connection limits, in total and per address. All clients of a proxy share one address.
 const MOST_CONNECTIONS: usize = 2_048;
 const MOST_OF_ONE: usize = 512;
-/// A connection on which nothing is asked for so long is closed.
+/// A connection that sends no request for this long is closed.
 const LONGEST_HEAD: Duration = Duration::from_secs(60);
 const MOST_HEAD_BYTES: usize = 32 << 10;
 const KEEPALIVE: Duration = Duration::from_secs(20);
-/// Requests at the same time on one connection: every tab of a browser has a stream open.
+/// The most concurrent requests per connection. Every browser tab holds one stream open.
 const STREAMS: u32 = 64;
 /// HTTP/2 flow-control windows for request bodies, which are small forms.
 const WINDOW_BYTES: u32 = 64 << 10;
-/// The kernel would let it grow to megabytes for each connection, and count them against the memory limit of the service.
+/// The socket send buffer. By default the kernel grows it to megabytes per connection, which count
+/// towards the service's memory limit.
 const SEND_BUFFER_BYTES: u32 = 64 << 10;
 
-/// Listens, and does not answer yet.
+/// A listener that is bound but does not serve requests yet.
 #[derive(Debug)]
 pub(crate) struct WebListener {
     listener: TcpListener,
@@ -47,7 +48,7 @@ pub(crate) struct WebListener {
 }
 
 impl WebListener {
-    /// Binds, and fails before anybody was answered.
+    /// Binds the port, so that errors appear before any client is served.
     pub(crate) fn bind(address: SocketAddr) -> Result<Self, ServeError> {
         let bound = listener::bind_with_send_buffer(address, Some(SEND_BUFFER_BYTES))
             .and_then(|listener| Ok((listener.local_addr()?, listener)));
@@ -62,12 +63,12 @@ impl WebListener {
         })
     }
 
-    /// Which port 0 is.
+    /// Returns the bound address, with port 0 resolved.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Answers as long as it is polled.
+    /// Serves requests until the future is dropped.
     pub(crate) async fn serve(
         self,
         tls: Option<Arc<ServerConfig>>,
@@ -113,7 +114,7 @@ async fn accept_plain(
                 .refusals
                 .refuse(RefusalReason::TooManyConnections, victim, "");
         }
-        // Without it an answer only comes later.
+        // If this fails, responses only have more latency.
         let _ = tcp.set_nodelay(true);
         let answered = handler.clone().serve(tcp, address);
         tokio::spawn(async move {
@@ -158,7 +159,7 @@ impl ConnectionHandler {
             .max_concurrent_streams(STREAMS)
             .initial_connection_window_size(WINDOW_BYTES)
             .initial_stream_window_size(WINDOW_BYTES);
-        // Before the first byte hyper has no timer.
+        // hyper has no timeout before the first byte.
         let silent = async {
             sleep(LONGEST_HEAD).await;
             if has_asked.load(Ordering::Relaxed) {
@@ -166,7 +167,7 @@ impl ConnectionHandler {
             }
         };
         tokio::select! {
-            // Whoever hung up will ask again.
+            // Ignore errors: a client that was disconnected will retry.
             _ = http.serve_connection(TokioIo::new(backlog.io(io)), service) => {}
             () = silent => {}
             reason = backlog.over_limit() => self.refusals.refuse(reason, address, ""),
@@ -189,7 +190,7 @@ mod tests {
 
     const HOUR: Duration = Duration::from_hours(1);
 
-    /// The client's end of a connection that has sent these bytes, and the task that serves it.
+    /// Opens a connection and sends these bytes. Returns the client's end and the server task.
     async fn connect(sent: &[u8]) -> (DuplexStream, JoinHandle<()>) {
         let events = async || {
             Sse::new(tokio_stream::iter(0..).then(async |number: u32| {
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_never_asks_is_closed() {
+    async fn idle_connection_is_closed() {
         let begun = Instant::now();
         let (_client, served) = connect(b"").await;
         served.await.unwrap();
@@ -226,11 +227,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_answers_pings_but_opens_no_window_is_closed() {
+    async fn client_with_exhausted_window_is_closed() {
         const PING: u8 = 6;
         let sent: [&[u8]; 3] = [
             b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
-            // SETTINGS with an initial window of 1 byte, so that hyper hands the whole body on.
+            // SETTINGS with an initial window of 1 byte, so that hyper passes on the whole body.
             &[0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 1],
             // HEADERS of `GET http://a/`.
             &[0, 0, 6, 1, 5, 0, 0, 0, 1, 0x82, 0x86, 0x84, 1, 1, b'a'],

@@ -1,6 +1,8 @@
-//! Pages that are open stay true: each is rendered once for all who look at it with the same rights, and its changes go to them as
-//! server-sent events ([`page::live`]). The event that says that the collector lives comes of the rendering itself: where that stands
-//! still, so does the page.
+//! Live updates of open pages.
+//!
+//! A page is rendered once for all readers with the same rights, and its changes are sent as
+//! server-sent events ([`page::live`]). The keep-alive event also comes from the rendering, so it
+//! stops if rendering stalls.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -29,24 +31,24 @@ use super::server::WebServer;
 use super::shared::{SharedReceiver, SharedSender};
 use super::target::Target;
 
-/// Events on their way to one browser.
+/// The most events buffered for one browser.
 const MOST_UNSENT: usize = 64;
-/// Between two renderings of a page; changes come in crowds.
+/// The minimum time between two renderings of a page. Changes come in bursts.
 const REST: Duration = Duration::from_millis(100);
-/// Whether a reader may still look is looked up anew after so long, and whenever somebody's certificate changed.
+/// The interval for rechecking a reader's access. Any certificate change also triggers a check.
 const CHECKED_EVERY: Duration = Duration::from_secs(5);
-/// nginx would keep events back.
+/// The header that stops nginx from buffering events.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Who looks with the same rights at the same page shares one rendering.
+/// The key of a shared rendering: the page and the readers' rights.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PageKey {
-    /// An identity with these rights, which is no person's.
+    /// A placeholder identity with the readers' rights. It belongs to no person.
     pub(super) rights: String,
     pub(super) target: Target,
 }
 
-/// A page as it was at one moment.
+/// One rendering of a page.
 #[derive(Debug)]
 pub(super) struct RenderedPage {
     pub(super) title: String,
@@ -54,10 +56,10 @@ pub(super) struct RenderedPage {
     pub(super) regions: Vec<Region>,
     pub(super) forms: &'static [&'static str],
     pub(super) links: Links,
-    /// All that may be looked at, and the one that it is of.
+    /// All clusters that the reader can see. `cluster` is the one that the page shows.
     pub(super) clusters: Vec<Cluster>,
     pub(super) cluster: Option<Cluster>,
-    /// It is an operator's, who may do something there.
+    /// Whether the reader is an operator and can use the forms.
     pub(super) can_act: bool,
     pub(super) code: StatusCode,
     pub(super) made: Instant,
@@ -104,7 +106,7 @@ impl WebServer {
                     None => pending().await,
                 }
             };
-            // Without a change, too: how old things are is news, and so is that the collector lives.
+            // Render again even without a change, to update ages and send the keep-alive event.
             let _ = timeout(Duration::from_millis(ALIVE_EVERY_MS) - REST, changed).await;
         }
     }
@@ -112,11 +114,11 @@ impl WebServer {
 
 #[derive(Deserialize)]
 pub(super) struct LiveQuery {
-    /// The address of the page behind the base, with its query.
+    /// The page's path relative to the base, with its query.
     page: String,
 }
 
-/// The changes of one page, as long as its reader may look at it.
+/// Streams the changes of one page for as long as the reader has access.
 pub(super) async fn live(
     State(server): State<Arc<WebServer>>,
     Query(asked): Query<LiveQuery>,
@@ -143,7 +145,7 @@ pub(super) async fn live(
         let mut checked = Instant::now();
         let mut identities = server.identity_changes.clone();
         let may_look = || {
-            // Somebody may have been sent away, or has logged out.
+            // The reader may have been revoked or may have logged out.
             let is_due =
                 checked.elapsed() > CHECKED_EVERY || identities.has_changed().unwrap_or(true);
             if is_due {
@@ -158,7 +160,7 @@ pub(super) async fn live(
     ([(X_ACCEL_BUFFERING, "no")], stream).into_response()
 }
 
-/// Ends when nobody listens any more, and when the reader may not look any more.
+/// Sends the changed regions until the browser disconnects or the reader loses access.
 async fn tell(
     mut page: SharedReceiver<RenderedPage>,
     mut may_look: impl FnMut() -> bool,

@@ -1,5 +1,7 @@
-//! The way in and out. A link is used up by the button on its page and not by a look at it: chats and mail programs look at every
-//! address that they are sent.
+//! Login and logout.
+//!
+//! A login link is consumed by the button on its page, not by opening it, because chat and mail
+//! programs fetch every URL that they receive.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Instant;
@@ -23,12 +25,12 @@ use crate::access::peer::Peer;
 use crate::access::refusal::RefusalReason;
 use crate::tls::handshakes::source;
 
-/// Answered in place of every page to whoever is nobody.
+/// Returns the login page, which unauthenticated visitors get in place of any other page.
 pub(super) fn not_logged_in(server: &WebServer) -> Response {
     login_failed(server, StatusCode::UNAUTHORIZED, "")
 }
 
-/// The same, with the reason in a sentence.
+/// Returns the login page with an error message.
 pub(super) fn login_failed(server: &WebServer, code: StatusCode, why: &str) -> Response {
     login_page(
         server,
@@ -40,7 +42,7 @@ pub(super) fn login_failed(server: &WebServer, code: StatusCode, why: &str) -> R
     )
 }
 
-/// What the page says beside how to log in.
+/// The variable parts of the login page.
 #[derive(Clone, Copy, Default)]
 struct LoginWords<'a> {
     token: &'a str,
@@ -146,7 +148,7 @@ pub(super) async fn log_out(
 }
 
 impl WebServer {
-    /// Too many logins from there failed.
+    /// Whether too many logins from this address have failed.
     pub(super) fn is_guessing(&self, origin: Origin) -> bool {
         let attempts = self.failed_logins.lock();
         let mut attempts = attempts.unwrap_or_else(PoisonError::into_inner);
@@ -165,7 +167,7 @@ impl WebServer {
         attempts.add(source(origin.address), Instant::now());
     }
 
-    /// Whom the link would log in; `None`: it is not good, or not any more.
+    /// Returns the person that the link would log in, or `None` if the link is invalid or expired.
     fn person_of(&self, link: &str, origin: Origin) -> Result<Option<Peer>, AccessTokenError> {
         let holder = self
             .tokens
@@ -173,12 +175,12 @@ impl WebServer {
         Ok(holder.and_then(|serial| self.person(origin.address, |known| known.serial == serial)))
     }
 
-    /// Uses the link up, and makes a session of it.
+    /// Consumes the link and creates a session.
     fn session_of(&self, link: &str, origin: Origin) -> Result<Option<String>, AccessTokenError> {
         let Some(person) = self.person_of(link, origin)? else {
             return Ok(None);
         };
-        // Of two who use it at the same moment one comes in.
+        // If two requests use the link at once, only one succeeds.
         if !self.tokens.end(AccessTokenKind::Link, link)? {
             return Ok(None);
         }

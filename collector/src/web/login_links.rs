@@ -1,5 +1,5 @@
-//! Login links, for people who have a certificate already: how one is made, and the service Page that gives it out.
-//! [`super::login`] lets people in by it.
+//! Creates login links for people who have a certificate, and implements the Page service that
+//! returns them. [`super::login`] handles the login itself.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(crate) enum LinkError {
 }
 
 impl PageSettings {
-    /// Makes a link that logs the person with this certificate in.
+    /// Creates a login link for the person whose certificate has this serial.
     pub(crate) fn login_link(
         &self,
         state_dir: &Path,
@@ -47,7 +47,7 @@ impl PageSettings {
     }
 }
 
-/// The service.
+/// The implementation of the Page service.
 #[derive(Debug)]
 pub(crate) struct LoginService {
     pub(super) page: PageSettings,
@@ -71,7 +71,7 @@ impl Page for LoginService {
         let (name, serial) = (asker.name(), asker.peer.serial);
         let (page, state_dir) = (self.page.clone(), self.state_dir.clone());
         let tokens = Arc::clone(&self.tokens);
-        // It waits for the disk.
+        // Creating a link blocks on the disk.
         let link = run_blocking(move || {
             let link = page.login_link(&state_dir, &tokens, &serial, Timestamp::now());
             let link = link.map_err(|error| {

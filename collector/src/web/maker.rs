@@ -1,4 +1,4 @@
-//! Of which cluster a page is, as whom the services are asked for it, and what it was made of.
+//! The context for rendering a page: its cluster, the caller's identity and the data sources.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,26 +16,27 @@ use super::services::PersonalServices;
 use crate::access::peer::Peer;
 use crate::declarations::Declarations;
 
-/// Who opens a page rather waits so long than to see no verdict.
+/// How long to wait for the first outlook. A short delay is better than a page without verdicts.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
 
-/// Makes the pages of one cluster, as somebody may see them.
+/// Renders the pages of one cluster with one reader's rights.
 pub(super) struct PageMaker {
     pub(super) services: PersonalServices,
     pub(super) links: Links,
     pub(super) can_act: bool,
     pub(super) declared: Declarations,
 
-    /// All that may be looked at, and the one that is; the error says why none is meant.
+    /// All clusters that the reader can see. `cluster` is the selected one, or the reason why none
+    /// matches.
     pub(super) clusters: Vec<v1::Cluster>,
     pub(super) cluster: Result<Option<v1::Cluster>, Status>,
     pub(super) outlook: Option<Arc<VerdictOutlook>>,
-    /// What makes a page another one.
+    /// The sources whose changes trigger a new rendering.
     pub(super) sources: Option<PageSources>,
 }
 
 impl WebServer {
-    /// `wanted`: the cluster's name or id; empty for the only one.
+    /// Creates a page maker. `wanted` is the cluster's name or id, or empty for the only cluster.
     pub(super) async fn page_maker(&self, reader: &Peer, wanted: &str) -> PageMaker {
         let known = self.clusters_of(&reader.identity);
         let cluster = known
@@ -51,7 +52,8 @@ impl WebServer {
             Some(sources) => sources.outlook(FIRST_OUTLOOK).await,
             None => None,
         };
-        // It stands in every address where there are several: names can change, and be those of others.
+        // With several clusters, every link includes the id. Names can change and need not be
+        // unique.
         let named = cluster.as_ref().ok().and_then(Option::as_ref);
         let named = named.filter(|_| clusters.len() > 1);
         PageMaker {

@@ -1,7 +1,7 @@
-//! The page for people in a browser: who may see it, and what it is served from. What it looks like is the crate `page`'s.
+//! The web page: authentication, routing and data sources. The crate `page` does the rendering.
 //!
-//! Whatever it says or does goes through the services that answer the terminal, in the name of the person who looks
-//! ([`services`]). It has no truth of its own.
+//! Reads and actions go through the same services as the CLI, in the name of the visitor
+//! ([`services`]). The page has no cluster state of its own.
 
 mod access_tokens;
 mod anonymous;

@@ -1,7 +1,10 @@
-//! Logins by an OpenID provider: the authorization code flow with PKCE. Whom it names must be known here.
+//! Login through an OpenID provider, using the authorization code flow with PKCE. The user must be
+//! known to the collector.
 //!
-//! A login begins with a link and not with a form: a browser holds redirects behind a form against the page's policy. Nothing is kept
-//! of one that was begun: the browser has a secret in a cookie, and all that is compared later follows from it ([`provider::LoginAttempt`]).
+//! A login starts with a link, not a form, because browsers check the redirects after a form
+//! against the page's security policy. The collector stores nothing for a pending login. The
+//! browser holds a secret in a cookie, and all values to verify are derived from it
+//! ([`provider::LoginAttempt`]).
 
 mod id_token;
 mod provider;
@@ -36,24 +39,24 @@ use provider::{LoginAttempt, OidcError};
 
 pub(super) use provider::Provider;
 
-/// Somebody looks for his password.
+/// The time limit for a login. It leaves the user time to look up a password.
 const LONGEST_LOGIN_S: u64 = 900;
 const SECRET_BYTES: usize = 32;
 
-/// What the configuration says of the provider.
+/// The configuration of the OpenID provider.
 #[derive(Debug, Clone)]
 pub(crate) struct OidcSettings {
     pub(crate) issuer: String,
     pub(crate) client: String,
-    /// Empty: the client has none.
+    /// Empty if the client has no secret.
     pub(crate) secret: SecretText,
-    /// The claim that says who somebody is here.
+    /// The claim that contains the user name.
     pub(crate) user: String,
-    /// What somebody who is not known here becomes; `None`: he stays outside.
+    /// The role for unknown users. With `None` they are rejected.
     pub(crate) newcomers: Option<Role>,
 }
 
-/// With what the provider sends a browser back.
+/// The query parameters of the provider's redirect back to the page.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ProviderAnswer {
@@ -62,7 +65,7 @@ pub(super) struct ProviderAnswer {
     error: String,
 }
 
-/// To the provider.
+/// Starts a login by redirecting to the provider.
 pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) -> Response {
     let Some(provider) = &server.provider else {
         return StatusCode::NOT_FOUND.into_response();
@@ -83,7 +86,7 @@ pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) 
     }
 }
 
-/// Back from the provider.
+/// Completes a login when the provider redirects back.
 pub(super) async fn finish(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
@@ -151,7 +154,7 @@ pub(super) async fn finish(
     }
 }
 
-/// The log says what to mend, and the page that it is not the reader's fault.
+/// Logs the cause and shows a page which says that the provider login failed.
 fn unavailable(server: &WebServer, error: &OidcError) -> Response {
     tracing::error!("a login by the provider failed: {}", error_chain(error));
     let why = "The login by the provider failed. The collector's log says why.";
@@ -172,7 +175,8 @@ impl WebServer {
         origin.cookie(&self.login_cookie_name(), secret, lifetime_s, &path)
     }
 
-    /// Whoever has a good certificate of this name. A newcomer gets one, if the configuration says so; who was sent away does not.
+    /// Finds the person with a valid certificate for this name. If `newcomers` is set, creates a
+    /// certificate for a user who has none, unless that user was revoked.
     async fn person_named(&self, name: &str, address: SocketAddr) -> Option<Peer> {
         let known = self.person(address, |known| known.identity.name().as_str() == name);
         let newcomers = self.provider.as_ref()?.settings.newcomers;

@@ -1,15 +1,17 @@
-//! `openapi.json`: all that programs can ask for, and what the answers look like. Their schemas are made of the types that write them.
+//! Generates `openapi.json`, which describes the JSON API. The schemas are derived from the
+//! response types.
 
 use proto::v1;
 use schemars::generate::SchemaSettings;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-/// One answer, what it is, and what can be said in its address.
+/// One endpoint of the API.
 struct ApiRow {
     name: &'static str,
     summary: &'static str,
-    /// Any number of times each, with the pattern of its values; `cluster` goes with every answer.
+    /// The repeatable query parameters and their value patterns. Every endpoint also takes
+    /// `cluster`.
     parameters: &'static [(&'static str, &'static str)],
     schema: fn(&mut SchemaGenerator) -> Schema,
 }
@@ -30,7 +32,7 @@ const fn row(
 
 const NODE: &str = "^[A-Za-z0-9._-]{1,63}$";
 const SWITCH: &str = "^[ -~]{1,64}$";
-/// [`page::failure`]
+/// The syntax of a failure, as in [`page::failure`].
 const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?(switch|lacp):[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
                        vlan:[1-9][0-9]{0,2}|device:qdevice|(mute:)?switches:unknown)$";
 
@@ -85,7 +87,7 @@ const ALL: &[ApiRow] = &[
     ),
 ];
 
-/// Every answer but an error has the status 200.
+/// The error statuses. Every other response has status 200.
 const ERRORS: &[(&str, &str)] = &[
     ("400", "The request is invalid"),
     ("401", "The key is missing or invalid"),
@@ -99,7 +101,7 @@ pub(super) fn names() -> Vec<&'static str> {
     ALL.iter().map(|row| row.name).collect()
 }
 
-/// `base`: what stands before every address.
+/// Builds the document. `base` is the prefix of all paths.
 pub(super) fn document(base: &str) -> Value {
     let settings = SchemaSettings::draft2020_12().for_serialize();
     let settings = settings.with(|settings| {

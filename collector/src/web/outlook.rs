@@ -1,8 +1,12 @@
-//! The outlook of a cluster: is each node and each switch safe to take down, and what would one more failure do? It is judged once
-//! for all who look, only while somebody does, and again when something changed and before [`VALID_MS`] are over.
+//! The outlook of a cluster: whether each node and switch is safe to take down, and what one more
+//! failure would do.
 //!
-//! It judges by the gate's own functions, as [`Gate.Check`](crate::services::gate) does for who asks again and again: nothing of it is
-//! kept as evidence, and Ceph is not asked. Where Ceph has a say there is no GO before a person asks.
+//! The outlook is shared by all readers and computed only while there are any. It is recomputed
+//! after a change and before [`VALID_MS`] has passed.
+//!
+//! It uses the gate's own functions, as [`Gate.Check`](crate::services::gate) does for watching
+//! clients: no verdict is stored, and Ceph is not queried. A verdict that depends on Ceph is never
+//! GO until a person asks for it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,16 +38,16 @@ use crate::services::node_questions;
 use crate::services::query::run_blocking;
 use crate::services::what_if::risks;
 
-/// Without a change it is judged again after this.
+/// The interval for recomputing the outlook if nothing changes.
 const PACE: Duration = Duration::from_secs(10);
-/// Nodes are asked whether `/etc/pve` answers, and need seconds where it does not.
+/// The interval for asking the nodes whether `/etc/pve` responds. If it hangs, this takes seconds.
 const ASKING_PACE: Duration = Duration::from_secs(10);
-/// Between two judgements there is so many times the pause that one took: it never takes more than a part of a processor.
+/// The pause after a computation, as a multiple of its duration. This limits CPU use.
 const REST: u32 = 4;
-/// So long a change waits at most until it is judged by.
+/// The longest pause, which bounds the delay before a change is evaluated.
 const LONGEST_REST: Duration = Duration::from_secs(2);
 
-/// The lease of whoever looks stands against a reboot as any other: it is judged for all.
+/// An empty asker. The outlook is shared, so a reader's own lease blocks a reboot like any other.
 const NOBODY: &str = "";
 
 const _: () = assert!(
@@ -51,24 +55,24 @@ const _: () = assert!(
     "a verdict is renewed before it is over"
 );
 
-/// As it was at one moment.
+/// The outlook at one moment.
 #[derive(Debug)]
 pub(super) struct VerdictOutlook {
     judged: Instant,
     take_downs: Vec<TakeDown>,
-    /// The error says why nothing can be foretold.
+    /// The risks, or the reason why they cannot be simulated.
     pub(super) risks: Result<v1::ListRisksResponse, Status>,
     pub(super) cabling: Cabling,
     pub(super) settings: Vec<NodeSetting>,
 }
 
 impl VerdictOutlook {
-    /// By which it is told from another one.
+    /// Returns the time of the computation, which identifies this outlook.
     pub(super) fn judged(&self) -> Instant {
         self.judged
     }
 
-    /// Each with its answer, as long as that may be acted on.
+    /// Returns each node and switch with its answer. Expired answers become `Unknown`.
     pub(super) fn take_downs(&self) -> Vec<TakeDown> {
         let is_valid = self.judged.elapsed() < Duration::from_millis(VALID_MS.into());
         let mut take_downs = self.take_downs.clone();
@@ -80,7 +84,7 @@ impl VerdictOutlook {
     }
 }
 
-/// The outlooks of all clusters that somebody looks at.
+/// The outlooks of all clusters that currently have readers.
 pub(crate) struct Outlooks {
     judge: Arc<GateService>,
     shared: SharedValues<ClusterId, VerdictOutlook>,
@@ -102,7 +106,7 @@ impl Outlooks {
         &self.judge.keepers
     }
 
-    /// It is judged as long as somebody holds a receiver of it.
+    /// Subscribes to a cluster's outlook. It is recomputed for as long as any receiver exists.
     pub(super) fn of(&self, cluster: KnownCluster) -> SharedReceiver<VerdictOutlook> {
         let judge = Arc::clone(&self.judge);
         let key = cluster.id.clone();
@@ -126,14 +130,14 @@ impl Judging {
         );
     }
 
-    /// What the nodes say when they are asked; a change of the cluster does not wait for it.
+    /// Queries the nodes periodically, in a separate loop so that changes do not wait for them.
     async fn keep_asking(&self, said: &watch::Sender<Option<FreshAnswers>>) {
         loop {
             if let Ok(keeper) = self.judge.judging_keeper(&self.cluster).await {
                 let just_said = node_questions::ask_without_ceph(&keeper).await;
                 said.send_replace(Some(just_said));
             } else {
-                // Nothing is judged by it.
+                // This collector gives no verdicts now, so these empty answers are not used.
                 said.send_replace(Some(FreshAnswers::default()));
             }
             sleep(ASKING_PACE).await;
@@ -145,7 +149,7 @@ impl Judging {
         mut just_said: watch::Receiver<Option<FreshAnswers>>,
         sender: &SharedSender<VerdictOutlook>,
     ) {
-        // Its other end is held as long as this runs.
+        // This cannot fail: the sender outlives this future.
         let _ = just_said.wait_for(Option::is_some).await;
         loop {
             let Ok(keeper) = self.judge.keepers.keeper(&self.cluster.id).await else {
@@ -163,12 +167,13 @@ impl Judging {
             sender.send_replace(Some(Arc::new(outlook)));
             sleep((begun.elapsed() * REST).min(LONGEST_REST)).await;
             let changed = views.wait_for(|view| PageVersion::of(view) != version);
-            // The keeper ends with the collector.
+            // Ignore errors: the keeper ends with the collector.
             let _ = timeout(PACE, changed).await;
         }
     }
 
-    /// `why_not`: this collector has no say, and that is the answer to every question.
+    /// Computes the outlook. If `why_not` is set, this collector cannot decide, and every verdict
+    /// is UNKNOWN for that reason.
     async fn judge(
         &self,
         now: Now,
@@ -220,7 +225,7 @@ impl Judging {
 }
 
 impl VerdictOutlook {
-    /// It could not be judged.
+    /// Creates an empty outlook for a computation that failed.
     fn unknown(why: Status) -> Self {
         Self {
             judged: Instant::now(),
@@ -235,7 +240,7 @@ impl VerdictOutlook {
 fn answer(verdict: Verdict) -> TakeDownAnswer {
     let is_of_ceph = |reason: &Reason| reason.kind == ReasonKind::CephNotAsked;
     let has_only_cephs = verdict.of_weight(Weight::Missing).all(is_of_ceph);
-    // Without a reason that is missing it would be no UNKNOWN of Ceph's.
+    // `all` is also true for no reasons, so check that Ceph is one of them.
     let is_any = verdict.reasons.iter().any(is_of_ceph);
     if verdict.answer == Answer::Unknown && has_only_cephs && is_any {
         return TakeDownAnswer::Ask;

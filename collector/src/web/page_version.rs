@@ -1,4 +1,5 @@
-//! What makes a page another one at once. Ages alone do not: they are told every few seconds.
+//! Detects the changes that update a page immediately. Ages do not count, because they are
+//! refreshed every few seconds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::keeper::handle::Keeper;
 use crate::keeper::view::ClusterView;
 use crate::ledger::decision::Revision;
 
-/// What is seen of a cluster, without its ages.
+/// The visible state of a cluster, without ages.
 #[derive(Debug, PartialEq)]
 pub(super) struct PageVersion {
     found: Arc<Vec<Finding>>,
@@ -34,7 +35,7 @@ impl PageVersion {
     }
 }
 
-/// What a page was made of.
+/// The data sources of one rendering.
 pub(super) struct PageSources {
     pub(super) keeper: Keeper,
     views: watch::Receiver<Arc<ClusterView>>,
@@ -43,7 +44,7 @@ pub(super) struct PageSources {
 }
 
 impl PageSources {
-    /// To be made before anything is read for the page: what comes later is a change.
+    /// Call this before reading any data for the page, so that no later change is missed.
     pub(super) fn new(keeper: &Keeper, outlook: SharedReceiver<VerdictOutlook>) -> Self {
         let views = keeper.views();
         let version = PageVersion::of(&views.borrow());
@@ -55,15 +56,15 @@ impl PageSources {
         }
     }
 
-    /// The cluster as it is now.
+    /// Returns the current view of the cluster.
     pub(super) fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.views.borrow())
     }
 
-    /// The newest outlook; the first one is waited for so long.
+    /// Returns the newest outlook. Waits up to `patience` for the first one.
     pub(super) async fn outlook(&mut self, patience: Duration) -> Option<Arc<VerdictOutlook>> {
         let first = self.outlook.wait_for(Option::is_some);
-        // `None`: it is judged still.
+        // After a timeout the result is `None`: the outlook is still being computed.
         drop(timeout(patience, first).await);
         self.outlook.borrow_and_update().clone()
     }
@@ -75,7 +76,8 @@ impl PageSources {
             judged = self.outlook.changed() => judged.is_err(),
         };
         if is_gone {
-            // Another member has the cluster now, and the page must say so.
+            // Another member has the cluster now. Render again shortly, so that the page shows
+            // this.
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }

@@ -1,4 +1,4 @@
-//! What each page is made of: answers of the services, and the outlook of its cluster.
+//! Builds each page from service responses and the cluster's outlook.
 
 use std::time::{Duration, Instant};
 
@@ -32,23 +32,23 @@ use super::target::{PagePlace, Target};
 use crate::services::query::run_blocking;
 use crate::services::what_if::one_more;
 
-/// A verdict for which Ceph was asked is renewed after this, as long as somebody looks at it.
+/// How long an open page reuses a verdict for which Ceph was queried.
 const ASKED_FOR: Duration = Duration::from_secs(25);
-/// Of a node, on its page.
+/// The number of history entries on a node's page.
 const HISTORY_LINES: u32 = 60;
-/// What happened so long before an incident opened may be its cause.
+/// An incident's history starts this long before it opened, to include possible causes.
 const BEFORE_INCIDENT_MS: i64 = 30_000;
-/// On one page.
+/// The most history entries on one page.
 const MOST_ENTRIES: usize = 1_000;
 
-/// What is remembered from one rendering of a page to the next.
+/// Results that are cached between renderings of a page.
 #[derive(Default)]
 pub(super) struct PageMemory {
     asked: Option<(Instant, v1::Verdict)>,
     played: Option<PlayedWhatIf>,
 }
 
-/// It is played again when the cluster is judged again.
+/// A cached what-if result. It is valid until the outlook is recomputed.
 struct PlayedWhatIf {
     of_outlook: Instant,
     answer: Result<v1::WhatIfResponse, Status>,
@@ -56,7 +56,7 @@ struct PlayedWhatIf {
 }
 
 impl PageMaker {
-    /// With the reason in its place where there is none.
+    /// Renders the page, or an error page if that fails.
     pub(super) async fn page(&self, target: &Target, memory: &mut PageMemory) -> RenderedPage {
         let made = match self.check_cluster() {
             Ok(()) => self.page_at(&target.place, memory).await,
@@ -76,7 +76,7 @@ impl PageMaker {
         }
     }
 
-    /// Why there is no page, in its place.
+    /// Renders the error page for a status.
     fn refused(&self, status: &Status) -> RenderedPage {
         let (code, what, to_do) = match status.code() {
             Code::NotFound => (StatusCode::NOT_FOUND, "Not found", ""),
@@ -112,7 +112,7 @@ impl PageMaker {
         outlook.map_or_else(Vec::new, VerdictOutlook::take_downs)
     }
 
-    /// Every single failure.
+    /// Returns the risks of all single failures.
     pub(super) fn risks(&self) -> Result<&v1::ListRisksResponse, Status> {
         self.outlook()?.risks.as_ref().map_err(Status::clone)
     }
@@ -123,12 +123,12 @@ impl PageMaker {
         known.map(|known| known.target).collect()
     }
 
-    /// Refuses where it is not clear which cluster is meant: without an id the services would choose one.
+    /// Fails if the cluster is ambiguous or unknown. Without an id the services would pick one.
     pub(super) fn check_cluster(&self) -> Result<(), Status> {
         self.cluster.as_ref().map(drop).map_err(Status::clone)
     }
 
-    /// For requests to the services.
+    /// Returns the cluster id for requests to the services.
     pub(super) fn cluster_id(&self) -> String {
         let cluster = self.cluster.as_ref().ok().and_then(Option::as_ref);
         cluster.map(|it| it.id.clone()).unwrap_or_default()
@@ -270,7 +270,7 @@ impl PageMaker {
             played: played.answer.as_ref().map_err(Status::message),
             one_more: &played.one_more,
         });
-        // Whoever asked too much at one moment may ask at the next.
+        // Do not cache a rate limit error: the next attempt may succeed.
         let is_busy = |status: &Status| status.code() == Code::ResourceExhausted;
         let is_answered = !played.answer.as_ref().is_err_and(is_busy);
         memory.played = is_answered.then_some(played);
@@ -344,7 +344,7 @@ impl PageMaker {
         }))
     }
 
-    /// The whole verdict, for which Ceph is asked, as `quorate check` gives it.
+    /// Returns the full verdict, including Ceph's answers, as `quorate check` does.
     async fn ask(
         &self,
         thing: &TakeDownTarget,
@@ -390,7 +390,8 @@ impl PageMaker {
         }))
     }
 
-    /// `answer`: to the form that was just sent, with what stood in it.
+    /// Renders the maintenance page. After a submission, `wanted` has the form's values and
+    /// `answer` the result.
     pub(super) async fn maintenance(
         &self,
         wanted: &BeginForm,

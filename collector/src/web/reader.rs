@@ -1,4 +1,5 @@
-//! Who reads a page, and the answer to him: the rendering that he shares with others, in a frame of his own.
+//! Serves read-only pages: authenticates the reader and wraps the shared rendering in a personal
+//! frame.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -28,25 +29,26 @@ use crate::access::peer::Peer;
 use crate::access::quota::QuotaPermit;
 use crate::access::refusal::RefusalReason;
 
-/// Whom the log and the limits of the services name for what many share.
+/// The user name for shared renderings, in the log and in the services' quotas.
 const SHARED: &str = "page";
 pub(super) const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 const OLDEST: Duration = Duration::from_millis(SILENT_MS);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Somebody who may read one page.
+/// A client that is allowed to read a page.
 pub(super) struct Reader {
-    /// Those of the page that he shares with others.
+    /// The identity that the shared rendering is made for.
     pub(super) rights: String,
-    /// Whose limits count.
+    /// The client whose quota is charged.
     peer: Peer,
-    /// `None`: it is a screen.
+    /// `None` for a wall screen.
     person: Option<Visitor>,
 }
 
 impl WebServer {
-    /// `None`: he may not. A wall is open to its key alone, and to no person's session.
+    /// Returns the reader, or `None` if access is denied. A wall requires its key and does not
+    /// accept a session.
     pub(super) fn reader(&self, parts: &Parts, target: &Target) -> Option<Reader> {
         if let PagePlace::Wall(key) = &target.place {
             let peer = self.of_key(AccessTokenKind::Wall, key, HERE)?;
@@ -67,7 +69,8 @@ impl WebServer {
         })
     }
 
-    /// To be held as long as he is answered; the error is the answer to whoever asks too much.
+    /// Takes a quota permit, to be held while the request is served. The error is the response for
+    /// a client that is over its quota.
     pub(super) fn turn(&self, reader: &Reader) -> Result<QuotaPermit, (StatusCode, String)> {
         let peer = &reader.peer;
         self.page_quota.turn(&peer.identity).map_err(|status| {
@@ -79,7 +82,7 @@ impl WebServer {
         })
     }
 
-    /// The page in the frame of one person. `live`: where its changes are told; empty: nowhere.
+    /// Wraps the page in this visitor's frame. `live` is the URL of its updates, or empty for none.
     pub(super) fn answer(&self, page: &RenderedPage, visitor: &Visitor, live: &str) -> Response {
         self.framed(page, Some(visitor), live)
     }
@@ -107,7 +110,7 @@ impl WebServer {
     }
 }
 
-/// As whom the services are asked for what many share.
+/// Returns the peer that calls the services for a shared rendering.
 pub(super) fn shared_reader(rights: &str) -> Option<Peer> {
     Some(Peer {
         identity: Identity::parse(rights).ok()?,
@@ -117,12 +120,12 @@ pub(super) fn shared_reader(rights: &str) -> Option<Peer> {
     })
 }
 
-/// Every page that is only read.
+/// Handles all read-only pages.
 pub(super) async fn show(State(server): State<Arc<WebServer>>, uri: Uri, parts: Parts) -> Response {
     let base = server.settings.base.as_str();
     let path = uri.path().strip_prefix(base);
     if path.is_none_or(str::is_empty) {
-        // Whoever types the name of the machine alone finds it, too.
+        // Redirect to the base path, so that the bare host name works too.
         return Redirect::to(&format!("{base}/")).into_response();
     }
     let (path, query) = (path.unwrap_or_default(), uri.query().unwrap_or_default());
@@ -141,7 +144,7 @@ pub(super) async fn show(State(server): State<Arc<WebServer>>, uri: Uri, parts: 
         rights: reader.rights.clone(),
         target: target.clone(),
     });
-    // Where the rendering stands still, an old page would look like a new one.
+    // Require a recent rendering. If rendering stalls, an old page would look current.
     let is_new = |page: &Option<Arc<RenderedPage>>| {
         page.as_ref()
             .is_some_and(|page| page.made.elapsed() < OLDEST)
@@ -159,7 +162,7 @@ pub(super) async fn show(State(server): State<Arc<WebServer>>, uri: Uri, parts: 
     server.framed(&page, reader.person.as_ref(), &live)
 }
 
-/// A file whose name changes with what is in it.
+/// Serves a static file. Its name changes with its content, so it can be cached forever.
 pub(super) async fn asset(
     State(server): State<Arc<WebServer>>,
     Path(name): Path<String>,

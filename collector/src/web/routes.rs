@@ -1,4 +1,4 @@
-//! Every address of the page, and who answers there.
+//! The page's routes and middleware.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::server::WebServer;
 use super::validator::not_modified;
 use super::{api, badge, forms, live, login, oidc, reader};
 
-/// Of a form.
+/// The size limit of a form.
 const MOST_BODY_BYTES: usize = 16 << 10;
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {

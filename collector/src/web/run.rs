@@ -1,5 +1,5 @@
-//! The page of a running collector, from its listener to its end. What keeps it from being served is a line in the log: the collector
-//! watches all the same.
+//! Starts and runs the web page. If it cannot be served, the collector logs that and keeps
+//! monitoring.
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -22,16 +22,16 @@ use crate::notify::Transport;
 use crate::serve::Collector;
 use crate::services::gate::GateService;
 
-/// A page that listens, and does not answer yet.
+/// A web server that has bound its port but does not serve requests yet.
 pub(crate) struct Web {
     settings: PageSettings,
     state_dir: PathBuf,
-    /// For what others have to be asked.
+    /// The HTTP client for the OpenID provider.
     transport: Transport,
     tokens: Arc<AccessTokens>,
     listener: WebListener,
     tls: Option<Arc<ServerConfig>>,
-    /// Keeps the certificate that of its files.
+    /// The future that reloads the certificate when its files change.
     following: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
@@ -69,7 +69,7 @@ impl Web {
         }
     }
 
-    /// Answers as long as it is polled.
+    /// Serves requests until the future is dropped.
     pub(crate) fn serve(
         self,
         collector: &Collector,

@@ -1,4 +1,4 @@
-//! What all pages are answered from.
+//! The web server's shared state.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,13 +21,14 @@ use crate::access::refusal::Refusals;
 use crate::identity::Identities;
 use crate::serve::Collector;
 
-/// Logins that fail, of one address within a minute.
+/// The most failed logins per address and minute.
 const MOST_FAILED_LOGINS: u32 = 20;
 
-/// Of one person, or of whoever shares a wall's key: at the same time, and in a minute. A page that is open counts as long as it is.
+/// The page quota per person or wall key: concurrent requests, and requests per minute. An open
+/// page counts for as long as it is open.
 const PAGES: Row = ("the page", 32, 300);
 
-/// Shared by all requests.
+/// The state that all requests share.
 pub(crate) struct WebServer {
     pub(super) settings: PageSettings,
     pub(super) identities: Arc<Identities>,
@@ -38,11 +39,11 @@ pub(crate) struct WebServer {
     pub(super) live_pages: SharedValues<PageKey, RenderedPage>,
     pub(super) page_quota: Quota,
     pub(super) failed_logins: Mutex<RateLimit<IpAddr>>,
-    /// Goes up when a certificate is made or revoked.
+    /// Increases when a certificate is issued or revoked.
     pub(super) identity_changes: watch::Receiver<u64>,
-    /// Where people log in, too.
+    /// The OpenID provider, if one is configured.
     pub(super) provider: Option<Provider>,
-    /// By file name.
+    /// The static files, by name.
     pub(super) assets: BTreeMap<&'static str, Precompressed>,
     pub(super) openapi: OnceLock<Precompressed>,
 }

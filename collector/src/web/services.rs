@@ -1,5 +1,7 @@
-//! The services of the collector, called in the process: by the same way and past the same table of roles as over the network, so
-//! that the page has no answer of its own.
+//! In-process clients for the collector's services.
+//!
+//! Calls pass the same routes and role checks as calls over the network, so the page gets the same
+//! answers.
 
 use std::convert::Infallible;
 
@@ -15,12 +17,12 @@ use tower::{Layer as _, ServiceExt as _};
 use crate::access::auth_layer::AuthLayer;
 use crate::access::peer::Peer;
 
-/// A status of 2,000 nodes has about 1 MiB.
+/// The response size limit. The status of 2,000 nodes is about 1 MiB.
 const MOST_ANSWER_BYTES: usize = 64 << 20;
 
 type LocalChannel = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
-/// All services, for whoever is known already.
+/// All services, for callers that are already authenticated.
 #[derive(Clone)]
 pub(crate) struct LocalServices(LocalChannel);
 
@@ -29,7 +31,7 @@ impl LocalServices {
         Self(BoxCloneSyncService::new(screen.layer(routes.prepare())))
     }
 
-    /// As this person.
+    /// Returns clients that make their calls as `peer`.
     pub(super) fn of(&self, peer: &Peer) -> PersonalServices {
         let peer = peer.clone();
         let named = self
@@ -43,7 +45,7 @@ impl LocalServices {
     }
 }
 
-/// The services as one person is answered.
+/// Service clients that act as one person.
 #[derive(Clone)]
 pub(super) struct PersonalServices(LocalChannel);
 

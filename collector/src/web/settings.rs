@@ -1,4 +1,4 @@
-//! Where the page is, and what people type to reach it.
+//! The page's settings: where it listens and at which URL people reach it.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -8,27 +8,27 @@ use super::oidc::OidcSettings;
 use crate::addresses::HostAddress;
 use crate::notify::SecretText;
 
-/// What the configuration says of the page.
+/// The configuration of the page.
 #[derive(Debug, Clone)]
 pub(crate) struct PageSettings {
     pub(crate) listen: SocketAddr,
     pub(crate) has_tls: bool,
     /// The operator's certificate and key.
     pub(crate) certificate: Option<(PathBuf, PathBuf)>,
-    /// Every path begins with it: `/quorate`, or nothing.
+    /// The prefix of every path, such as `/quorate`. Can be empty.
     pub(crate) base: String,
-    /// What people type, if the operator says so.
+    /// The public URL, or empty if none is configured.
     pub(crate) url: String,
-    /// Where the collector is reached.
+    /// The collector's addresses.
     pub(crate) addresses: Vec<HostAddress>,
-    /// Who may show the page in a frame.
+    /// The origins that can embed the wall in a frame.
     pub(crate) frames: Vec<String>,
     pub(crate) trusted_proxies: Vec<IpAddr>,
     pub(crate) proxy_login: Option<ProxyLogin>,
     pub(crate) oidc: Option<OidcSettings>,
 }
 
-/// A proxy that logs people in says who it is in this header, and proves itself by the secret.
+/// Login through a proxy, which sends the user name in a header and authenticates with the secret.
 #[derive(Debug, Clone)]
 pub(crate) struct ProxyLogin {
     pub(crate) user_header: String,
@@ -36,7 +36,7 @@ pub(crate) struct ProxyLogin {
 }
 
 impl PageSettings {
-    /// The certificate that browsers are shown; `None` without TLS.
+    /// Returns the files of the page's certificate, or `None` without TLS.
     pub(crate) fn certificate_files(
         &self,
         state_dir: &Path,
@@ -51,7 +51,7 @@ impl PageSettings {
         }
     }
 
-    /// The address of the first page, without a `/` at its end.
+    /// Returns the URL of the start page, without a trailing `/`.
     pub(crate) fn address(&self) -> String {
         if !self.url.is_empty() {
             return self.url.clone();
@@ -65,8 +65,9 @@ impl PageSettings {
         format!("{scheme}://{host}{}", self.base)
     }
 
-    /// Whether a browser that asks for this host, `NAME:PORT` or `NAME`, means the collector. A name that somebody else gave this
-    /// machine could belong to a page of his, which would then read this one (DNS rebinding); an IP address is no name.
+    /// Whether `host` (`NAME:PORT` or `NAME`) refers to the collector. Unknown names are rejected
+    /// to prevent DNS rebinding, where an attacker's page reads this one. IP addresses are always
+    /// accepted.
     pub(crate) fn is_own_host(&self, host: &str) -> bool {
         let name = without_port(host);
         let ip = name.trim_start_matches('[').trim_end_matches(']');
@@ -115,7 +116,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn people_are_told_an_address_that_leads_there() {
+    fn address_uses_url_or_reachable_host() {
         let address = |listen, url| settings(listen, url).address();
         assert_eq!(
             address("127.0.0.1:7462", ""),
@@ -129,7 +130,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_name_that_somebody_else_gave_this_machine_is_not_its_own() {
+    fn unknown_host_names_are_rejected() {
         let settings = settings("[::]:7462", "https://q.example/quorate");
         for own in [
             "localhost:7462",

@@ -1,17 +1,17 @@
-//! Values that are worked out once for all who want the same one, and only as long as somebody does.
+//! Values that are computed once for all subscribers, and only while there are any.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-/// `None`: the first one is not there yet.
+/// Holds `None` until the first value is ready.
 pub(super) type SharedReceiver<T> = watch::Receiver<Option<Arc<T>>>;
 pub(super) type SharedSender<T> = watch::Sender<Option<Arc<T>>>;
 
 type Senders<K, T> = Arc<Mutex<BTreeMap<K, SharedSender<T>>>>;
 
-/// By what tells them apart.
+/// Shared values by key.
 #[derive(Debug)]
 pub(super) struct SharedValues<K, T> {
     senders: Senders<K, T>,
@@ -26,7 +26,8 @@ impl<K, T> Default for SharedValues<K, T> {
 }
 
 impl<K: Ord + Clone + Send + 'static, T: Send + Sync + 'static> SharedValues<K, T> {
-    /// The value from now on. `work` is begun if nobody had it; it is given up when nobody has it any more.
+    /// Subscribes to a value. The first subscriber starts `work`, which is aborted when the last
+    /// receiver is dropped.
     pub(super) fn subscribe<F>(
         &self,
         key: &K,
@@ -68,7 +69,7 @@ async fn look_after<K: Ord, T>(
             _ = &mut working => true,
             () = sender.closed() => false,
         };
-        // Nobody subscribes meanwhile.
+        // The lock prevents new subscriptions between the check and the removal.
         let mut senders = lock(&all);
         if has_ended || sender.is_closed() {
             senders.remove(&key);
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_is_worked_out_once_and_only_while_somebody_wants_it() {
+    async fn value_is_computed_once_while_subscribed() {
         let values = SharedValues::<&str, u32>::default();
         let begun = Arc::new(AtomicU32::new(0));
         let subscribe = || {

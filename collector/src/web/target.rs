@@ -1,13 +1,14 @@
-//! Which page an address means. A page that is open names itself by the same address when it asks for its changes.
+//! Parses a URL into the page that it refers to. An open page sends the same URL to subscribe to
+//! its updates.
 
 use page::form_target::FormTarget;
 use percent_encoding::percent_decode_str;
 
-/// What stands behind the base of an address.
+/// The page and cluster that a URL refers to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Target {
     pub(super) place: PagePlace,
-    /// By name or id; empty for the only one.
+    /// The cluster's name or id, or empty for the only cluster.
     pub(super) cluster: String,
 }
 
@@ -16,7 +17,7 @@ pub(super) enum PagePlace {
     Now,
     Links,
     Map,
-    /// What is taken down, in the words of addresses.
+    /// The failures to simulate, in URL syntax.
     WhatIf(Vec<String>),
     Risks,
     Node(String),
@@ -31,7 +32,8 @@ pub(super) enum PagePlace {
 }
 
 impl Target {
-    /// `None`: there is no such page. The path stands behind the base, and begins with a slash.
+    /// Parses a path, which is relative to the base and starts with a slash. Returns `None` if
+    /// there is no such page.
     pub(super) fn parse(path: &str, query: &str) -> Option<Self> {
         let words: Option<Vec<String>> = path
             .strip_prefix('/')?
@@ -66,7 +68,7 @@ impl Target {
     }
 }
 
-/// Every value of this key that is not empty.
+/// Returns all non-empty values of a query parameter.
 pub(super) fn values(query: &str, key: &str) -> Vec<String> {
     let pairs = form_urlencoded::parse(query.as_bytes());
     let of_key = pairs.filter(|(name, value)| name == key && !value.is_empty());
@@ -78,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_means_one_page() {
+    fn paths_map_to_pages() {
         let place = |path, query| Target::parse(path, query).map(|target| target.place);
         let word = str::to_owned;
         assert_eq!(place("/", ""), Some(PagePlace::Now));

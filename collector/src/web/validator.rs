@@ -1,6 +1,6 @@
-//! Validators of answers (`ETag`): whoever asks again and has the newest answer already is told so in place of getting it again.
+//! `ETag` support: a client that already has the current response gets 304 Not Modified.
 //!
-//! They are weak. What only says when a page was made is not part of them.
+//! The validators are weak. They ignore the time at which a page was rendered.
 
 use axum::extract::Request;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
@@ -11,14 +11,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use proto::token::fingerprint;
 
-/// The validator of an answer that is made of these texts.
+/// Computes the `ETag` of a response that consists of these texts.
 pub(super) fn validator<'a>(texts: impl IntoIterator<Item = &'a str>) -> Option<HeaderValue> {
     let hashes = texts.into_iter().map(|text| fingerprint(text.as_bytes()));
     let hash = fingerprint(&hashes.collect::<Vec<_>>().concat());
     HeaderValue::from_str(&format!("W/\"{}\"", URL_SAFE_NO_PAD.encode(hash))).ok()
 }
 
-/// Takes the body from every answer that its reader has.
+/// Middleware that replaces a response with 304 if the client already has it.
 pub(super) async fn not_modified(request: Request, next: Next) -> Response {
     let known = request.headers().get(IF_NONE_MATCH).cloned();
     let mut response = next.run(request).await;
@@ -32,12 +32,13 @@ pub(super) async fn not_modified(request: Request, next: Next) -> Response {
     response
 }
 
-/// `If-None-Match: W/"abc", W/"def"`
+/// Whether a header such as `If-None-Match: W/"abc", W/"def"` matches the response's `ETag`.
 fn names(known: &HeaderValue, answer: &HeaderMap) -> bool {
     let (Ok(known), Some(own)) = (known.to_str(), answer.get(ETAG)) else {
         return false;
     };
-    // A proxy that compresses may make a weak one of a strong one, and none of ours is strong.
+    // Exact comparison is enough. A compressing proxy can weaken a strong tag, but ours are all
+    // weak.
     known
         .split(',')
         .any(|one| one.trim() == own || one.trim() == "*")

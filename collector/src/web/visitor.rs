@@ -1,5 +1,6 @@
-//! Who looks at the page: a person with a session, one whom a proxy logged in, or whoever holds a key. Each is looked up anew with
-//! every request, so that a revocation counts from the next one on.
+//! Authenticates visitors by session, proxy login or key.
+//!
+//! Every request is checked again, so a revocation applies from the next request.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -24,14 +25,14 @@ use crate::identity::certificate::StoredCertificate;
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const PROXY_SECRET: HeaderName = HeaderName::from_static("x-quorate-proxy-secret");
-/// Whoever speaks with a key has no certificate.
+/// The placeholder CA for key holders, who have no certificate.
 pub(super) const NO_CA: [u8; 32] = [0; 32];
 
-/// Somebody who may look, as the services know people.
+/// An authenticated person.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Visitor {
     pub(super) peer: Peer,
-    /// Goes with every form of this login, and nobody else can know it.
+    /// The CSRF token that every form of this login includes.
     pub(super) form_token: String,
 }
 
@@ -57,16 +58,16 @@ impl Visitor {
     }
 }
 
-/// Where a request comes from.
+/// The source of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Origin {
     pub(super) address: SocketAddr,
-    /// The browser itself speaks TLS, to the collector or to a proxy before it.
+    /// Whether the browser uses TLS, to the collector or to a proxy in front of it.
     pub(super) is_secure: bool,
 }
 
 impl Origin {
-    /// For `Set-Cookie`; with 0 seconds the browser forgets it.
+    /// Formats a `Set-Cookie` value. A lifetime of 0 deletes the cookie.
     pub(super) fn cookie(self, name: &str, value: &str, lifetime_s: u64, path: &str) -> String {
         let secure = if self.is_secure { "; Secure" } else { "" };
         format!("{name}={value}; Max-Age={lifetime_s}; Path={path}; HttpOnly; SameSite=Lax{secure}")
@@ -86,7 +87,7 @@ impl FromRequestParts<Arc<WebServer>> for Origin {
 }
 
 impl WebServer {
-    /// As the services know whoever sent this; `None`: nobody who may look.
+    /// Authenticates the request by its session or proxy login. Returns `None` if neither is valid.
     pub(super) fn visitor(&self, parts: &Parts) -> Option<Visitor> {
         let origin = self.origin(parts)?;
         let session = self.session_secret(&parts.headers);
@@ -97,7 +98,8 @@ impl WebServer {
         of_session.or_else(|| self.of_proxy(parts, origin.address))
     }
 
-    /// Each collector has a cookie of its own: browsers do not tell ports of a machine apart.
+    /// Returns a cookie name that is unique to this collector, because browsers share cookies
+    /// across ports.
     pub(super) fn cookie_name(&self) -> String {
         let id = self.identities.id();
         format!("quorate-{}", id.split('-').next().unwrap_or(id))
@@ -107,7 +109,8 @@ impl WebServer {
         cookie(headers, &self.cookie_name())
     }
 
-    /// Whoever shows a key of this kind: in the address, or as `Authorization: Bearer KEY`.
+    /// Returns the holder of a key of this kind. The key comes from the URL or from `Authorization:
+    /// Bearer KEY`.
     pub(super) fn of_key(
         &self,
         kind: AccessTokenKind,
@@ -128,12 +131,13 @@ impl WebServer {
         self.person(address, |known| known.serial == serial)
     }
 
-    /// A proxy's word counts only from its address and with its secret.
+    /// Authenticates by proxy login. The request must come from a trusted proxy and have its
+    /// secret.
     fn of_proxy(&self, parts: &Parts, address: SocketAddr) -> Option<Visitor> {
         let login = self.settings.proxy_login.as_ref()?;
         let stranger = parts.extensions.get::<Stranger>()?;
         let secret = parts.headers.get(PROXY_SECRET)?;
-        // Of equal hashes nothing can be learned by how long they take to compare.
+        // Compare hashes, so that the timing reveals nothing about the secret.
         let is_known = self.is_proxy(stranger.address.ip())
             && fingerprint(secret.as_bytes()) == fingerprint(login.secret.get().as_bytes());
         let name = parts.headers.get(&login.user_header)?.to_str().ok()?;
@@ -144,7 +148,8 @@ impl WebServer {
         Some(Visitor::new(peer, login.secret.get()))
     }
 
-    /// The person of the newest such certificate that is good now, as it would be for the terminal.
+    /// Returns the person with the newest matching certificate that is valid now, by the same rules
+    /// as for the CLI.
     pub(super) fn person(
         &self,
         address: SocketAddr,
@@ -177,7 +182,7 @@ impl WebServer {
             .ok()?
     }
 
-    /// Only a proxy that the operator named is believed who asked it.
+    /// Determines the request's source. Forwarding headers count only from a trusted proxy.
     fn origin(&self, parts: &Parts) -> Option<Origin> {
         let stranger = parts.extensions.get::<Stranger>()?;
         let direct = Origin {
@@ -188,7 +193,7 @@ impl WebServer {
             return Some(direct);
         }
         let header = |name| parts.headers.get(name)?.to_str().ok();
-        // Some proxies write a line of their own below those that came with the request.
+        // Some proxies add their own header line after those of the request.
         let lines = parts.headers.get_all(FORWARDED_FOR).iter();
         let lines: Vec<&str> = lines.filter_map(|line| line.to_str().ok()).collect();
         let asked_by = self.last_stranger(&lines.join(","));
@@ -198,7 +203,7 @@ impl WebServer {
         })
     }
 
-    /// What stands before it in the list anybody can have written.
+    /// Returns the last address that is not a trusted proxy. Earlier entries can be forged.
     fn last_stranger(&self, list: &str) -> Option<IpAddr> {
         let mut addresses = list.rsplit(',').map_while(|ip| ip.trim().parse().ok());
         addresses.find(|ip| !self.is_proxy(*ip))
@@ -210,7 +215,7 @@ impl WebServer {
     }
 }
 
-/// What the browser keeps under this name.
+/// Returns the value of the cookie with this name.
 pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let cookies = headers.get_all(COOKIE).iter();
     let texts = cookies.filter_map(|cookie| cookie.to_str().ok());
@@ -218,7 +223,7 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
     pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
-/// `Authorization: Bearer KEY`
+/// Returns the key from `Authorization: Bearer KEY`.
 pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
     headers
         .get(AUTHORIZATION)?

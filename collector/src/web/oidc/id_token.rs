@@ -1,4 +1,5 @@
-//! The ID token by which a provider says who logged in: OpenID Connect Core 1.0, 3.1.3.7; its signature as in RFC 7515 and 7518.
+//! Verifies the ID token that tells who logged in. See OpenID Connect Core 1.0, section 3.1.3.7,
+//! and RFC 7515 and 7518 for the signature.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -13,7 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-/// Clocks of two machines may be so far apart.
+/// The allowed clock skew.
 const LEEWAY_S: i64 = 60;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,7 +33,7 @@ pub(super) enum IdTokenError {
     Nonce,
 }
 
-/// What a token must say.
+/// The values that a token is checked against.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ExpectedToken<'a> {
     pub(super) issuer: &'a str,
@@ -47,7 +48,7 @@ pub(super) struct ProviderKeys {
     keys: Vec<ProviderKey>,
 }
 
-/// As far as it is known; a key of another kind has other fields, and signs nothing here.
+/// The supported fields of a key. Keys of other types have other fields and verify nothing here.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct ProviderKey {
@@ -63,7 +64,7 @@ struct ProviderKey {
 struct TokenHeader {
     alg: String,
     kid: Option<String>,
-    /// What has to be understood, and is not here.
+    /// Critical extensions. None are supported, so a token that has any is rejected.
     crit: Option<Value>,
 }
 
@@ -86,7 +87,7 @@ enum Audience {
     Several(Vec<String>),
 }
 
-/// What the token says, if all of it is as it must be.
+/// Verifies the token and returns its claims.
 pub(super) fn verify(
     token: &str,
     keys: &ProviderKeys,
@@ -116,7 +117,7 @@ impl TokenClaims {
         let client = expected.client;
         let is_for_client = match &self.aud {
             Audience::One(one) => one == client,
-            // Among several the one that asked is named.
+            // With several audiences, `azp` must name the requesting client.
             Audience::Several(all) => {
                 let is_one = all.iter().any(|one| one == client);
                 is_one && (all.len() == 1 || self.azp.is_some())
@@ -137,7 +138,8 @@ impl TokenClaims {
 }
 
 impl ProviderKey {
-    /// `algorithm`: as RFC 7518 calls it. Without a signature, or with a shared secret, nobody has signed.
+    /// Verifies a signature. `algorithm` is a name from RFC 7518. Unsigned tokens and shared-secret
+    /// algorithms always fail.
     fn has_signed(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
         let part = |text: &str| decode(text).unwrap_or_default();
         let rsa = |parameters: &RsaParameters| {
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_counts_if_all_of_it_is_right() {
+    fn token_with_any_wrong_claim_is_rejected() {
         let header = || json!({ "alg": "ES256", "kid": "a" });
         assert_eq!(check(&header(), &good()).unwrap(), "anna");
         for (claim, value, expected) in [
@@ -262,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_the_provider_did_not_sign_counts_for_nothing() {
+    fn token_without_valid_signature_is_rejected() {
         for header in [
             json!({ "alg": "none", "kid": "a" }),
             json!({ "alg": "HS256", "kid": "a" }),

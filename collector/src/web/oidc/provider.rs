@@ -1,4 +1,4 @@
-//! An OpenID provider as the collector asks it: its metadata, its keys, and who just logged in there.
+//! The client for an OpenID provider. Fetches its metadata, its keys and the name of the user.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use super::OidcSettings;
 use super::id_token::{ExpectedToken, IdTokenError, ProviderKeys, verify};
 use crate::notify::{ChatRequest, HttpRequest, Transport};
 
-/// Where its addresses are hardly ever changes.
+/// How long the metadata is cached. Endpoints rarely change.
 const METADATA_LIFETIME: Duration = Duration::from_secs(600);
 
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ pub(super) enum OidcError {
     Nameless(String),
 }
 
-/// OpenID Connect Discovery 1.0
+/// The provider's metadata (OpenID Connect Discovery 1.0).
 #[derive(Debug, Deserialize)]
 struct ProviderMetadata {
     issuer: String,
@@ -59,14 +59,14 @@ struct TokenAnswer {
     access_token: Option<String>,
 }
 
-/// One login: all that it consists of follows from a secret that only the browser keeps.
+/// The parameters of one login, derived from a secret that only the browser stores.
 #[derive(Debug)]
 pub(super) struct LoginAttempt {
     pub(super) state: String,
     nonce: String,
-    /// PKCE, RFC 7636.
+    /// The PKCE code verifier (RFC 7636).
     verifier: String,
-    /// Where the provider sends the browser back to.
+    /// The URL that the provider redirects the browser to.
     pub(super) redirect: String,
 }
 
@@ -83,7 +83,7 @@ impl LoginAttempt {
     }
 }
 
-/// The provider that the configuration names.
+/// The configured OpenID provider.
 #[derive(Debug)]
 pub(in crate::web) struct Provider {
     pub(super) settings: OidcSettings,
@@ -100,14 +100,14 @@ impl Provider {
         }
     }
 
-    /// As people know it: `login.example`
+    /// Returns the provider's host name for display, such as `login.example`.
     pub(in crate::web) fn host(&self) -> &str {
         let behind_scheme = self.settings.issuer.split("://").nth(1);
         let host = behind_scheme.and_then(|rest| rest.split('/').next());
         host.unwrap_or_default()
     }
 
-    /// Where the browser goes to log in.
+    /// Returns the URL where the browser logs in.
     pub(super) async fn login_address(&self, attempt: &LoginAttempt) -> Result<String, OidcError> {
         let metadata = self.metadata().await?;
         let challenge = URL_SAFE_NO_PAD.encode(fingerprint(attempt.verifier.as_bytes()));
@@ -126,7 +126,7 @@ impl Provider {
         Ok(format!("{address}{sign}{query}"))
     }
 
-    /// What the provider calls whoever came back with this code.
+    /// Exchanges the authorization code for tokens and returns the user's name.
     pub(super) async fn name_of(
         &self,
         attempt: &LoginAttempt,
@@ -143,7 +143,8 @@ impl Provider {
             now: Timestamp::now(),
         };
         let mut claims = verify(&answer.id_token, &keys, expected)?;
-        // Some providers keep the token short, and tell the rest when they are asked.
+        // Some providers keep the token small and return the other claims from the userinfo
+        // endpoint.
         if !claims.others.contains_key(&settings.user)
             && let (Some(address), Some(token)) =
                 (&metadata.userinfo_endpoint, &answer.access_token)
@@ -159,7 +160,7 @@ impl Provider {
         name.ok_or_else(|| OidcError::Nameless(settings.user.clone()))
     }
 
-    /// One who asks for it while it is fetched waits for the same answer.
+    /// Returns the cached metadata, or fetches it. Concurrent callers wait for the same fetch.
     async fn metadata(&self) -> Result<Arc<ProviderMetadata>, OidcError> {
         let mut known = self.metadata.lock().await;
         if let Some((fetched, metadata)) = &*known
@@ -183,7 +184,7 @@ impl Provider {
         Ok(metadata)
     }
 
-    /// Asks for tokens in exchange for the code.
+    /// Builds the request that exchanges the code for tokens.
     fn redemption(
         &self,
         metadata: &ProviderMetadata,
@@ -260,7 +261,7 @@ impl Provider {
     }
 }
 
-/// What an answer says of its error (RFC 6749, 5.2): `: invalid_client`.
+/// Formats the error code in a response (RFC 6749, section 5.2), such as `: invalid_client`.
 fn said(body: &str) -> String {
     #[derive(Default, Deserialize)]
     struct ProviderRefusal {
