@@ -1,4 +1,4 @@
-//! What every store must do, tried on each of them.
+//! Tests of the ledger's rules, run on every store.
 
 mod as_root;
 mod history;
@@ -109,7 +109,7 @@ fn wanted(after: u64, node: Option<&str>) -> EventsWanted {
     }
 }
 
-/// Names a PostgreSQL that the tests use in the place of SQLite.
+/// The environment variable with the URL of a PostgreSQL server to use instead of SQLite.
 const STORE: &str = "QUORATE_TEST_STORE";
 
 fn new_ledger(dir: &Path) -> SqlLedger {
@@ -119,7 +119,7 @@ fn new_ledger(dir: &Path) -> SqlLedger {
     }
 }
 
-/// In a schema of its own.
+/// Creates a ledger in a new PostgreSQL schema.
 fn on_postgres(url: &str) -> SqlLedger {
     let schema = format!("test_{}", fastrand::u64(..));
     let server = Postgres::new(&format!("{url}&options=-csearch_path%3D{schema}")).unwrap();
@@ -131,7 +131,7 @@ fn on_postgres(url: &str) -> SqlLedger {
     SqlLedger::on_postgres(Arc::new(server)).unwrap()
 }
 
-/// Both stores, each new.
+/// Runs a test on a new in-memory ledger and on a new SQL ledger.
 async fn on_each<F: Future<Output = ()>>(run: impl Fn(Arc<dyn Ledger>) -> F) {
     run(Arc::new(Memory::new())).await;
     let dir = tempfile::tempdir().unwrap();
@@ -147,7 +147,7 @@ async fn numbers(ledger: &dyn Ledger, wanted: &EventsWanted) -> Vec<(u64, u64)> 
 }
 
 #[tokio::test]
-async fn an_append_is_there_in_its_place_and_at_its_revision() {
+async fn append_assigns_revision_and_places() {
     on_each(async |ledger| {
         let one = decision(1, vec![event("pve-01", 1, 5), event("pve-02", 1, 6)]);
         let two = decision(2, vec![event("pve-01", 2, 7)]);
@@ -174,7 +174,7 @@ async fn an_append_is_there_in_its_place_and_at_its_revision() {
             .kept
             .spool(&NodeName::new("pve-01").unwrap(), SPOOL);
         assert_eq!((row.up_to, row.events), (2, 2));
-        // Another cluster knows nothing of it.
+        // Other clusters are not affected.
         assert_eq!(
             ledger.snapshot(&cluster(2)).await.unwrap().revision,
             Revision(0)
@@ -184,7 +184,7 @@ async fn an_append_is_there_in_its_place_and_at_its_revision() {
 }
 
 #[tokio::test]
-async fn an_append_that_builds_on_another_revision_changes_nothing() {
+async fn append_at_wrong_revision_changes_nothing() {
     on_each(async |ledger| {
         let first = decision(1, vec![event("pve-01", 1, 5)]);
         ledger.append(&cluster(1), Revision(0), 1, first).await;
@@ -199,7 +199,7 @@ async fn an_append_that_builds_on_another_revision_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_writer_of_an_older_epoch_is_turned_away() {
+async fn older_epoch_is_rejected() {
     on_each(async |ledger| {
         ledger
             .append(&cluster(1), Revision(0), 5, decision(1, vec![]))
@@ -217,7 +217,7 @@ async fn a_writer_of_an_older_epoch_is_turned_away() {
 }
 
 #[tokio::test]
-async fn an_event_with_the_key_of_a_kept_one_is_not_kept_again() {
+async fn duplicate_event_is_stored_once() {
     on_each(async |ledger| {
         let first = decision(1, vec![event("pve-01", 1, 5)]);
         let again = decision(2, vec![event("pve-01", 1, 9), event("pve-01", 2, 9)]);
@@ -229,7 +229,7 @@ async fn an_event_with_the_key_of_a_kept_one_is_not_kept_again() {
 }
 
 #[tokio::test]
-async fn two_who_write_at_once_are_put_in_one_order() {
+async fn concurrent_appends_are_serialized() {
     on_each(async |ledger| {
         let (one, two) = (decision(1, vec![]), decision(2, vec![]));
         let id = cluster(1);
@@ -245,7 +245,7 @@ async fn two_who_write_at_once_are_put_in_one_order() {
     .await;
 }
 
-/// As a writer does it: again until it is there, knowing its own decision by its id.
+/// Retries an append until it is stored. Like a real writer, finds its own decision by id.
 fn write_until_there(ledger: &Memory, number: u64, acknowledged: &mut BTreeSet<u64>) {
     let made = decision(number, vec![event("pve-01", number, 5)]);
     let mut epoch = 1;
@@ -271,7 +271,7 @@ fn write_until_there(ledger: &Memory, number: u64, acknowledged: &mut BTreeSet<u
 }
 
 #[test]
-fn in_a_nasty_store_every_event_is_there_once_and_what_was_acknowledged_outlives_a_power_cut() {
+fn faults_neither_duplicate_nor_lose_events() {
     for seed in 0..200 {
         let faults = Faults {
             conflict: 80,
@@ -298,7 +298,7 @@ fn in_a_nasty_store_every_event_is_there_once_and_what_was_acknowledged_outlives
 }
 
 #[tokio::test]
-async fn a_file_of_a_newer_version_is_refused_with_the_reason() {
+async fn newer_file_is_refused_with_reason() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     let newer = rusqlite::Connection::open(&path).unwrap();
@@ -311,7 +311,7 @@ async fn a_file_of_a_newer_version_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_damaged_file_is_refused_with_the_reason() {
+async fn damaged_file_is_refused_with_reason() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     std::fs::write(&path, vec![b'x'; 8192]).unwrap();
@@ -321,7 +321,7 @@ async fn a_damaged_file_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_disk_that_takes_no_more_makes_appends_unknown_and_keeps_what_was_there() {
+async fn unwritable_disk_makes_appends_unknown() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     let ledger = SqlLedger::open(&path).unwrap();
@@ -333,7 +333,7 @@ async fn a_disk_that_takes_no_more_makes_appends_unknown_and_keeps_what_was_ther
             decision(1, vec![event("pve-01", 1, 5)]),
         )
         .await;
-    // Whoever holds the write lock for longer than is waited for is like a disk that cannot be written.
+    // Holding the write lock beyond the busy timeout simulates an unwritable disk.
     let holder = rusqlite::Connection::open(&path).unwrap();
     holder.execute_batch("BEGIN IMMEDIATE").unwrap();
     let at = ledger
@@ -351,10 +351,10 @@ async fn a_disk_that_takes_no_more_makes_appends_unknown_and_keeps_what_was_ther
     assert_eq!(at, AppendOutcome::Ok(Revision(2)));
 }
 
-/// In the child, this path stands in the environment.
+/// The environment variable that passes the ledger's path to the child process.
 const KILLED: &str = "QUORATE_TEST_LEDGER";
 
-/// The child of the test below: appends and prints what was acknowledged, until it is killed.
+/// The child process of the test below. Appends and prints each acknowledgement until it is killed.
 fn append_until_killed(path: &Path) {
     use std::io::Write as _;
 
@@ -425,7 +425,7 @@ fn what_was_acknowledged_is_there_after_the_process_is_killed() {
 }
 
 #[tokio::test]
-async fn incidents_are_what_their_steps_add_up_to_in_every_store() {
+async fn snapshot_folds_incident_steps() {
     on_each(async |ledger| {
         let first = steps(1, vec![opened(1), opened(2)]);
         ledger.append(&cluster(1), Revision(0), 1, first).await;
@@ -442,7 +442,7 @@ async fn incidents_are_what_their_steps_add_up_to_in_every_store() {
     .await;
 }
 
-/// A file as the first form has it, with one event in it.
+/// Creates a file with schema version 1 and one event.
 fn of_the_first_form(path: &Path) {
     let old = rusqlite::Connection::open(path).unwrap();
     old.execute_batch(super::sqlite_schema::STEPS[0]).unwrap();
@@ -458,7 +458,7 @@ fn of_the_first_form(path: &Path) {
 }
 
 #[tokio::test]
-async fn leases_are_what_their_steps_add_up_to_in_every_store() {
+async fn snapshot_folds_lease_steps() {
     on_each(async |ledger| {
         let grant = lease::Grant {
             nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
@@ -504,11 +504,11 @@ async fn leases_are_what_their_steps_add_up_to_in_every_store() {
 }
 
 #[tokio::test]
-async fn an_older_file_is_copied_before_its_form_is_changed_and_loses_nothing() {
+async fn migration_saves_a_copy_and_keeps_data() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
     of_the_first_form(&path);
-    // A copy that a former attempt did not finish is not taken for one.
+    // A partial copy from an earlier attempt must not count as the copy.
     let part = dir.path().join("ledger.db.form-1.part");
     std::fs::write(&part, "half").unwrap();
     let ledger = SqlLedger::open(&path).unwrap();

@@ -1,5 +1,5 @@
-//! What goes out, chat by chat: the same messages for all of them, held against what each service publishes, and against what was
-//! seen to be good.
+//! Sends the same messages to every service, and checks the requests against each service's
+//! published limits and against reviewed snapshots.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -29,7 +29,7 @@ const KINDS: [MessageKind; 7] = [
     MessageKind::Joined,
 ];
 
-/// Rows without their names, and a receipt as the service gives it.
+/// The test name, the configuration row without `name`, and a sample receipt of each service.
 const ROWS: &[(&str, &str, &str)] = &[
     (
         "slack",
@@ -154,7 +154,7 @@ fn shown(request: Option<&ChatRequest>) -> String {
 }
 
 #[test]
-fn what_each_chat_sends_is_what_was_seen_to_be_good() {
+fn requests_match_snapshots() {
     for (name, _, first) in ROWS {
         let chat = open(name);
         let first = Some(*first).filter(|first| !first.is_empty());
@@ -177,7 +177,7 @@ fn what_each_chat_sends_is_what_was_seen_to_be_good() {
     }
 }
 
-/// As bad as it gets: everything long, of many bytes, and full of what some format takes for its own.
+/// Returns a worst-case message: long fields with multi-byte characters and all kinds of markup.
 fn monster(kind: MessageKind) -> Message {
     let long = |count: usize| {
         "🦀ä<b>&amp;*bold*_it_`code`~~[x](https://evil.example)<!channel> @all @channel @here @everyone \\\"'|#\u{7}\u{202e}\r\n"
@@ -209,7 +209,7 @@ fn monster(kind: MessageKind) -> Message {
     }
 }
 
-/// Empty where it may be.
+/// Returns a message with every optional field empty.
 fn bare(kind: MessageKind) -> Message {
     Message {
         kind,
@@ -288,7 +288,7 @@ fn cut(body: &str) -> String {
 }
 
 #[test]
-fn every_message_is_within_what_each_service_publishes() {
+fn requests_respect_service_limits() {
     for (name, _, first) in ROWS {
         let chat = open(name);
         let first = Some(*first).filter(|first| !first.is_empty());
@@ -315,7 +315,7 @@ fn every_message_is_within_what_each_service_publishes() {
 }
 
 #[test]
-fn a_phone_shows_the_headline_first_and_it_is_said_once() {
+fn headline_appears_once_per_view() {
     for (name, ..) in ROWS {
         let message = message(MessageKind::Opened);
         let request = open(name).request(&sending(&message, None)).unwrap();
@@ -327,11 +327,12 @@ fn a_phone_shows_the_headline_first_and_it_is_said_once() {
                 .replace("\r\n ", " "),
             ChatRequest::Command(command) => command.environment["QUORATE_SUMMARY"].clone(),
         };
-        // What is never shown together: a notification and a title, a subject and a body, plain text and HTML.
+        // Some formats repeat it in parts that are never shown together: notification and title,
+        // subject and body, plain text and HTML.
         let most = match name.split('-').next().unwrap() {
             "mail" | "proxmox" => 3,
             "slack" | "mattermost" | "teams" | "matrix" => 2,
-            // Its summary is the sentence alone: the severity and the cluster are labels.
+            // The summary has only the text. Severity and cluster are labels.
             "alertmanager" => 0,
             _ => 1,
         };
@@ -340,7 +341,7 @@ fn a_phone_shows_the_headline_first_and_it_is_said_once() {
 }
 
 #[test]
-fn what_is_not_recorded_says_so_in_its_last_line() {
+fn unrecorded_message_includes_a_note() {
     for (name, ..) in ROWS {
         let message = message(MessageKind::Opened);
         let sending = OutgoingMessage {
@@ -363,7 +364,7 @@ fn what_is_not_recorded_says_so_in_its_last_line() {
 }
 
 #[test]
-fn no_secret_is_in_what_is_printed_of_a_chat() {
+fn secrets_are_never_printed() {
     for (name, ..) in ROWS {
         let chat = open(name);
         let said = format!("{chat:?}");
@@ -383,14 +384,14 @@ fn no_secret_is_in_what_is_printed_of_a_chat() {
 }
 
 #[test]
-fn what_can_be_edited_is_edited_and_what_cannot_is_not_said_twice() {
+fn minor_updates_are_edited_or_skipped() {
     for (name, _, first) in ROWS {
         let chat = open(name);
         let can_edit = !first.is_empty();
         for kind in [MessageKind::Changed, MessageKind::Joined] {
             let message = message(kind);
             let blind = chat.request(&sending(&message, None));
-            // These know the thread by its key, and need no receipt.
+            // These services identify the thread by its key and need no receipt.
             let by_key = ["alertmanager", "pagerduty", "webhook", "command"].contains(name);
             assert_eq!(
                 blind.is_some(),
@@ -421,7 +422,7 @@ fn what_can_be_edited_is_edited_and_what_cannot_is_not_said_twice() {
 }
 
 #[test]
-fn the_samples_say_that_they_are_a_test() {
+fn samples_are_marked_as_tests() {
     expect![[r#"
         this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03)
         this is a test: pve-03 is down or cut off: 7 of 8 votes left, can lose 2 more
@@ -445,7 +446,7 @@ fn the_samples_say_that_they_are_a_test() {
 }
 
 #[test]
-fn every_chat_is_tried_here() {
+fn every_service_has_a_test_row() {
     for chat in ReceiverTables::TABLES {
         assert!(
             ROWS.iter().any(|(name, ..)| *name == chat.name),

@@ -1,3 +1,5 @@
+//! Tests of renewing the server certificate while the listener runs.
+
 use std::net::SocketAddr;
 
 use jiff::Timestamp;
@@ -27,7 +29,7 @@ fn shown(stream: &TlsStream<TcpStream>) -> Vec<CertificateDer<'static>> {
 }
 
 #[tokio::test]
-async fn the_collectors_own_certificate_changes_without_a_gap() {
+async fn certificate_renewal_keeps_connections_open() {
     let dir = tempfile::tempdir().unwrap();
     let identities = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
     let identities = Arc::new(identities);
@@ -55,7 +57,7 @@ async fn the_collectors_own_certificate_changes_without_a_gap() {
     assert_eq!(shown(&before)[1], *first.der());
     assert_eq!(shown(&after)[1], *first.der());
 
-    // Another process switches to a new CA: from the next handshake on it is another certificate.
+    // Another process switches to a new CA. The next handshake uses a certificate from that CA.
     let now = Timestamp::now();
     let other = Identities::open(dir.path()).unwrap();
     other.rotate(now).unwrap();

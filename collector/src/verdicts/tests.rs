@@ -1,3 +1,5 @@
+//! Tests of storing, replaying and deleting verdicts.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,7 +22,7 @@ fn cluster_id() -> ClusterId {
     ClusterId::new("11111111-2222-3333-4444-555555555555").unwrap()
 }
 
-/// Nodes of which something failed that has these words.
+/// Builds a cluster whose nodes report a read error with this text.
 fn cluster(words: &str) -> Cluster {
     let mut cluster = Cluster::default();
     for name in ["pve-01", "pve-02"] {
@@ -81,7 +83,7 @@ fn pieces(path: &Path) -> i64 {
 }
 
 #[test]
-fn what_is_kept_is_judged_again_with_the_same_answer() {
+fn stored_verdict_replays_identically() {
     let dir = tempfile::tempdir().unwrap();
     let mut file = VerdictFile::open(&dir.path().join("v")).unwrap();
     let given = given(&cluster("no monitor answers"), BEGIN_MS);
@@ -103,7 +105,7 @@ fn what_is_kept_is_judged_again_with_the_same_answer() {
 }
 
 #[test]
-fn what_does_not_change_is_kept_once_and_outlives_the_process() {
+fn pieces_are_deduplicated_across_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("v");
     let mut file = VerdictFile::open(&path).unwrap();
@@ -111,7 +113,7 @@ fn what_does_not_change_is_kept_once_and_outlives_the_process() {
     file.keep("a", &given(&same, BEGIN_MS)).unwrap();
     let first = pieces(&path);
     file.keep("b", &given(&same, BEGIN_MS + 1)).unwrap();
-    // The same words, read again, and by a process that begins anew.
+    // The same content in new allocations, and then after reopening the file.
     let again = cluster("no monitor answers");
     file.keep("c", &given(&again, BEGIN_MS + 2)).unwrap();
     drop(file);
@@ -127,7 +129,7 @@ fn what_does_not_change_is_kept_once_and_outlives_the_process() {
 }
 
 #[test]
-fn the_oldest_go_and_what_the_others_rest_on_stays() {
+fn cleanup_keeps_pieces_still_in_use() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("v");
     let mut file = VerdictFile::open(&path).unwrap();
@@ -153,7 +155,7 @@ fn the_oldest_go_and_what_the_others_rest_on_stays() {
 }
 
 #[test]
-fn a_file_that_cannot_be_used_is_no_reason_not_to_judge() {
+fn unusable_file_only_disables_storage() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("v");
     std::fs::write(
@@ -177,7 +179,7 @@ fn a_file_that_cannot_be_used_is_no_reason_not_to_judge() {
 }
 
 #[tokio::test]
-async fn a_verdict_can_be_read_as_soon_as_it_has_its_id() {
+async fn verdict_is_readable_immediately() {
     let dir = tempfile::tempdir().unwrap();
     let verdicts = Verdicts::open(&dir.path().join("v"));
     let id = verdicts.keep(given(&cluster("x"), BEGIN_MS));
@@ -189,7 +191,7 @@ async fn a_verdict_can_be_read_as_soon_as_it_has_its_id() {
 }
 
 #[tokio::test]
-async fn questions_do_not_push_out_the_verdict_by_which_a_lease_was_given() {
+async fn checks_do_not_evict_lease_verdicts() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("verdicts.db");
     let verdicts = Verdicts::open(&path);

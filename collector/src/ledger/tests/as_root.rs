@@ -1,4 +1,4 @@
-//! The ledger on a real PostgreSQL of three instances.
+//! Tests of the ledger on a real PostgreSQL cluster of three instances.
 
 use super::*;
 use crate::database::testing::PostgresTrio;
@@ -7,7 +7,7 @@ fn trio() -> PostgresTrio {
     PostgresTrio::start(Command::new("sh"), "").unwrap()
 }
 
-/// What a keeper does while the store is slow or away.
+/// Retries reading the snapshot, as a keeper does while the store is slow or down.
 async fn patient_snapshot(ledger: &SqlLedger) -> crate::ledger::Snapshot {
     for _ in 0..300 {
         if let Ok(snapshot) = ledger.snapshot(&cluster(1)).await {
@@ -32,14 +32,14 @@ fn all_rules_hold_on_postgresql() {
 }
 
 #[tokio::test]
-async fn a_commit_that_is_on_one_disk_only_is_not_shown() {
+async fn unreplicated_commit_is_not_visible() {
     let trio = trio();
     let ledger = on_postgres(&trio.url());
     trio.run("crash 2; crash 3").unwrap();
     let one = decision(1, vec![event("pve-01", 1, 5)]);
     let appended = ledger.append(&cluster(1), Revision(0), 1, one).await;
     assert!(matches!(appended, AppendOutcome::Unknown { .. }));
-    // After a restart the commit is visible, and still no standby has it.
+    // After a restart the primary has the commit, but still no standby does.
     trio.run("crash 1; start 1").unwrap();
     assert!(ledger.snapshot(&cluster(1)).await.is_err());
     trio.run("start 2").unwrap();
@@ -47,7 +47,7 @@ async fn a_commit_that_is_on_one_disk_only_is_not_shown() {
 }
 
 #[tokio::test]
-async fn only_the_primary_is_asked_and_the_next_one_has_what_was_acknowledged() {
+async fn failover_keeps_acknowledged_appends() {
     let trio = trio();
     let ledger = on_postgres(&trio.url());
     for round in 0..3 {

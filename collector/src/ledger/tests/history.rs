@@ -1,4 +1,4 @@
-//! What every store must say to whoever reads its history.
+//! Tests of the history queries, run on every store.
 
 use super::*;
 use crate::ledger::{HistoryMark, Newest, NewestWanted};
@@ -12,7 +12,7 @@ fn newest(node: Option<&str>, since_unix_ms: Option<i64>, last: Option<usize>) -
     }
 }
 
-/// Four events of two nodes, and three steps of two incidents about the first one.
+/// Stores four events of two nodes, and three steps of two incidents on pve-01.
 async fn fill(ledger: &dyn Ledger) {
     let events = vec![
         event("pve-01", 1, 1_000),
@@ -33,7 +33,7 @@ fn places(marks: &[HistoryMark]) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn steps_stand_in_their_order_each_with_what_its_incident_opened_with() {
+async fn steps_are_ordered_and_include_their_opening() {
     on_each(async |ledger| {
         fill(&*ledger).await;
         let all = ledger.steps(&cluster(1), 0).await.unwrap();
@@ -53,7 +53,7 @@ async fn steps_stand_in_their_order_each_with_what_its_incident_opened_with() {
 }
 
 #[tokio::test]
-async fn the_newest_are_marked_from_the_last_one_back() {
+async fn newest_filters_and_returns_newest_first() {
     on_each(async |ledger| {
         fill(&*ledger).await;
         let asked = async |wanted| {
@@ -71,7 +71,7 @@ async fn the_newest_are_marked_from_the_last_one_back() {
             (vec![4, 3], vec![3, 2])
         );
         assert_eq!(asked(newest(None, None, Some(0))).await, (vec![], vec![]));
-        // Without a number, the oldest that fits.
+        // Without a count, only the oldest match is returned.
         assert_eq!(asked(newest(None, None, None)).await, (vec![1], vec![1]));
         assert_eq!(
             asked(newest(None, Some(3_000), None)).await,

@@ -1,11 +1,11 @@
-//! What goes from the file when it is too old, too many or too large, and what stays.
+//! Tests of the retention limits on age, count and size.
 
 use crate::ledger::retention::Retention;
 
 use super::*;
 
 #[tokio::test]
-async fn events_that_are_too_old_or_too_many_go_and_their_keys_stay() {
+async fn deleted_events_are_still_deduplicated() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
     let events = (1..=10).map(|number| event("pve-01", number, number.cast_signed() * 1000));
@@ -30,7 +30,7 @@ async fn events_that_are_too_old_or_too_many_go_and_their_keys_stay() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_too_large_loses_the_oldest_events_of_the_largest_cluster() {
+async fn size_limit_trims_the_largest_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
     let few = decision(1, vec![event("pve-01", 1, 5)]);
@@ -57,7 +57,7 @@ async fn a_file_that_is_too_large_loses_the_oldest_events_of_the_largest_cluster
 }
 
 #[tokio::test]
-async fn an_incident_goes_as_a_whole_once_it_is_over_for_long_and_its_number_is_not_given_again() {
+async fn old_incidents_are_deleted_without_reusing_numbers() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
     let all = steps(
@@ -80,7 +80,7 @@ async fn an_incident_goes_as_a_whole_once_it_is_over_for_long_and_its_number_is_
     assert_eq!(numbers().await, (1, vec![], 3));
 }
 
-/// Events of this size fill a file.
+/// Returns a 60 KiB event, to fill a file quickly.
 fn huge(number: u64) -> TakenEvent {
     let text = "x".repeat(60 << 10);
     let body = proto::v1::Event {
@@ -94,7 +94,7 @@ fn huge(number: u64) -> TakenEvent {
 }
 
 #[tokio::test]
-async fn few_huge_events_of_a_node_do_not_push_out_many_small_ones_of_others() {
+async fn huge_events_do_not_evict_other_nodes() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
     let small = |node| (1..=1_000).map(|number| event(node, number, 5)).collect();
@@ -122,7 +122,7 @@ async fn few_huge_events_of_a_node_do_not_push_out_many_small_ones_of_others() {
 }
 
 #[tokio::test]
-async fn a_clock_that_jumps_ahead_leaves_the_history_and_time_that_passes_does_not() {
+async fn clock_jump_does_not_delete_history() {
     const DAY_MS: i64 = 86_400_000;
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
@@ -133,7 +133,7 @@ async fn a_clock_that_jumps_ahead_leaves_the_history_and_time_that_passes_does_n
     assert_eq!(jumped, 2 * DAY_MS);
     let retention = Retention::default();
     assert_eq!(ledger.retain(retention, jumped).await.unwrap(), 0);
-    // It was set right again.
+    // The clock is corrected.
     assert_eq!(ledger.believed(DAY_MS + 5).await.unwrap(), DAY_MS + 5);
     for _ in 0..100 {
         ledger.believed(200 * DAY_MS).await.unwrap();
@@ -143,7 +143,7 @@ async fn a_clock_that_jumps_ahead_leaves_the_history_and_time_that_passes_does_n
 }
 
 #[tokio::test]
-async fn of_a_node_that_has_ever_new_spools_eight_are_kept_and_all_of_others() {
+async fn spools_are_limited_to_eight_per_node() {
     on_each(async |ledger| {
         let mut expected = Revision(0);
         let honest = decision(1, vec![event("pve-02", 1, 5)]);

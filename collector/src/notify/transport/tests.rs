@@ -1,4 +1,4 @@
-//! Requests that go out to servers and programs of the test's own.
+//! Tests of the transport with local servers and programs.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
@@ -10,7 +10,7 @@ use expect_test::expect;
 use super::*;
 use crate::notify::ProgramCall;
 
-/// Answers one request with these bytes; what was asked comes back.
+/// Starts a server that answers one request with `answer`. The thread returns the request.
 fn server(answer: String) -> (String, std::thread::JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/hook/s3cret", listener.local_addr().unwrap());
@@ -43,7 +43,7 @@ fn program(arguments: &[&str]) -> ProgramCall {
 }
 
 #[tokio::test]
-async fn an_answer_comes_back_with_status_headers_and_a_bounded_body() {
+async fn response_has_status_headers_and_bounded_body() {
     let body = "b".repeat(MAX_ANSWER_BYTES + 9);
     let length = body.len();
     let (url, asked) = server(format!(
@@ -72,7 +72,7 @@ async fn a_redirect_is_not_followed() {
 }
 
 #[tokio::test]
-async fn an_error_says_what_is_wrong_and_not_the_address() {
+async fn error_omits_the_url() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/hook/s3cret", listener.local_addr().unwrap());
     drop(listener);
@@ -86,12 +86,12 @@ async fn an_error_says_what_is_wrong_and_not_the_address() {
 }
 
 #[tokio::test]
-async fn a_program_gets_its_words_and_nothing_of_the_collectors_environment() {
+async fn program_gets_input_and_clean_environment() {
     let command = program(&["-c", "cat; env | sort; exit 3"]);
     let answer = program::carry(&command, program::TIMEOUT).await.unwrap();
     assert_eq!(answer.status, 3);
     let mut lines: Vec<&str> = answer.body.lines().collect();
-    // What a shell sets by itself.
+    // Ignore the variables that the shell sets itself.
     lines.retain(|line| {
         !line.starts_with("PWD=") && !line.starts_with("SHLVL=") && !line.starts_with("_=")
     });
@@ -104,7 +104,7 @@ async fn a_program_gets_its_words_and_nothing_of_the_collectors_environment() {
 }
 
 #[tokio::test]
-async fn a_program_that_says_much_and_reads_nothing_is_heard_to_its_end() {
+async fn large_input_and_output_do_not_block() {
     let mut command = program(&[
         "-c",
         "head -c 1000000 /dev/zero | tr '\\0' x; kill -TERM $$",
@@ -115,7 +115,7 @@ async fn a_program_that_says_much_and_reads_nothing_is_heard_to_its_end() {
 }
 
 #[tokio::test]
-async fn a_program_that_does_not_end_is_ended_with_all_that_it_started() {
+async fn timeout_kills_program_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let mark = dir.path().join("mark");
     let script = format!("(sleep 5; touch {}) & sleep 60", mark.display());
@@ -131,7 +131,7 @@ async fn a_program_that_does_not_end_is_ended_with_all_that_it_started() {
 }
 
 #[tokio::test]
-async fn a_program_is_not_waited_for_longer_because_it_left_somebody_behind() {
+async fn background_child_does_not_delay_result() {
     let begun = Instant::now();
     let command = program(&["-c", "sleep 60 & echo done"]);
     let answer = program::carry(&command, program::TIMEOUT).await.unwrap();
@@ -140,7 +140,7 @@ async fn a_program_is_not_waited_for_longer_because_it_left_somebody_behind() {
 }
 
 #[tokio::test]
-async fn a_program_that_is_not_there_is_an_error_in_words() {
+async fn missing_program_is_an_error() {
     let mut command = program(&[]);
     command.program = PathBuf::from("/no/such");
     let error = program::carry(&command, program::TIMEOUT)

@@ -18,7 +18,7 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
-    /// 429, with so many seconds in `Retry-After`.
+    /// Status 429, with this many seconds in `Retry-After`.
     RateLimited(u64),
     Unavailable,
     ConnectionRefused,
@@ -100,7 +100,8 @@ impl<F: Fn(Number, Duration) -> Option<Fault> + Send + Sync> RequestSender
     }
 }
 
-/// Keepers with pending alerts about the incidents 1, 2 and so on; `clusters` has the cluster of each.
+/// Creates keepers with pending alerts for incidents 1, 2 and so on. `clusters` gives the cluster
+/// of each incident.
 async fn keepers(clusters: &[u32]) -> Arc<Keepers> {
     let ledger = Memory::new();
     let now_unix_ms = Timestamp::now().as_millisecond();

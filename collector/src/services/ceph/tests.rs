@@ -1,4 +1,4 @@
-//! Agents that answer what their Ceph says, with a clock that goes on when all wait.
+//! Tests of the Ceph queries with simulated agents, in virtual time.
 
 use std::sync::{Arc, Mutex as Shared};
 
@@ -16,7 +16,7 @@ use crate::keeper::state::{LeaseAnswer, LeaseRequest};
 use crate::keeper::tests::actor::{self, Agent, keeper};
 use crate::ledger::testing::Memory;
 
-/// What is asked of which node, in this order: `pve-02 osd 0 1`.
+/// The questions that a node received, in order, such as `pve-02 KIND_OSD 0 1`.
 type Heard = Arc<Shared<Vec<String>>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +79,7 @@ fn has_ceph() -> v1::fact::State {
     })
 }
 
-/// Connects it, and lets it answer by itself from now on.
+/// Connects an agent that answers Ceph queries in the background.
 async fn agent(keeper: &Keeper, node: &'static str, state: v1::fact::State, says: Says) -> Heard {
     let mut agent = Agent::connect(keeper, node).await;
     agent.say(report(state)).await;
@@ -151,13 +151,14 @@ struct Stage {
 }
 
 impl Stage {
-    /// Three nodes with Ceph, of which these two are asked about the first.
+    /// Sets up three nodes with Ceph. `second` and `third` are how pve-02 and pve-03 answer about
+    /// pve-01.
     async fn of(second: Says, third: Says) -> Self {
         let keeper = keeper(Arc::new(Memory::new()), None);
         let mut heard = vec![agent(&keeper, "pve-01", has_ceph(), Says::Yes).await];
         heard.push(agent(&keeper, "pve-02", has_ceph(), second).await);
         heard.push(agent(&keeper, "pve-03", has_ceph(), third).await);
-        // Until the rules have seen them.
+        // Wait until the rules have seen the nodes.
         tokio::time::sleep(Duration::from_millis(LOOK_EVERY_MS)).await;
         Self { keeper, heard }
     }
@@ -168,7 +169,7 @@ impl Stage {
         answers
     }
 
-    /// What was asked since it was looked at last.
+    /// Returns the questions that were asked since the last call.
     fn heard(&self) -> Vec<String> {
         let mut all = Vec::new();
         for heard in &self.heard {
@@ -188,7 +189,7 @@ fn are_yes(answers: &[CephAnswer]) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_stay_are_asked_once_for_all_who_ask_at_that_time() {
+async fn concurrent_callers_share_one_query() {
     let stage = Stage::of(Says::Yes, Says::Yes).await;
     let (one, other) = tokio::join!(stage.ask(), stage.ask());
     assert!(are_yes(&one), "{one:?}");
@@ -204,7 +205,7 @@ async fn nodes_that_stay_are_asked_once_for_all_who_ask_at_that_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_ceph_nobody_is_asked_and_nobody_waits() {
+async fn cluster_without_ceph_is_not_queried() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let absent = || v1::fact::State::Absent(v1::Absent {});
     for node in ["pve-01", "pve-02"] {
@@ -219,14 +220,14 @@ async fn without_ceph_nobody_is_asked_and_nobody_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_answer_is_not_waited_for_and_another_one_is_asked() {
+async fn silent_node_falls_back_to_another() {
     let stage = Stage::of(Says::Nothing, Says::Yes).await;
     let before = Instant::now();
     let answers = stage.ask().await;
     assert!(are_yes(&answers), "{answers:?}");
     assert_eq!(answers[0].node.as_str(), "pve-03");
     assert!(before.elapsed() <= ONE_NODE + Duration::from_millis(10));
-    // Its age counts from when that one was asked.
+    // The answer's age counts from the query to the fallback node.
     assert!(answers[0].asked_at_ms >= answers[1].asked_at_ms + 4_000);
 
     let stage = Stage::of(Says::Nothing, Says::Nothing).await;
@@ -239,7 +240,7 @@ async fn who_does_not_answer_is_not_waited_for_and_another_one_is_asked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_answer_is_told_as_that_and_asked_again_soon() {
+async fn failure_is_reported_and_cached_briefly() {
     let stage = Stage::of(Says::TooOften, Says::Nonsense).await;
     let why = stage.ask().await[0].said.clone().unwrap_err();
     expect!["pve-02 cannot answer: asked 6 times in 60 s; ask again later; cannot read the answer of pve-03: missing field `what` at line 1 column 2"].assert_eq(&why);
@@ -259,7 +260,7 @@ async fn begin(stage: &Stage, ceph: Vec<CephAnswer>) -> LeaseAnswer {
     stage.keeper.lease(ask).await.unwrap()
 }
 
-/// The other grounds tell nothing here; what is said of Ceph is looked at.
+/// Returns the verdict's Ceph reasons. The other checks do not matter here.
 fn of_ceph(told: &LeaseAnswer) -> Vec<ReasonKind> {
     let reasons = &told.verdict.as_ref().unwrap().reasons;
     let kinds = reasons.iter().map(|reason| reason.kind);
@@ -269,7 +270,7 @@ fn of_ceph(told: &LeaseAnswer) -> Vec<ReasonKind> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_grants_the_lease_judges_by_the_answers_that_came_along_and_by_their_age() {
+async fn lease_verdict_uses_attached_answers_and_their_age() {
     use ReasonKind::{CephHealth, CephNoAnswer, CephNotAsked, CephOk};
     let stage = Stage::of(Says::Yes, Says::Yes).await;
     let answers = stage.ask().await;
@@ -277,7 +278,7 @@ async fn who_grants_the_lease_judges_by_the_answers_that_came_along_and_by_their
     assert_eq!(of_ceph(&told), [CephHealth, CephOk, CephOk], "{told:?}");
     let told = begin(&stage, Vec::new()).await;
     assert_eq!(of_ceph(&told), [CephNotAsked, CephNotAsked, CephHealth]);
-    // Of one OSD more than was asked about.
+    // The node has one more OSD than the question covered.
     let mut fewer = answers.clone();
     fewer[1].question.ids.remove("1");
     let told = begin(&stage, fewer).await;

@@ -1,4 +1,4 @@
-//! Reading the history page by page, against a ledger in memory.
+//! Tests of the paged history on an in-memory ledger.
 
 use std::collections::BTreeSet;
 
@@ -94,7 +94,7 @@ impl World {
         self.step(number, at_unix_ms, step);
     }
 
-    /// What a reader is sent, and where he stands then.
+    /// Returns the sentences that a reader receives, and its final cursor.
     async fn read(&self, wanted: HistoryRequest) -> (Vec<String>, v1::HistoryCursor) {
         let (parts, mut answered) = mpsc::channel(10_000);
         let reading = HistoryReader {
@@ -150,14 +150,14 @@ const TOLD: [&str; 5] = [
 ];
 
 #[tokio::test]
-async fn events_and_steps_stand_in_the_order_in_which_they_were_kept() {
+async fn entries_are_ordered_by_storage_time() {
     let (lines, place) = two_nodes().read(all()).await;
     assert_eq!(lines, TOLD);
     assert_eq!((place.event, place.step), (3, 2));
 }
 
 #[tokio::test]
-async fn the_newest_are_counted_over_both() {
+async fn last_counts_events_and_steps_together() {
     let world = two_nodes();
     for last in 0..=6 {
         let wanted = HistoryRequest {
@@ -170,7 +170,7 @@ async fn the_newest_are_counted_over_both() {
 }
 
 #[tokio::test]
-async fn a_node_has_its_events_and_the_incidents_about_it() {
+async fn node_filter_selects_its_events_and_incidents() {
     let world = two_nodes();
     let of = |name: &str| HistoryRequest {
         node: Some(node(name)),
@@ -183,7 +183,7 @@ async fn a_node_has_its_events_and_the_incidents_about_it() {
 }
 
 #[tokio::test]
-async fn what_was_kept_before_the_time_is_left_out() {
+async fn since_excludes_older_entries() {
     let world = two_nodes();
     let since = |unix_ms| HistoryRequest {
         since_unix_ms: Some(unix_ms),
@@ -195,7 +195,7 @@ async fn what_was_kept_before_the_time_is_left_out() {
 }
 
 #[tokio::test]
-async fn whoever_goes_on_behind_any_part_gets_the_rest_once() {
+async fn resuming_from_a_cursor_returns_the_rest() {
     let mut world = World::new();
     for number in 1..=1_200 {
         world.event("pve-01", number, i64::try_from(number).unwrap());
@@ -219,7 +219,7 @@ async fn whoever_goes_on_behind_any_part_gets_the_rest_once() {
 }
 
 #[tokio::test]
-async fn a_place_that_the_ledger_does_not_reach_is_refused() {
+async fn cursor_beyond_the_ledger_is_refused() {
     let world = two_nodes();
     let (parts, _answered) = mpsc::channel(1);
     let reading = HistoryReader {

@@ -1,4 +1,4 @@
-//! Agents that answer whether their `/etc/pve` does, with a clock that goes on when all wait.
+//! Tests of the `/etc/pve` check with simulated agents, in virtual time.
 
 use expect_test::expect;
 use facts::read_error::ReadError;
@@ -17,7 +17,8 @@ use crate::keeper::tests::actor::{Agent, begin, keeper};
 use crate::keeper::view::ClusterView;
 use crate::ledger::testing::Memory;
 
-/// Connects one that has read a list of members, and lets it answer so from now on.
+/// Connects an agent that has read the member list and always gives `answer`. Returns a counter of
+/// the questions that it receives.
 async fn agent(keeper: &Keeper, node: &'static str, answer: Option<Answer>) -> Arc<AtomicU64> {
     let mut agent = Agent::connect(keeper, node).await;
     let known = v1::Known {
@@ -61,10 +62,10 @@ fn failed(error: ReadError) -> Option<Answer> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pmxcfs_that_began_to_hang_a_moment_ago_is_known_before_the_verdict() {
+async fn new_pmxcfs_hang_is_detected_before_verdict() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     agent(&keeper, "pve-01", Some(Answer::Json("true".to_owned()))).await;
-    // Only the kind counts, whatever the detail says.
+    // Only the error's kind counts, not its text.
     agent(
         &keeper,
         "pve-02",
@@ -94,7 +95,7 @@ async fn a_pmxcfs_that_began_to_hang_a_moment_ago_is_known_before_the_verdict() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_for_his_turn_shares_one_answer() {
+async fn queued_callers_share_one_answer() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     agent(&keeper, "pve-01", None).await;
     let asked = agent(&keeper, "pve-02", Some(Answer::Json("true".to_owned()))).await;
