@@ -1,5 +1,5 @@
-//! What strangers and agents can put into one message: none costs the collector more than so much work and memory, and none ends it.
-//! libFuzzer looks for more of them (`cargo xtask fuzz`).
+//! Tests that no single message from an agent or an unauthenticated client can crash the collector
+//! or exceed a CPU and memory budget. `cargo xtask fuzz` searches for more such messages.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
@@ -24,16 +24,16 @@ use v1::agent_message::Message;
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const NODE: &str = "pve-01";
 const VERSION: &str = "0.1.0";
-/// Of a processor, without optimisation.
+/// The CPU time limit per message, in an unoptimized build.
 const MAX_WORK: Duration = Duration::from_secs(4);
-/// Above what the test has before the first message. The message itself is in it twice.
+/// The allowed memory growth since the start of the test. It includes two copies of the message.
 const MAX_MEMORY_MB: u64 = 128;
-/// Of a request to enrol.
+/// The size limit of an enrolment request.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
-/// Messages that were honest before some of their bytes were changed.
+/// The number of random mutations of each valid message.
 const MANGLED: u64 = 3_000;
 
-/// As the collector takes a message of an agent: decoded, checked, and made into facts.
+/// Processes an agent's message as the collector does: decodes it, checks it and extracts facts.
 fn take(bytes: &[u8]) {
     if check_fields(bytes).is_err() {
         return;
@@ -81,7 +81,7 @@ fn check(what: &str, bytes: &[u8], take: fn(&[u8]), before_mb: u64) {
     assert!(grown_mb <= MAX_MEMORY_MB, "{what} took {grown_mb} MB");
 }
 
-/// A field with content, as it is encoded.
+/// Encodes a length-delimited protobuf field.
 fn field(tag: u32, content: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(content.len() + 16);
     encode_key(tag, WireType::LengthDelimited, &mut bytes);
@@ -90,7 +90,7 @@ fn field(tag: u32, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// As many of this as fit into the largest message.
+/// Repeats `part` to nearly fill a message of `most` bytes.
 fn full_of(part: &[u8], most: usize) -> Vec<u8> {
     part.repeat((most - 64) / part.len())
 }
@@ -117,7 +117,8 @@ fn said(message: Message) -> Vec<u8> {
     message.encode_to_vec()
 }
 
-/// Many small parts, which take more memory than bytes. The numbers are those of the fields in `fleet.proto` and `fact.proto`.
+/// Returns messages of many small parts, which use more memory than their encoded size. The field
+/// numbers are from `fleet.proto` and `fact.proto`.
 fn many_parts() -> Vec<(&'static str, Vec<u8>)> {
     let full = |part: &[u8]| full_of(part, MAX_MESSAGE_BYTES);
     let (hello, report, heartbeat, events) = (2, 3, 5, 6);
@@ -136,7 +137,8 @@ fn many_parts() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// The values of each family: just below what is refused unread, and texts that are long or deep.
+/// Returns reports for each family: values just below the limit for rejection without parsing, and
+/// very long or deeply nested ones.
 fn values() -> impl Iterator<Item = (String, Vec<u8>)> {
     let families = Family::ALL.iter().copied();
     families.flat_map(|family| {
@@ -150,7 +152,7 @@ fn values() -> impl Iterator<Item = (String, Vec<u8>)> {
     })
 }
 
-/// What reads a message, and the message.
+/// A message handler and an encoded message for it.
 type ReadMessage = (fn(&[u8]), Vec<u8>);
 
 fn honest() -> Vec<ReadMessage> {
@@ -201,9 +203,9 @@ fn honest() -> Vec<ReadMessage> {
     ]
 }
 
-/// In one test: the memory is that of the process.
+/// All cases are in one test, because memory is measured per process.
 #[test]
-fn no_message_costs_more_than_its_share_of_work_and_memory() {
+fn messages_stay_within_cpu_and_memory_budget() {
     let before_mb = peak_mb();
     for (what, bytes) in many_parts() {
         check(what, &bytes, take, before_mb);

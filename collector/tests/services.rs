@@ -1,4 +1,5 @@
-//! Fleet, Query, health and reflection over a real socket; who calls is said by a header here, not by a certificate.
+//! Tests of Fleet, Query, health and reflection over a real socket. A header identifies the caller
+//! instead of a certificate.
 
 #![allow(
     clippy::unwrap_used,
@@ -62,7 +63,7 @@ impl IdentityService for NoIdentities {
     async fn keeps_trust(&self, _: &Peer, _: Vec<Fingerprint>) {}
 }
 
-/// What the door puts into a request.
+/// Attaches the caller's identity to a request, as the real listener does.
 fn whoever(mut request: http::Request<Body>) -> http::Request<Body> {
     let said = request.headers().get("test-identity");
     if let Some(text) = said.and_then(|said| said.to_str().ok()) {
@@ -254,7 +255,7 @@ fn check_status(status: &v1::GetStatusResponse) {
 }
 
 #[tokio::test]
-async fn what_an_agent_tells_is_what_a_viewer_sees() {
+async fn viewer_sees_what_an_agent_reports() {
     let channel = serve().await;
     let mut line = Line::open(&channel, &agent("pve-01")).await;
     line.say(hello("pve-01")).await;
@@ -315,7 +316,7 @@ async fn what_an_agent_tells_is_what_a_viewer_sees() {
     );
 }
 
-/// Alerts go by the name: those of production would go to the chat of the lab.
+/// Alerts are routed by cluster name, so a rename could send production alerts to the lab's chat.
 #[tokio::test]
 async fn an_agent_does_not_rename_its_cluster() {
     let channel = serve().await;
@@ -347,7 +348,7 @@ async fn an_agent_does_not_rename_its_cluster() {
 }
 
 #[tokio::test]
-async fn whoever_speaks_as_another_is_refused_and_nobody_is_disturbed() {
+async fn impersonation_is_refused_without_disturbing_others() {
     let channel = serve().await;
     let mut right = Line::open(&channel, &agent("pve-01")).await;
     right.say(hello("pve-01")).await;
@@ -396,7 +397,7 @@ async fn whoever_speaks_as_another_is_refused_and_nobody_is_disturbed() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_too_large_ends_its_stream() {
+async fn oversized_message_ends_its_stream() {
     let channel = serve().await;
     let mut line = Line::open(&channel, &agent("pve-01")).await;
     line.say(hello("pve-01")).await;
@@ -416,7 +417,7 @@ async fn a_message_that_is_too_large_ends_its_stream() {
 }
 
 #[tokio::test]
-async fn agents_do_not_ask_but_root_on_their_node_does_and_only_of_their_cluster() {
+async fn only_node_root_queries_and_only_own_cluster() {
     let channel = serve().await;
     let mut query = QueryClient::new(channel);
     let request = || v1::GetStatusRequest {
@@ -460,7 +461,7 @@ async fn agents_do_not_ask_but_root_on_their_node_does_and_only_of_their_cluster
 }
 
 #[tokio::test]
-async fn health_says_serving() {
+async fn health_reports_serving() {
     use tonic_health::pb::HealthCheckRequest;
     use tonic_health::pb::health_client::HealthClient;
 

@@ -1,4 +1,4 @@
-//! Silences and acknowledgements at the door: who may say what, what becomes of it, and that it can be read in the log.
+//! Silences and acknowledgements over real TLS: permissions, results and log lines.
 
 use std::time::Duration;
 
@@ -69,7 +69,7 @@ fn check_not_allowed<T: std::fmt::Debug>(asked: Result<T, Status>) {
 }
 
 #[tokio::test]
-async fn an_operator_silences_everybody_sees_it_and_an_operator_ends_it() {
+async fn operator_creates_and_ends_a_visible_silence() {
     let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
@@ -147,7 +147,7 @@ fn bond_with_one_port() -> v1::Fact {
     }
 }
 
-/// Of the bond; as soon as there is one and this is so.
+/// Waits for a `bond-degraded` incident that satisfies `is_so`.
 async fn incident(
     house: &House,
     badge: &Badge,
@@ -178,7 +178,7 @@ async fn incident(
 }
 
 #[tokio::test]
-async fn an_open_incident_is_acknowledged_and_silenced_and_says_so() {
+async fn incident_shows_its_acknowledgement_and_silence() {
     let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
@@ -200,7 +200,7 @@ async fn an_open_incident_is_acknowledged_and_silenced_and_says_so() {
     );
     let known = answer.acknowledgement.clone().unwrap();
     assert_eq!(known.incident, open.number);
-    // The name of a node is everything of it.
+    // A node's name matches all subjects on that node.
     for (rule, subject) in [("", "pve-01"), ("vlan-*", "")] {
         let made = anna.silence(silence(rule, subject)).await.unwrap();
         assert_eq!(
@@ -218,7 +218,7 @@ async fn an_open_incident_is_acknowledged_and_silenced_and_says_so() {
 }
 
 #[tokio::test]
-async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
+async fn only_operators_silence_expire_or_acknowledge() {
     let house = House::whole().await;
     let agent = house.agent("pve-01").await;
     let viewer = house.person(Role::Viewer, "grafana");
@@ -247,7 +247,7 @@ async fn nobody_but_an_operator_silences_ends_or_acknowledges() {
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_refused_and_what_is_malformed_is_an_error() {
+async fn invalid_requests_are_refused_or_fail() {
     let house = House::whole().await;
     house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");

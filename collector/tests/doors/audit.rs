@@ -1,4 +1,4 @@
-//! The audit log, as `quorate-collector audit` shows it beside the running collector.
+//! Tests of `quorate-collector audit` while the collector runs.
 
 use expect_test::expect;
 use facts::identity::Role;
@@ -9,7 +9,7 @@ use crate::alerts::{alerts, silence};
 use crate::house::House;
 use crate::program::{collector, complained, done, place_of};
 
-/// The word, or `_` for an id, a date or a time.
+/// Replaces a word that is an id, a date or a time with `_`.
 fn masked(word: &str) -> &str {
     let is_part = |letter: char| letter.is_ascii_hexdigit() || "TZ-:.,;()".contains(letter);
     if word.len() > 4 && word.chars().all(is_part) {
@@ -20,7 +20,7 @@ fn masked(word: &str) -> &str {
 }
 
 #[tokio::test]
-async fn who_did_what_is_kept_in_a_chain_that_shows_a_change() {
+async fn audit_log_records_actions_and_detects_tampering() {
     let house = House::whole().await;
     house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");

@@ -1,4 +1,5 @@
-//! Another CA, over real TLS: who is let in, and what the collector shows, at each step.
+//! CA rotation over real TLS: which clients are accepted, and which certificate is served, at each
+//! step.
 
 use facts::identity::Role;
 use jiff::Timestamp;
@@ -25,7 +26,7 @@ pub(crate) async fn renewed(house: &House, badge: &Badge) -> Badge {
 }
 
 #[tokio::test]
-async fn at_each_step_the_running_collector_shows_and_takes_what_the_command_said() {
+async fn running_collector_follows_each_rotation_step() {
     let house = House::open().await;
     let now = Timestamp::now();
     let old = house.agent("pve-01").await;
@@ -33,7 +34,7 @@ async fn at_each_step_the_running_collector_shows_and_takes_what_the_command_sai
 
     house.identities.rotate(now).unwrap();
     house.is_well_for(&old).await;
-    // The collector's certificate is of the old one still: a file of before is good, and so is one of now.
+    // The collector's certificate is still from the old CA, so both old and new credentials work.
     let anna = house.person(Role::Operator, "anna");
     house.gate(&anna).await;
 

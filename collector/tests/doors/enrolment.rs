@@ -1,4 +1,4 @@
-//! A token for a certificate.
+//! Tests of enrolment, which exchanges a token for a certificate.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::program::{collector, complained, done, place_of};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// The log says that a token, of whatever id, was refused for this reason.
+/// Checks that the log reports a refused token with this reason and any id.
 async fn check_token_refused(house: &House, why: fn(String) -> NotEnrolled) {
     let line = house.log.refused(RefusalReason::Token).await;
     let why = why("*".to_owned()).to_string();
@@ -27,7 +27,7 @@ async fn check_token_refused(house: &House, why: fn(String) -> NotEnrolled) {
 }
 
 #[tokio::test]
-async fn a_node_enrols_with_a_token_and_then_speaks() {
+async fn node_enrols_with_token_and_connects() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     house.is_well_for(&badge).await;
@@ -39,7 +39,7 @@ async fn a_node_enrols_with_a_token_and_then_speaks() {
 }
 
 #[tokio::test]
-async fn the_listener_is_there_only_while_a_token_is_good() {
+async fn listener_is_open_only_with_valid_token() {
     let house = House::open().await;
     tokio::net::TcpStream::connect(house.enrolment)
         .await
@@ -52,9 +52,9 @@ async fn the_listener_is_there_only_while_a_token_is_good() {
         .unwrap_err();
 }
 
-/// They are told apart in the log alone.
+/// Only the log distinguishes the reasons.
 #[tokio::test]
-async fn a_token_that_is_not_good_is_refused_whyever() {
+async fn all_bad_tokens_get_the_same_error() {
     let house = House::open().await;
     let good = house.token(3).await;
     let make = |at: Timestamp, uses| house.identities.make_token(None, uses, HOUR, at).unwrap();
@@ -85,7 +85,7 @@ async fn a_token_that_is_not_good_is_refused_whyever() {
 }
 
 #[tokio::test]
-async fn a_token_with_another_fingerprint_is_worth_nothing_to_its_holder() {
+async fn token_with_wrong_ca_fingerprint_fails() {
     let house = House::open().await;
     let good = house.token(1).await;
     let wrong = JoinToken::mint([7; 32]).unwrap();
@@ -96,7 +96,7 @@ async fn a_token_with_another_fingerprint_is_worth_nothing_to_its_holder() {
 }
 
 #[tokio::test]
-async fn an_answer_that_was_lost_is_given_again_and_costs_no_second_use() {
+async fn retry_does_not_consume_another_use() {
     let house = House::open().await;
     let token = house.token(2).await;
     let key = rcgen::KeyPair::generate().unwrap();
@@ -108,7 +108,7 @@ async fn an_answer_that_was_lost_is_given_again_and_costs_no_second_use() {
 }
 
 #[tokio::test]
-async fn a_cluster_whose_ca_was_replaced_is_for_a_person_to_look_at() {
+async fn replaced_cluster_ca_needs_a_dedicated_token() {
     let house = House::open().await;
     let token = house.token(9).await;
     house.enrol(&token, "pve-01").await.unwrap();
@@ -139,7 +139,7 @@ async fn a_cluster_whose_ca_was_replaced_is_for_a_person_to_look_at() {
 }
 
 #[tokio::test]
-async fn the_token_of_a_join_file_is_good_for_the_nodes_of_its_cluster() {
+async fn join_file_token_is_limited_to_nodelist() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     house.log.line(ENROLMENT_CLOSED).await;
@@ -161,13 +161,13 @@ async fn the_token_of_a_join_file_is_good_for_the_nodes_of_its_cluster() {
             .ask_to_enrol(&token, stranger.clone())
             .await
             .unwrap_err();
-        // The listener comes back when the collector has seen the token.
+        // The listener reopens once the collector has noticed the token.
         if refused.code() != Code::Unavailable {
             break refused;
         }
     };
     expect!["pve-09 is not in the nodelist that most nodes of its cluster report: add it to the cluster first, or give it its own token (`quorate-collector token create`)"].assert_eq(refused.message());
-    // Who is in it shows that it is the machine of that name: see machine.rs.
+    // A node in the nodelist must still prove its machine identity: see machine.rs.
     let refused = house.enrol(&token, "pve-02").await.unwrap_err();
     assert!(
         refused.message().contains("node approve pve-02"),
@@ -176,7 +176,7 @@ async fn the_token_of_a_join_file_is_good_for_the_nodes_of_its_cluster() {
 }
 
 #[tokio::test]
-async fn a_node_that_left_the_nodelist_gets_nothing_and_a_day_later_is_revoked() {
+async fn removed_node_is_refused_and_later_revoked() {
     let house = House::open().await;
     let token = house.token(9).await;
     let stays = house.enrol(&token, "pve-01").await.unwrap();
@@ -206,9 +206,9 @@ async fn a_node_that_left_the_nodelist_gets_nothing_and_a_day_later_is_revoked()
     house.enrol(&token, "pve-02").await.unwrap();
 }
 
-/// It stood in the shell's history, and in the list of processes.
+/// A token can leak through the shell history or the process list.
 #[tokio::test]
-async fn a_token_is_for_the_cluster_that_used_it_first() {
+async fn token_is_bound_to_its_first_cluster() {
     let house = House::open().await;
     let there_before = house.agent("pve-01").await;
     let token = house.token(9).await;
@@ -229,9 +229,10 @@ async fn a_token_is_for_the_cluster_that_used_it_first() {
     house.ask_to_enrol(&token, of_other).await.unwrap();
 }
 
-/// Whoever has the key of pve-01 made a token with it, and a node with that, before it was found out.
+/// An attacker used the key of pve-01 to create a token and enrol a node before the theft was
+/// noticed.
 #[tokio::test]
-async fn what_a_stolen_key_made_goes_with_it() {
+async fn revocation_includes_derived_tokens_and_nodes() {
     let house = House::open().await;
     let stolen = house.agent("pve-01").await;
     let mut fleet = FleetClient::new(house.connect(&stolen).await);
@@ -254,7 +255,7 @@ async fn what_a_stolen_key_made_goes_with_it() {
     open.ended().await;
     house.is_well_for(&honest).await;
 
-    // So that somebody listens.
+    // Create a token so that the enrolment listener opens.
     house.token(1).await;
     let refused = house.enrol_approved(&token, "pve-03").await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
@@ -300,7 +301,7 @@ async fn a_stolen_key_does_not_fill_the_disk() {
 }
 
 #[tokio::test]
-async fn nonsense_is_refused_by_name() {
+async fn invalid_request_names_the_bad_field() {
     let house = House::open().await;
     let token = house.token(9).await;
     let key = rcgen::KeyPair::generate().unwrap();
@@ -369,7 +370,7 @@ async fn nonsense_is_refused_by_name() {
 }
 
 #[tokio::test]
-async fn whoever_fails_again_and_again_is_not_listened_to() {
+async fn repeated_failures_are_rate_limited() {
     let house = House::open().await;
     let token = house.token(9).await;
     let key = rcgen::KeyPair::generate().unwrap();
@@ -394,7 +395,7 @@ async fn whoever_fails_again_and_again_is_not_listened_to() {
 }
 
 #[tokio::test]
-async fn a_name_in_two_clusters_is_revoked_in_the_one_that_is_named() {
+async fn revoking_ambiguous_node_requires_a_cluster() {
     let house = House::open().await;
     house.agent("pve-01").await;
     let token = house.token(1).await;

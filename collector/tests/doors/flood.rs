@@ -1,4 +1,4 @@
-//! Many connections that lead nowhere.
+//! Tests of the listeners under floods of idle and half-open connections.
 
 use std::io;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use tokio::net::TcpStream;
 use crate::house::{House, TIMEOUT};
 
 const HALF_OPEN: usize = 5_000;
-/// The beginning of a ClientHello, of which the rest never comes.
+/// The start of a ClientHello that is never completed.
 const SLOW: &[u8] = &[0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
 
 #[tokio::test]
-async fn a_handshake_that_takes_too_long_is_ended() {
+async fn slow_handshake_times_out() {
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let mut slow = TcpStream::connect(house.fleet).await.unwrap();
@@ -27,8 +27,8 @@ async fn a_handshake_that_takes_too_long_is_ended() {
 }
 
 #[tokio::test]
-async fn five_thousand_half_open_connections_keep_nobody_out() {
-    // Both ends are in this process.
+async fn half_open_connections_lock_nobody_out() {
+    // Raise the file limit, because both ends of each connection are in this process.
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
     let house = House::open().await;
@@ -38,7 +38,7 @@ async fn five_thousand_half_open_connections_keep_nobody_out() {
     for number in 0..HALF_OPEN {
         let mut tcp = TcpStream::connect(house.fleet).await.unwrap();
         if number % 2 == 0 {
-            // One that gave way already.
+            // The write fails if the connection was already evicted.
             let _ = tcp.write_all(SLOW).await;
         }
         open.push(tcp);
@@ -50,7 +50,7 @@ async fn five_thousand_half_open_connections_keep_nobody_out() {
     talk.answers(2).await;
     let line = RefusalReason::GaveWay.sentence();
     house.log.line(line).await;
-    // All but those that may be open at once went, and the log was not filled with them.
+    // All connections above the limit were dropped, without flooding the log.
     let gone =
         house.refusals.count(RefusalReason::GaveWay) + house.refusals.count(RefusalReason::TooSlow);
     assert!(gone >= (HALF_OPEN - 3_072) as u64, "{gone}");
@@ -59,13 +59,13 @@ async fn five_thousand_half_open_connections_keep_nobody_out() {
 }
 
 #[tokio::test]
-async fn an_address_that_opens_connections_without_end_is_turned_away_and_open_ones_stay() {
+async fn handshake_rate_limit_spares_open_connections() {
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let mut talk = house.stream(&good).await.unwrap();
     while house.refusals.count(RefusalReason::TooManyHandshakes) == 0 {
         let tcp = TcpStream::connect(house.fleet).await.unwrap();
-        // No port of this machine waits for what may still come.
+        // Avoid TIME_WAIT, which would use up this machine's ports.
         tcp.set_zero_linger().unwrap();
     }
     let line = RefusalReason::TooManyHandshakes.sentence();
@@ -73,9 +73,10 @@ async fn an_address_that_opens_connections_without_end_is_turned_away_and_open_o
     talk.answers(2).await;
 }
 
-/// Whoever has no certificate can finish a handshake at the enrolment listener, and then say nothing.
+/// An unauthenticated client can complete a handshake on the enrolment listener and then stay
+/// silent.
 #[tokio::test]
-async fn an_enrolment_that_never_comes_to_its_point_is_ended() {
+async fn idle_enrolment_connection_is_closed() {
     let house = House::open().await;
     let token = house.token(1).await;
     let tls = proto::tls::stranger(token.ca()).unwrap();

@@ -1,4 +1,4 @@
-//! A collector in this process, with a Fleet that only answers heartbeats, and clients that speak real TLS to it.
+//! The test fixture `House`: an in-process collector, and clients that connect over real TLS.
 
 use std::fmt::Write as _;
 use std::io;
@@ -43,13 +43,13 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 pub(crate) const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// Of the collector; agents of others are taken or refused by it.
+/// The collector's version, which determines the agent versions that it accepts.
 pub(crate) const VERSION: &str = "1.4.0";
 pub(crate) const OTHER: &str = "5d0f7a10-1111-4222-8333-0c6f7f1e2d3c";
-/// Nothing here takes long; whoever waits so long waits in vain.
+/// A generous timeout. Nothing in these tests takes long.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the collector of this test says. Everything of a test runs on its own thread, so the log is its own too.
+/// The collector's log. Each test runs entirely on its own thread, so it has its own log.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Log {
     text: Arc<Mutex<String>>,
@@ -82,19 +82,19 @@ impl Log {
         text.lines().filter(|line| line.contains(what)).count()
     }
 
-    /// The first line that tells of a refusal for this reason, as soon as there is one.
+    /// Waits for the first line that reports a refusal with this reason.
     #[track_caller]
     pub(crate) fn refused(&self, reason: RefusalReason) -> impl Future<Output = String> {
         self.line(reason.sentence())
     }
 
-    /// The first line that holds this, as soon as there is one.
+    /// Waits for the first line that contains `what`.
     #[track_caller]
     pub(crate) fn line(&self, what: &str) -> impl Future<Output = String> {
         self.line_with(vec![what.to_owned()])
     }
 
-    /// The first line that refuses this method to this role, as soon as there is one.
+    /// Waits for the first line that denies this method to this role.
     pub(crate) fn not_allowed(&self, method: &str, role: &str) -> impl Future<Output = String> {
         let reason = RefusalReason::NotAllowed.sentence().to_owned();
         self.line_with(vec![
@@ -128,7 +128,7 @@ pub(crate) struct House {
     pub(crate) state: tempfile::TempDir,
     pub(crate) fleet: SocketAddr,
     pub(crate) enrolment: SocketAddr,
-    /// As a command of the terminal opens it, beside the running collector.
+    /// A separate handle to the identities, as a CLI command opens while the collector runs.
     pub(crate) identities: Identities,
     pub(crate) refusals: Arc<Refusals>,
     pub(crate) log: Log,
@@ -142,7 +142,7 @@ impl Drop for House {
     }
 }
 
-/// A key and what it was certified as.
+/// A client's credentials: certificate chain, key and trusted CAs.
 #[derive(Debug, Clone)]
 pub(crate) struct Badge {
     pub(crate) chain: Vec<CertificateDer<'static>>,
@@ -167,7 +167,7 @@ impl Badge {
 }
 
 impl House {
-    /// With a Fleet that only answers heartbeats.
+    /// Starts a collector with a stub Fleet service that answers heartbeats.
     pub(crate) async fn open() -> Self {
         Self::furnished(async |collector: &Collector| {
             let stub = Stub {
@@ -186,7 +186,7 @@ impl House {
         .await
     }
 
-    /// With everything that a collector has.
+    /// Starts a collector with the real services.
     pub(crate) async fn whole() -> Self {
         Self::furnished(async |collector: &Collector| {
             let keepers = Arc::new(keepers(collector));
@@ -252,7 +252,7 @@ impl House {
         }
     }
 
-    /// Makes a token, and waits until somebody can enrol with it.
+    /// Creates a token and waits until the enrolment listener is open.
     pub(crate) async fn token(&self, uses: u32) -> JoinToken {
         let lifetime = Duration::from_secs(3_600);
         let new = self
@@ -270,7 +270,7 @@ impl House {
         Ok(Badge::of(answer, &key))
     }
 
-    /// With the yes of a person, who could not know better.
+    /// Enrols a node and approves it if necessary, like an operator who suspects nothing.
     pub(crate) async fn enrol_approved(
         &self,
         token: &JoinToken,
@@ -279,7 +279,7 @@ impl House {
         let key = rcgen::KeyPair::generate().unwrap();
         loop {
             match self.ask_to_enrol(token, request(token, node, &key)).await {
-                // The listener comes back when the collector has seen the token.
+                // The listener reopens once the collector has noticed the token.
                 Err(refused) if refused.code() == Code::Unavailable => {}
                 Err(refused) if refused.code() == Code::FailedPrecondition => {
                     let now = Timestamp::now();
@@ -303,7 +303,7 @@ impl House {
         Ok(client.enrol(request).await?.into_inner())
     }
 
-    /// A node that is enrolled.
+    /// Enrols a node and returns its credentials.
     pub(crate) async fn agent(&self, node: &str) -> Badge {
         let token = self.token(1).await;
         self.enrol(&token, node).await.unwrap()
@@ -322,7 +322,7 @@ impl House {
         }
     }
 
-    /// As a node that opened a stream is remembered.
+    /// Records the node as if it had opened a stream.
     pub(crate) fn has_spoken(&self, badge: &Badge) {
         let certificate = self.identities.certificate(&badge.chain[0]).unwrap();
         let certificate = certificate.unwrap();
@@ -349,7 +349,7 @@ impl House {
         GateClient::new(self.connect(badge).await)
     }
 
-    /// Opens a stream, and waits until it speaks.
+    /// Opens a stream and waits for its first response.
     pub(crate) async fn stream(&self, badge: &Badge) -> Result<Talk, Status> {
         let mut client = FleetClient::new(self.connect(badge).await);
         let (say, said) = mpsc::channel(4);
@@ -363,7 +363,7 @@ impl House {
         Ok(talk)
     }
 
-    /// Whoever is good still gets an answer.
+    /// Asserts that this client can still open a stream and get answers.
     pub(crate) async fn is_well_for(&self, badge: &Badge) {
         let mut talk = timeout(TIMEOUT, self.stream(badge))
             .await
@@ -373,7 +373,7 @@ impl House {
     }
 }
 
-/// As the configuration of the house has them: nothing arrives at the second one.
+/// Returns the fixture's receivers. Delivery to the second one fails.
 fn receivers() -> Vec<ReceiverHealth> {
     let well = ReceiverHealth {
         name: "ops-mail".to_owned(),

@@ -1,4 +1,5 @@
-//! Whose name it is: a node that joins shows that it is the machine, and the living cluster confirms it. Else a person says yes.
+//! Tests of node name claims. A joining node proves its machine identity and the running cluster
+//! confirms it. Otherwise a person must approve.
 
 use std::sync::{Arc, Mutex};
 
@@ -20,7 +21,7 @@ use tonic::{Code, Status};
 use crate::house::{Badge, CLUSTER, House, VERSION, request};
 use crate::speaking::{Line, hello};
 
-/// The CA of a Proxmox VE cluster, and the files that it gave its nodes.
+/// The CA of a Proxmox VE cluster, which issues the node certificates.
 struct Pve {
     ca: Vec<u8>,
     issuer: Issuer<'static, KeyPair>,
@@ -37,12 +38,12 @@ impl Pve {
         }
     }
 
-    /// What the machine of this name shows for this request.
+    /// Builds the proof that the machine with this name sends for this request.
     fn prove(&self, token: &JoinToken, node: &str, request: &[u8]) -> v1::MachineProof {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new([node.to_owned()]).unwrap();
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        // Long over: Proxmox VE goes on with it, and so does this.
+        // Long expired. Proxmox VE keeps using such a certificate, so the collector accepts it.
         params.not_before = rcgen::date_time_ymd(2019, 1, 1);
         params.not_after = rcgen::date_time_ymd(2021, 1, 1);
         let text = signed_text(&token.ca(), CLUSTER, node, request);
@@ -54,10 +55,10 @@ impl Pve {
     }
 }
 
-/// What lies below `/etc/pve` for all nodes to see.
+/// The announcement under `/etc/pve` that all nodes can see.
 type Announced = Arc<Mutex<String>>;
 
-/// An agent that answers what it is asked.
+/// Connects an agent that reports the announcement when asked.
 async fn witness(house: &House, badge: &Badge, node: &str, announced: &Announced) {
     let mut line = Line::open(house, badge, hello(node, VERSION))
         .await
@@ -78,7 +79,7 @@ async fn witness(house: &House, badge: &Badge, node: &str, announced: &Announced
     });
 }
 
-/// Four nodes of which three are heard; pve-04 is lost, and somebody wants its name.
+/// Four nodes, three of them connected. pve-04 is lost, and a client claims its name.
 struct Stage {
     house: House,
     pve: Pve,
@@ -115,7 +116,7 @@ impl Stage {
         }
     }
 
-    /// Somebody asks for the name of pve-04 with a new key, and whatever `show` makes of it.
+    /// Requests the name pve-04 with a new key. `show` adds proofs to the request.
     async fn ask(
         &self,
         key: &KeyPair,
@@ -128,7 +129,7 @@ impl Stage {
         Ok(Badge::of(answer, key))
     }
 
-    /// What the machine that was pve-04 shows besides.
+    /// Builds the proof that the client holds the former certificate of pve-04.
     fn former(&self, cluster: &str, csr: &[u8]) -> Option<v1::FormerCertificate> {
         let key = KeyPair::try_from(self.lost.key.as_slice()).unwrap();
         let text = signed_text(&self.token.ca(), cluster, "pve-04", csr);
@@ -138,7 +139,7 @@ impl Stage {
         })
     }
 
-    /// The message that refuses it, without the random key.
+    /// Returns the refusal message, with the random key masked.
     async fn refusal(&self, show: impl FnOnce(&mut v1::EnrolRequest)) -> String {
         let refused = self
             .ask(&KeyPair::generate().unwrap(), show)
@@ -156,14 +157,14 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn a_node_that_was_away_for_months_gets_its_name_back_by_itself() {
+async fn long_absent_node_rejoins_without_approval() {
     let stage = Stage::set().await;
     let show = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
         request.machine = Some(stage.pve.prove(&stage.token, "pve-04", csr));
         *stage.seen.lock().unwrap() = announced(csr);
     };
-    // Whoever reported a moment ago may just be booting.
+    // A node that reported recently may just be rebooting.
     expect!["another machine is enrolled as pve-04: if that one stays silent, this one can join in 30 min at most. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(show).await);
 
     let database = stage.house.state.path().join("identity.db");
@@ -185,9 +186,10 @@ async fn a_node_that_was_away_for_months_gets_its_name_back_by_itself() {
     expect!["pve-04 joined as a new machine"].assert_eq(news);
 }
 
-/// A thief who renews a stolen key first keeps its agent out, and a restored collector does not know what it gave out since.
+/// This is needed if a thief renews a stolen key first and locks the agent out, or if a restored
+/// collector does not know the certificates that it issued after the backup.
 #[tokio::test]
-async fn the_machine_that_had_the_name_before_has_it_back_at_once() {
+async fn former_holder_regains_its_name_immediately() {
     let stage = Stage::set().await;
     let _thief = Line::open(&stage.house, &stage.lost, hello("pve-04", VERSION))
         .await
@@ -211,7 +213,7 @@ async fn the_machine_that_had_the_name_before_has_it_back_at_once() {
 }
 
 #[tokio::test]
-async fn a_machine_that_moved_to_another_cluster_is_not_missing_where_it_was() {
+async fn moved_machine_is_removed_from_old_cluster() {
     let stage = Stage::set().await;
     let other = "aaaaaaaa-6a36-4d0a-9f3c-0c6f7f1e2d3c";
     let token = stage.house.token(1).await;
@@ -239,19 +241,19 @@ async fn a_machine_that_moved_to_another_cluster_is_not_missing_where_it_was() {
 }
 
 #[tokio::test]
-async fn whoever_stole_an_agents_key_or_copied_a_disk_gets_no_name() {
+async fn stolen_key_or_copied_disk_cannot_enrol() {
     let stage = Stage::set().await;
     let proof = |csr: &[u8]| Some(stage.pve.prove(&stage.token, "pve-04", csr));
     let stolen = |request: &mut v1::EnrolRequest| {
         request.former = stage.former(CLUSTER, &request.certificate_request);
     };
     expect!["cannot verify that this machine is pve-04: it did not sign with a Proxmox VE node key. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(stolen).await);
-    // The copied disk holds all keys of all nodes. In the living cluster nobody sees it ask.
+    // The copied disk has the keys of all nodes, but the running cluster sees no announcement.
     let copied = |request: &mut v1::EnrolRequest| {
         request.machine = proof(&request.certificate_request);
     };
     expect!["too few nodes of its cluster confirm that pve-04 joins. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(copied).await);
-    // An answer that was heard once is for another key.
+    // A replayed proof was signed for another key.
     let replayed = |request: &mut v1::EnrolRequest| {
         request.machine = proof(b"another request");
         *stage.seen.lock().unwrap() = announced(&request.certificate_request);
@@ -271,9 +273,9 @@ async fn whoever_stole_an_agents_key_or_copied_a_disk_gets_no_name() {
     expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(of_another).await);
 }
 
-/// Each of them wants to be heard about pve-04.
+/// Each invented node vouches for the claim to pve-04.
 #[tokio::test]
-async fn invented_nodes_are_no_witnesses() {
+async fn invented_nodes_are_not_witnesses() {
     let stage = Stage::set().await;
     let seen = Announced::default();
     for node in ["pve-81", "pve-82", "pve-83", "pve-84", "pve-85"] {
@@ -297,7 +299,7 @@ async fn invented_nodes_are_no_witnesses() {
 }
 
 #[tokio::test]
-async fn a_persons_yes_is_for_one_key() {
+async fn approval_applies_to_one_key() {
     let stage = Stage::set().await;
     let (wanted, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     let refused = stage.ask(&wanted, |_| {}).await.unwrap_err();
@@ -315,6 +317,6 @@ async fn a_persons_yes_is_for_one_key() {
     approve(Some(key)).unwrap();
     stage.ask(&other, |_| {}).await.unwrap_err();
     stage.ask(&wanted, |_| {}).await.unwrap();
-    // It is used up.
+    // The approval is used up.
     stage.ask(&other, |_| {}).await.unwrap_err();
 }

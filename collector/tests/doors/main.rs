@@ -1,5 +1,7 @@
-//! The collector's doors, over real TLS: who gets in, and who does not. Each refusal is held against its line in the
-//! log, and against a good client that is not disturbed by it.
+//! Tests of the collector's listeners over real TLS: which clients are accepted and which are
+//! refused.
+//!
+//! For each refusal, the tests check its log line and that a valid client is not affected.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! The page of the program itself over HTTP: what it answers again, and logins by an OpenID provider that this test plays.
+//! Tests of the real program's web page over HTTP: caching, and logins including a simulated OpenID
+//! provider.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
@@ -28,7 +29,7 @@ pub(crate) struct PageServer {
 }
 
 impl PageServer {
-    /// `more`: further lines of its configuration.
+    /// Starts a collector. `more` is appended to its configuration.
     pub(crate) fn start(more: &str) -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let dir = tempfile::tempdir().unwrap();
@@ -71,7 +72,7 @@ impl PageServer {
             .unwrap()
     }
 
-    /// Who the page says is logged in.
+    /// Returns the name of the logged-in user that the page shows.
     async fn reader(&self, session: &str) -> Option<String> {
         let page = self.get("/rules", header(COOKIE, session)).await;
         let html = page.text().await.unwrap();
@@ -91,7 +92,7 @@ fn header(name: reqwest::header::HeaderName, value: &str) -> HeaderMap {
     [(name, value.parse().unwrap())].into_iter().collect()
 }
 
-/// `name=value` of each cookie that is set and not taken away.
+/// Returns `name=value` for each cookie that the response sets, except deletions.
 fn cookies(response: &Response) -> Vec<String> {
     let set = response.headers().get_all(SET_COOKIE).iter();
     let set = set.map(|cookie| cookie.to_str().unwrap());
@@ -101,7 +102,7 @@ fn cookies(response: &Response) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn what_has_not_changed_is_not_sent_again() {
+async fn unchanged_response_returns_not_modified() {
     let page = PageServer::start("");
     let made = done(&page.config, &["key", "add", "job", "--api"]);
     let key = made
@@ -131,7 +132,7 @@ async fn what_has_not_changed_is_not_sent_again() {
 struct PlayedProvider {
     issuer: String,
     name: Arc<Mutex<&'static str>>,
-    /// Of the last login: what its address said.
+    /// The query parameters of the last login request.
     asked: Arc<Mutex<Vec<(String, String)>>>,
     key: Arc<EcdsaKeyPair>,
 }
@@ -231,7 +232,7 @@ impl PlayedProvider {
         format!("{message}.{}", encode(signature.unwrap().as_ref()))
     }
 
-    /// Follows the link of the login page, as `name`, and comes back.
+    /// Logs in as `name` through the link on the login page, and returns the callback's response.
     async fn log_in(&self, page: &PageServer, name: &'static str) -> Response {
         let login = page
             .get("/login", HeaderMap::new())
@@ -248,7 +249,7 @@ impl PlayedProvider {
         let (state, back) = (value(&asked, "state"), value(&asked, "redirect_uri"));
         *self.asked.lock().unwrap() = asked;
         *self.name.lock().unwrap() = name;
-        // Whoever is led there without having begun it is not logged in.
+        // A browser that did not start this login must not be logged in.
         let back = format!("{back}?code=1&state={state}");
         let led = page.get(&back, HeaderMap::new()).await;
         assert_eq!(led.status(), StatusCode::BAD_REQUEST);
@@ -277,7 +278,7 @@ fn location(response: &Response) -> String {
 }
 
 #[tokio::test]
-async fn a_provider_logs_in_whom_the_collector_knows() {
+async fn provider_logs_in_only_known_users() {
     let provider = PlayedProvider::start();
     let page = PageServer::start(&provider.config());
     let stranger = provider.log_in(&page, "anna").await;
@@ -291,7 +292,7 @@ async fn a_provider_logs_in_whom_the_collector_knows() {
 }
 
 #[tokio::test]
-async fn a_newcomer_is_let_in_only_where_it_is_said_and_not_after_he_was_sent_away() {
+async fn newcomer_is_admitted_until_revoked() {
     let provider = PlayedProvider::start();
     let config = provider.config() + "oidc.newcomers = 'viewer'\n";
     let page = PageServer::start(&config);
@@ -307,7 +308,7 @@ async fn a_newcomer_is_let_in_only_where_it_is_said_and_not_after_he_was_sent_aw
 }
 
 #[tokio::test]
-async fn a_link_logs_in_once_from_the_page_itself_and_guessing_ends() {
+async fn login_link_is_single_use_same_origin_and_throttled() {
     let page = PageServer::start("web.trusted_proxies = ['127.0.0.1']\n");
     let file = page.config.with_file_name("anna.json");
     let made = super::program::collector(
@@ -348,7 +349,7 @@ async fn a_link_logs_in_once_from_the_page_itself_and_guessing_ends() {
 }
 
 #[tokio::test]
-async fn a_proxy_names_a_person_only_with_its_secret() {
+async fn proxy_login_requires_the_secret() {
     const SECRET: &str = "0123456789abcdef0123456789abcdef";
     let page = PageServer::start(&format!(
         "web.trusted_proxies = ['127.0.0.1']\nweb.proxy_user = 'Remote-User'\nweb.proxy_secret = '{SECRET}'\n"

@@ -1,4 +1,4 @@
-//! The program itself, as an operator uses it.
+//! Tests of the `quorate-collector` binary, as an operator uses it.
 
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
@@ -35,7 +35,7 @@ pub(crate) fn done(config: &Path, args: &[&str]) -> String {
     said(&output)
 }
 
-/// A configuration whose state is beside it.
+/// Writes a configuration file with the state directory next to it.
 fn place(dir: &Path) -> std::path::PathBuf {
     place_of(&dir.join("state"), dir)
 }
@@ -85,7 +85,7 @@ impl Drop for Running {
 }
 
 #[test]
-fn a_collector_whose_port_for_metrics_is_taken_watches_all_the_same() {
+fn busy_metrics_port_does_not_stop_collector() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
     done(&config, &["init", "--address", "127.0.0.1"]);
@@ -104,7 +104,7 @@ fn a_collector_whose_port_for_metrics_is_taken_watches_all_the_same() {
 }
 
 #[test]
-fn init_makes_a_collector_once_and_shows_the_one_command() {
+fn init_works_once_and_prints_join_command() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
     let not_yet = collector(&config, &["token", "list"]);
@@ -136,7 +136,7 @@ fn init_makes_a_collector_once_and_shows_the_one_command() {
 }
 
 #[test]
-fn tokens_and_people_are_listed_as_json_without_their_secrets() {
+fn json_lists_omit_secrets() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
     done(&config, &["init", "--address", "192.0.2.1"]);
@@ -189,7 +189,7 @@ fn tokens_and_people_are_listed_as_json_without_their_secrets() {
 }
 
 #[test]
-fn a_wrong_command_line_or_configuration_ends_it_before_it_listens() {
+fn bad_arguments_or_configuration_fail_early() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
     for args in [
@@ -220,7 +220,7 @@ fn a_wrong_command_line_or_configuration_ends_it_before_it_listens() {
 }
 
 #[test]
-fn run_listens_until_it_is_told_to_end_and_sees_tokens_made_beside_it() {
+fn run_notices_tokens_and_exits_on_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
     done(&config, &["init", "--address", "127.0.0.1"]);
@@ -240,13 +240,13 @@ fn run_listens_until_it_is_told_to_end_and_sees_tokens_made_beside_it() {
     assert_eq!(running.process.wait().unwrap().code(), Some(0));
 }
 
-/// The address at the end of a line of the log.
+/// Returns the address at the end of a log line.
 fn address(line: &str) -> String {
     line.rsplit(' ').next().unwrap().to_owned()
 }
 
 #[tokio::test]
-async fn an_operators_file_opens_the_door_until_it_is_revoked() {
+async fn operator_credentials_work_until_revoked() {
     use rustls::pki_types::pem::PemObject as _;
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 

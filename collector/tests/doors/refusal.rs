@@ -1,4 +1,4 @@
-//! Who is refused at the door for agents and people.
+//! Tests of refusals on the listener for agents and people.
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -21,7 +21,8 @@ use tonic::Status;
 
 use crate::house::{Badge, House, csr};
 
-/// Tries to ask something; a handshake of TLS 1.3 seems to be done before the server has looked.
+/// Makes one call. In TLS 1.3 the client finishes its handshake before the server checks the
+/// certificate, so only a call shows a refusal.
 async fn ask(house: &House, tls: Arc<ClientConfig>) -> Result<(), Status> {
     let channel = dial(&house.fleet.to_string(), tls)
         .await
@@ -31,7 +32,7 @@ async fn ask(house: &House, tls: Arc<ClientConfig>) -> Result<(), Status> {
     Ok(())
 }
 
-/// Certified by whom, and when.
+/// Returns credentials that `identities` issued at time `at` and that trust the CAs of `trust`.
 fn person(identities: &Identities, trust: &Identities, at: Timestamp) -> Badge {
     let name = NodeName::new("anna").unwrap();
     let identity = Identity::person(None, Role::Operator, name).unwrap();
@@ -44,7 +45,7 @@ fn person(identities: &Identities, trust: &Identities, at: Timestamp) -> Badge {
 }
 
 #[tokio::test]
-async fn without_a_certificate_nobody_gets_in() {
+async fn client_without_certificate_is_refused() {
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let mut config = ClientConfig::builder_with_provider(provider())
@@ -82,9 +83,9 @@ async fn an_expired_certificate_is_refused() {
     house.is_well_for(&good).await;
 }
 
-/// As somebody makes one who has a copy of the CA's key, or after identity.db came back from an older copy.
+/// Such a certificate results from a stolen CA key, or from restoring an older `identity.db`.
 #[tokio::test]
-async fn a_certificate_that_was_not_given_out_is_refused() {
+async fn unrecorded_certificate_is_refused() {
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let stolen = tempfile::tempdir().unwrap();
@@ -107,7 +108,7 @@ async fn a_certificate_that_was_not_given_out_is_refused() {
 }
 
 #[tokio::test]
-async fn revoking_a_node_ends_its_open_stream_at_once_and_keeps_it_out() {
+async fn revoking_a_node_closes_and_blocks_it() {
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let bad = house.agent("pve-02").await;
@@ -129,7 +130,7 @@ async fn revoking_a_node_ends_its_open_stream_at_once_and_keeps_it_out() {
 }
 
 #[tokio::test]
-async fn revoking_an_operator_ends_what_it_has_open() {
+async fn revoking_an_operator_closes_its_connections() {
     let house = House::open().await;
     let anna = house.person(Role::Operator, "anna");
     let joanna = house.person(Role::Operator, "joanna");
@@ -151,7 +152,7 @@ async fn revoking_an_operator_ends_what_it_has_open() {
 }
 
 #[tokio::test]
-async fn tls_1_2_is_not_spoken() {
+async fn tls_1_2_is_refused() {
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let address = house.fleet.to_string();
@@ -168,7 +169,7 @@ async fn tls_1_2_is_not_spoken() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_too_large_is_refused_and_nothing_else() {
+async fn oversized_request_is_refused() {
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let mut gate = house.gate(&house.person(Role::Operator, "anna")).await;
@@ -185,7 +186,7 @@ async fn a_request_that_is_too_large_is_refused_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_certificate_is_renewed_while_the_stream_stays_open() {
+async fn renewal_keeps_the_stream_open() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     let mut open = house.stream(&badge).await.unwrap();
@@ -209,7 +210,7 @@ async fn a_certificate_is_renewed_while_the_stream_stays_open() {
     house.is_well_for(&renewed).await;
     open.answers(2).await;
 
-    // Both are of one node: revoking it ends both.
+    // Both certificates belong to one node, so revoking the node ends both streams.
     let mut new = house.stream(&renewed).await.unwrap();
     let now = Timestamp::now();
     house.identities.revoke_node("pve-01", None, now).unwrap();

@@ -1,4 +1,4 @@
-//! What a certificate may be used for: the table of roles in the code, in the docs, and at the door.
+//! Tests that the role table in the code matches the docs and is enforced by the listener.
 
 use expect_test::expect;
 use facts::identity::Role;
@@ -16,7 +16,7 @@ const COLLECTOR: &str = include_str!("../../../docs/collector.md");
 const ARCHITECTURE: &str = include_str!("../../../docs/architecture.md");
 
 #[test]
-fn the_table_in_the_docs_is_the_one_in_the_code() {
+fn role_table_matches_the_docs() {
     let head = format!(
         "| method | {} |",
         Caller::ALL.map(Caller::as_str).join(" | ")
@@ -37,7 +37,7 @@ fn the_table_in_the_docs_is_the_one_in_the_code() {
 }
 
 #[test]
-fn the_limits_in_the_docs_are_those_in_the_code() {
+fn quotas_match_the_docs() {
     let row = |(method, at_once, a_minute): &quota::Row| {
         format!("| `{method}` | {at_once} | {a_minute} |")
     };
@@ -52,9 +52,9 @@ fn the_limits_in_the_docs_are_those_in_the_code() {
     assert!(COLLECTOR.contains(&format!("{head}{}\n\n", rows.join("\n"))));
 }
 
-/// What has no row is nobody's, and would be missed late.
+/// A method without a row is denied to everybody, which would be noticed late.
 #[test]
-fn every_method_of_the_wire_has_its_row() {
+fn every_grpc_method_has_a_role_row() {
     let files = [
         (
             "Alerts",
@@ -117,7 +117,7 @@ fn begin(nodes: &[&str]) -> v1::BeginRequest {
 }
 
 #[tokio::test]
-async fn root_on_a_node_may_ask_about_all_and_take_a_lease_for_its_own_alone() {
+async fn node_root_checks_all_but_leases_only_itself() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     let mut gate = house.gate(&badge).await;
@@ -153,7 +153,7 @@ async fn root_on_a_node_may_ask_about_all_and_take_a_lease_for_its_own_alone() {
 }
 
 #[tokio::test]
-async fn an_agent_by_itself_has_no_business_at_the_gate() {
+async fn agent_cannot_call_the_gate() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     let mut gate = house.gate(&badge).await;
@@ -168,7 +168,7 @@ async fn an_agent_by_itself_has_no_business_at_the_gate() {
 }
 
 #[tokio::test]
-async fn a_viewer_may_look_and_take_nothing() {
+async fn viewer_is_read_only() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     let viewer = house.person(Role::Viewer, "grafana");
@@ -188,7 +188,7 @@ async fn a_viewer_may_look_and_take_nothing() {
 }
 
 #[tokio::test]
-async fn an_operator_may_break_a_lease_and_speaks_for_no_node() {
+async fn operator_can_break_leases_but_not_stream() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
     let operator = house.person(Role::Operator, "anna");
@@ -199,7 +199,7 @@ async fn an_operator_may_break_a_lease_and_speaks_for_no_node() {
         ..v1::BreakRequest::default()
     };
     let answer = gate.r#break(asked).await.unwrap().into_inner();
-    // Nobody heard of it yet.
+    // The node has not reported yet.
     assert_eq!(answer.verdict, None);
     expect!["UNKNOWN - the collector knows no node pve-01 in this cluster"]
         .assert_eq(&answer.outcome.unwrap().to_string());
@@ -218,7 +218,7 @@ async fn an_operator_may_break_a_lease_and_speaks_for_no_node() {
 }
 
 #[tokio::test]
-async fn a_viewer_that_asks_without_pause_is_turned_back_and_nobody_else() {
+async fn quota_limits_only_the_busy_viewer() {
     let house = House::whole().await;
     let (viewer, other) = (
         house.person(Role::Viewer, "grafana"),

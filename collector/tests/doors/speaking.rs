@@ -1,4 +1,4 @@
-//! Who speaks for whom: the whole Fleet behind the door, with certificates.
+//! Tests of the real Fleet service over TLS: an agent can act only for the node in its certificate.
 
 use proto::v1;
 use proto::v1::agent_message::Message;
@@ -34,7 +34,7 @@ pub(crate) fn hello(node: &str, version: &str) -> v1::Hello {
     }
 }
 
-/// A stream that is open, or why it is not; what it says goes into the sender.
+/// An open agent stream, with a sender and a receiver for its messages.
 pub(crate) struct Line {
     say: mpsc::Sender<v1::AgentMessage>,
     pub(crate) heard: Streaming<v1::CollectorMessage>,
@@ -77,7 +77,7 @@ impl Line {
     }
 }
 
-/// It is refused with this code, counted, and said in the log as it is told; and it disturbs nobody.
+/// Asserts that the Hello is refused with this code, and that the refusal is counted and logged.
 async fn refused(
     house: &House,
     badge: &Badge,
@@ -98,7 +98,7 @@ async fn refused(
 }
 
 #[tokio::test]
-async fn an_agent_that_speaks_as_another_node_or_cluster_is_refused() {
+async fn impersonating_a_node_or_cluster_is_refused() {
     let house = House::whole().await;
     let good = house.agent("pve-01").await;
     let bad = house.agent("pve-02").await;
@@ -124,7 +124,7 @@ async fn an_agent_that_speaks_as_another_node_or_cluster_is_refused() {
         RefusalReason::OtherCluster,
     )
     .await;
-    // The one that it spoke as goes on.
+    // The impersonated node is not affected.
     open.say(Message::Heartbeat(v1::Heartbeat {
         number: 1,
         ..v1::Heartbeat::default()
@@ -134,7 +134,7 @@ async fn an_agent_that_speaks_as_another_node_or_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn agents_that_are_too_old_or_too_new_are_refused_by_name_and_others_work() {
+async fn incompatible_agent_versions_are_refused() {
     let house = House::whole().await;
     let badge = house.agent("pve-01").await;
     for version in ["1.2.0", "1.3.9", "1.4.0", "1.5.0"] {
@@ -152,7 +152,7 @@ async fn agents_that_are_too_old_or_too_new_are_refused_by_name_and_others_work(
 }
 
 #[tokio::test]
-async fn nonsense_on_a_stream_and_a_message_that_is_too_large_end_it_and_are_counted() {
+async fn invalid_or_oversized_message_ends_the_stream() {
     let house = House::whole().await;
     let badge = house.agent("pve-01").await;
     let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
@@ -181,7 +181,7 @@ async fn nonsense_on_a_stream_and_a_message_that_is_too_large_end_it_and_are_cou
 }
 
 #[tokio::test]
-async fn a_cluster_that_has_a_collector_that_decides_is_refused_a_second_one_by_name() {
+async fn enrolment_at_a_second_collector_is_refused() {
     let house = House::whole().await;
     let token = house.token(1).await;
     let key = rcgen::KeyPair::generate().unwrap();
@@ -201,13 +201,13 @@ async fn a_cluster_that_has_a_collector_that_decides_is_refused_a_second_one_by_
             assert!(text.contains(word), "{word:?} is not in: {text}");
         }
     }
-    // Nothing was spent: with no other collector the same token is good.
+    // The token was not used up: it works once the request names no other collector.
     request.authority = None;
     house.ask_to_enrol(&token, request).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_gate_that_another_collector_contests_is_unknown_until_that_is_settled() {
+async fn contested_gate_answers_unknown_until_settled() {
     use facts::identity::Role;
 
     let house = House::whole().await;
@@ -241,9 +241,10 @@ async fn a_gate_that_another_collector_contests_is_unknown_until_that_is_settled
     );
 }
 
-/// Root on a node asks through its agent for all of its cluster, and an agent for itself nothing.
+/// Root on a node can query its whole cluster through the agent. The agent itself cannot query
+/// anything.
 #[tokio::test]
-async fn root_on_a_node_may_ask_for_its_cluster_and_an_agent_may_not() {
+async fn node_root_can_query_but_agent_cannot() {
     let house = House::whole().await;
     let badge = house.agent("pve-01").await;
     let mut query = QueryClient::new(house.connect(&badge).await);
@@ -259,12 +260,12 @@ async fn root_on_a_node_may_ask_for_its_cluster_and_an_agent_may_not() {
 }
 
 #[tokio::test]
-async fn a_certificate_ends_when_the_agent_speaks_with_the_next_one() {
+async fn using_renewed_certificate_revokes_the_old_one() {
     let house = House::whole().await;
     let old = house.agent("pve-01").await;
     let stolen = house.connect(&old).await;
     let new = renewed(&house, &old).await;
-    // It may have been lost on its way to the agent.
+    // The old certificate still works, because the new one might not have reached the agent.
     let hello = || hello("pve-01", VERSION);
     Line::open(&house, &old, hello()).await.unwrap();
     Line::open(&house, &new, hello()).await.unwrap();

@@ -13,7 +13,7 @@ use super::program::done;
 
 const CONNECTIONS: usize = 85;
 const REQUESTS: u32 = 128;
-/// Far above the budget of 64 MiB, and far below the 2 GB that one wave of compressors takes.
+/// Far above the budget of 64 MiB, and far below the 2 GB that one wave of compressors would use.
 const MAX_GROWTH_MIB: u64 = 192;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -27,7 +27,8 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// All that one connection sends. With a window of 0 flow control stops the responses, with a large one TCP does.
+/// Builds all bytes that one connection sends. With a window of 0, flow control blocks the
+/// responses. With a large window, TCP does.
 fn requests(host: &str, path: &str, encoding: &str, window: u32) -> Vec<u8> {
     // HPACK: `:method: GET`, `:scheme: http`, then literal values for `:authority`, `:path` and `accept-encoding`.
     let mut head = vec![0x82, 0x86];
@@ -59,7 +60,7 @@ fn requests(host: &str, path: &str, encoding: &str, window: u32) -> Vec<u8> {
 fn attack(host: &str, requests: &[u8]) -> Vec<TcpStream> {
     let connect = |_| {
         let mut tcp = TcpStream::connect(host).unwrap();
-        // It fails if the collector has closed the connection already.
+        // The write fails if the collector has already closed the connection.
         let _ = tcp.write_all(requests);
         tcp
     };
@@ -123,7 +124,7 @@ async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
         let wall = page.get(&format!("/wall/{key}"), HeaderMap::new()).await;
         assert!(wall.text().await.unwrap().contains("</html>"));
     }
-    // The events that are buffered come at once, and a closed stream would end behind them.
+    // Buffered events arrive at once, and a closed stream would end right after them.
     let mut count = 0;
     while count < 2 {
         if timeout(Duration::from_millis(50), next_event(&mut live))
