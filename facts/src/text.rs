@@ -20,7 +20,7 @@ const MAX_WHY_CHARS: usize = 400;
 pub const SECRET: &str = "(secret)";
 
 /// A number with a noun whose plural ends in s: `1 port`, `2 ports`.
-pub fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+pub fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
     let s = if count == N::from(1) { "" } else { "s" };
     format!("{count} {noun}{s}")
 }

@@ -233,10 +233,18 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
             None => format!("not resolved yet, see `quorate incidents {}`", one.number),
         };
         // The first line describes the onset. Later ones can describe the recovery.
-        let first = one
-            .history
-            .first()
-            .map_or_else(|| one.text().to_string(), |line| line.sentence.clone());
+        let first_line = |one: &v1::Incident| {
+            one.history
+                .first()
+                .map_or_else(|| one.text().to_string(), |line| line.sentence.clone())
+        };
+        let first = match incidents
+            .iter()
+            .find(|effect| Some(effect.number) == one.worst_effect)
+        {
+            Some(effect) => format!("{}; cause: {}", first_line(effect), first_line(one)),
+            None => first_line(one),
+        };
         let at = Timestamp::from_millisecond(one.opened_unix_ms).unwrap_or_default();
         let sentence = format!("{}; {how_long}", terminal::foreign(&first));
         story.lines.push(StoryLine { at, sentence });

@@ -176,17 +176,26 @@ fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -
     alert
 }
 
-/// Returns the labels. Only the severity can change while the incident is open.
+/// The identity of an alert. Alertmanager notifies again only if a label changes.
 fn labels(message: &Message, severity: Severity) -> Json {
     let label = |text: &str| fitted(text, LABEL_BYTES, PLAIN_BYTES);
-    json!({
-        "alertname": label(&message.rule),
-        "cluster": label(&message.cluster),
-        "cluster_id": label(&message.cluster_id),
-        "severity": severity.to_string(),
-        "subject": label(&message.subject),
-        "incident": message.incident.to_string(),
-    })
+    let mut labels = json!({
+    "alertname": label(&message.rule),
+            "cluster": label(&message.cluster),
+            "cluster_id": label(&message.cluster_id),
+            "severity": severity.to_string(),
+            "subject": label(&message.subject),
+            "incident": message.incident.to_string(),
+    });
+    // Quorum can be lost under a dead switch, which is critical already.
+    if message.alarms.len() > 1 {
+        set(
+            &mut labels,
+            "alarms",
+            json!(message.alarms.len().to_string()),
+        );
+    }
+    labels
 }
 
 fn moment(unix_ms: i64) -> String {
@@ -200,6 +209,15 @@ mod tests {
     use crate::notify::testing::{BodyOf as _, Try};
 
     use super::*;
+
+    #[test]
+    fn new_alarm_changes_the_labels() {
+        let mut message = crate::notify::sample::switch_down();
+        message.alarms.insert(message.incident);
+        let before = labels(&message, message.severity);
+        message.alarms.insert(message.incident + 1);
+        assert_ne!(labels(&message, message.severity), before);
+    }
 
     #[test]
     fn escalation_starts_new_alert_and_ends_old_one() {

@@ -24,9 +24,16 @@ pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<
     let worst: BTreeMap<Number, &Incident> = escalated
         .map(|group| (group.cause.number, group.worst()))
         .collect();
-    open.chain(closed)
-        .map(|incident| message(view, incident, worst.get(&incident.number).copied(), now))
-        .collect()
+    let past = view.incidents.worst_past_effects();
+    let presented = |incident: &Incident| {
+        let (worst, past) = (worst.get(&incident.number), past.get(&incident.number));
+        let lead = if incident.is_open() { worst } else { past };
+        v1::Incident {
+            worst_effect: worst.or(past).map(|effect| effect.number),
+            ..message(view, incident, lead.copied(), now)
+        }
+    };
+    open.chain(closed).map(presented).collect()
 }
 
 /// `worst` is the effect that the incident is presented by, if one is worse than the incident itself.
@@ -80,12 +87,13 @@ fn message(
             .unwrap_or_default(),
         remedy,
         undo: found.map(|found| found.undo.clone()).unwrap_or_default(),
-        acknowledgement: view
-            .alerts
-            .acknowledged(incident.number)
+        acknowledgement: [incident, lead]
+            .iter()
+            .find_map(|one| view.alerts.acknowledged(one.number))
             .map(acknowledgement),
         silence: silence_of(view, incident, now),
-        deliveries: deliveries(&view.alerts, incident.number),
+        deliveries: deliveries(&view.alerts, lead.number),
+        worst_effect: None,
     }
 }
 

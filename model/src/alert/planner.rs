@@ -13,7 +13,7 @@ use super::{Alerts, MAX_OWED, Owed, Thread};
 use crate::finding::{Finding, Thing};
 use crate::glance::PartitionVotes;
 use crate::incident::{Incident, IncidentGroup, Incidents, Number, RETURN_MS};
-use crate::rule::RuleInput;
+use crate::rule::{InMaintenance, RuleInput};
 use crate::text::Text;
 
 /// An incident that has come back before is resolved in a chat only after staying away this long. A
@@ -188,12 +188,15 @@ impl ReceiverPlanner<'_> {
         let now = self.input.unix_ms;
         let lead = self.lead(&thread.members).unwrap_or(one);
         let severity = lead.incident.said.severity;
-        let known = self.alerts.acknowledged(lead.incident.number);
-        let is_known = known.is_some_and(|known| severity <= known.severity);
+        let is_known = self.is_acknowledged(lead.incident, lead);
         let is_due = |repeat: i64| now >= thread.called_unix_ms.saturating_add(repeat);
         let word = |kind| self.update(kind, head, thread.members.clone(), thread, lead);
         if thread.is_over {
-            return (!is_known).then(|| word(MessageKind::Again));
+            let has_alarm = lead
+                .alarms
+                .iter()
+                .any(|alarm| !self.is_acknowledged(alarm, lead));
+            return (!is_known || has_alarm).then(|| word(MessageKind::Again));
         }
         if self.has_new_alarm(lead, head, thread) {
             return Some(word(MessageKind::Worse));
@@ -275,15 +278,28 @@ impl ReceiverPlanner<'_> {
                 })
         };
         lead.alarms.iter().any(|alarm| {
-            // Finding the cause of an alarm is not worse news.
-            let explains_sent = alarm.under.is_none() && !sent.is_empty();
-            let acknowledged = self.alerts.acknowledged(alarm.number);
+            // Finding the cause of an alarm is not worse news, unless that is a loss of quorum itself.
+            let explains_sent = alarm.under.is_none()
+                && !sent.is_empty()
+                && alarm.rule.maintenance != InMaintenance::NeverExpected;
             !sent.contains(&alarm.number)
                 && !explains_sent
                 && !is_same_event(alarm)
                 && !is_in_other_thread(&alarm.number)
-                && acknowledged.is_none_or(|known| alarm.said.severity > known.severity)
+                && !self.is_acknowledged(alarm, lead)
         })
+    }
+
+    /// Acknowledging a cause includes the effects that were open at that time.
+    fn is_acknowledged(&self, incident: &Incident, lead: &Lead<'_>) -> bool {
+        let cause = lead.cause.unwrap_or(lead.incident).number;
+        let own = self.alerts.acknowledged(incident.number);
+        let of_cause = self
+            .alerts
+            .acknowledged(cause)
+            .filter(|_| cause != incident.number);
+        own.is_some_and(|known| incident.said.severity <= known.severity)
+            || of_cause.is_some_and(|known| incident.since_unix_ms() < known.at_unix_ms)
     }
 
     /// Whether the last message led with an effect that is over, and only something milder remains.

@@ -43,6 +43,25 @@ impl Incidents {
         groups.into_values().collect()
     }
 
+    /// For each cause, the worst of its direct effects that are over, if that was worse than the cause.
+    pub fn worst_past_effects(&self) -> BTreeMap<Number, &Incident> {
+        let mut worst: BTreeMap<Number, &Incident> = BTreeMap::new();
+        for effect in self
+            .closed()
+            .filter(|one| one.rule.urgency > Urgency::WeakPoint)
+        {
+            let cause = effect.under.and_then(|cause| self.get(cause));
+            let Some(cause) = cause.filter(|cause| cause.rule.maintenance != InMaintenance::Plan)
+            else {
+                continue;
+            };
+            if effect.rank() > worst.get(&cause.number).unwrap_or(&cause).rank() {
+                worst.insert(cause.number, effect);
+            }
+        }
+        worst
+    }
+
     /// An incident in a cycle of causes is its own root, so that nothing hides it.
     fn root_of<'a>(&'a self, incident: &'a Incident) -> &'a Incident {
         let cause_of = |one: &&Incident| self.open.get(&one.under?);

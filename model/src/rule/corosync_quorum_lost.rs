@@ -31,6 +31,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 const SETTLES_MS: u64 = 1_000;
 /// A restarted corosync leaves, is alone for a while, and joins again.
 const REJOINS_MS: u64 = 10_000;
+/// After a boot, spanning tree and LACP can block the corosync ports for longer than that.
+const BOOT_JOINS_MS: u64 = 120_000;
 
 /// The membership and votes that nodes of one partition report alike.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,12 +87,20 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let votes = partition.says("");
         let text = Text::new(format!("{} {whose} no quorum", listed(&heard)), votes).and(&rest);
         let of_part = nodes.iter().filter(|node| heard.contains(&node.name()));
+        let has_booted =
+            |node: &FreshNode<'_>| node.node.past.boots.within(BOOT_JOINS_MS, scene.now) > 0;
+        let is_joining =
+            of_part.clone().all(has_booted) && resets(scene, of_part.clone()).is_none();
         let text = with_resets(scene, text, of_part);
         // Wait, because a restarted corosync is alone at first, and a partition that has just gone
         // silent last reported that it was quorate.
         let silent = silent(&nodes, &partition);
         let found = lost(Thing::Node(first), text, &heard)
-            .settles_in(REJOINS_MS)
+            .settles_in(if is_joining {
+                BOOT_JOINS_MS
+            } else {
+                REJOINS_MS
+            })
             .affects(heard)
             .affects(silent.iter().flat_map(Thing::nodes));
         let links = cut_links(&nodes, [&partition]);
@@ -255,6 +265,18 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         without_quorum(&mut world, &[7, 8]);
         expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others keep running"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn rebooted_node_gets_time_to_join() {
+        let mut world = World::with_nodes(3);
+        world.reboot("pve-03");
+        without_quorum(&mut world, &[3]);
+        let settles_ms =
+            |world: &World| crate::rule::findings_of(RULE, &world.scene())[0].settles_ms;
+        assert_eq!(settles_ms(&world), super::BOOT_JOINS_MS);
+        world.advance_s(121);
+        assert_eq!(settles_ms(&world), super::REJOINS_MS);
     }
 
     #[test]

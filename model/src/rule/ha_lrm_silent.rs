@@ -3,7 +3,7 @@
 
 use super::NodeThresholds;
 use super::membership::is_quorate;
-use super::outage::resets_at;
+use super::outage::{as_fencing, resets_at};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -20,7 +20,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
-        on_target: Weigh::Note,
+        // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
+        on_target: Weigh::Warn(When::Always),
         elsewhere: Weigh::BlockIfCritical(When::Always),
     },
     acceptable: false,
@@ -42,7 +43,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     if !is_old || boots || !is_quorate(node) {
         return Vec::new();
     }
-    let text = if ha.armed(name) == Armed::No {
+    let is_disarmed = ha.armed(name) == Armed::No;
+    let text = if is_disarmed {
         Text::new(
             format!("the HA manager on {name} has stopped"),
             "its guests are not watched",
@@ -61,7 +63,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \
              kill the LRM while it is armed: that lets its watchdog run out."
         ));
-    vec![found]
+    vec![if is_disarmed {
+        found
+    } else {
+        as_fencing(found, node)
+    }]
 }
 
 #[cfg(test)]

@@ -19,7 +19,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::NeverExpected,
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
-        on_target: Weigh::Note,
+        // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
+        on_target: Weigh::Warn(When::Always),
         elsewhere: Weigh::BlockIfCritical(When::Always),
     },
     acceptable: false,

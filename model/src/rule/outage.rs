@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::finding::{Finding, Thing};
 use facts::ha::{Armed, ServiceState};
 use facts::name::NodeName;
+use facts::power::PowerState;
 use facts::report::{Fact, Facts as _, Family};
 use jiff::Timestamp;
 
@@ -133,6 +135,16 @@ pub(super) fn guests_without_room(
             left_mib.saturating_sub(*most).div_ceil(1 << 10)
         ),
     ))
+}
+
+/// Keeps planned work on a node from covering its fencing, unless the node is booting or shutting down.
+///
+/// A reset costs the cluster a vote that no plan has given up yet.
+pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
+    match node.power().map(|power| power.state) {
+        Some(PowerState::Booting | PowerState::ShuttingDown) => found,
+        _ => found.is_loss_of([Thing::Node(node.name().clone()), Thing::Margin]),
+    }
 }
 
 fn runs(state: &ServiceState) -> bool {

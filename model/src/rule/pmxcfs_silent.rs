@@ -3,7 +3,7 @@
 
 use super::Scene;
 use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
-use super::outage::resets_at;
+use super::outage::{as_fencing, resets_at};
 use crate::cluster::FreshNode;
 use crate::finding::{Finding, Severity, Thing};
 use crate::rule_spec::*;
@@ -21,7 +21,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     maintenance: InMaintenance::ExpectedOnTarget,
     gate: GateEffect::Counts {
         kind: ReasonKind::NodeGoing,
-        on_target: Weigh::Note,
+        // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
+        on_target: Weigh::Warn(When::Always),
         elsewhere: Weigh::BlockIfCritical(When::Always),
     },
     acceptable: false,
@@ -74,23 +75,22 @@ fn hangs(name: &NodeName, error: &ReadError) -> Finding {
 
 fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Option<Armed>) -> Finding {
     let name = node.name();
-    let (severity, text) = if armed == Some(Armed::Yes) {
+    if armed == Some(Armed::Yes) {
         let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
         let text = Text::new(
             resets,
             "pmxcfs does not answer, and the HA watchdog is armed",
         );
-        (Severity::Critical, text)
-    } else if pmxcfs_hangs(node) {
-        return hangs(name, error);
-    } else {
-        let text = Text::new(
-            format!("pmxcfs on {name} does not answer"),
-            "guests keep running, but nothing can be changed there",
-        );
-        (Severity::Warning, text)
-    };
-    described(name, error, severity, text)
+        return as_fencing(described(name, error, Severity::Critical, text), node);
+    }
+    if pmxcfs_hangs(node) {
+        return as_fencing(hangs(name, error), node);
+    }
+    let text = Text::new(
+        format!("pmxcfs on {name} does not answer"),
+        "guests keep running, but nothing can be changed there",
+    );
+    described(name, error, Severity::Warning, text)
 }
 
 fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text) -> Finding {
@@ -114,11 +114,39 @@ fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text)
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::cluster::testing::World;
+    use crate::cluster::testing::{World, finding_of, known, name};
+    use crate::finding::{Severity, Thing};
     use crate::rule::ha_testing::with_ha;
+    use crate::rule::{findings_of, node_in_maintenance};
     use expect_test::expect;
+    use facts::power::{Power, PowerState};
     use facts::read_error::ReadError;
     use facts::reading::Reading;
+
+    #[test]
+    fn maintenance_does_not_cover_the_fencing_of_a_running_node() {
+        let mut world = World::with_nodes(3);
+        world.edit("pve-02", |report| {
+            report.members = Reading::Failed(ReadError::timeout("no answer"));
+        });
+        let node = Thing::Node(name("pve-02"));
+        let plan = finding_of(
+            node_in_maintenance::RULE,
+            Severity::Info,
+            node.clone(),
+            "a plan",
+        );
+        let plan = plan.is_loss_of([]).takes([node]);
+        let is_planned = |world: &World| plan.explains(&findings_of(RULE, &world.scene())[0]);
+        assert!(!is_planned(&world));
+        world.edit("pve-02", |report| {
+            report.power = known(Power {
+                state: PowerState::ShuttingDown,
+                ..Power::default()
+            });
+        });
+        assert!(is_planned(&world));
+    }
 
     #[test]
     fn reports_dead_or_hung_pmxcfs_and_its_effect() {

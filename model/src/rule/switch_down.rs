@@ -331,6 +331,10 @@ fn finding(
         .identified_by(u32::try_from(lost.len()))
         .recovers_as(recovery)
         .remedy(remedy);
+    with_evidence(found, lost)
+}
+
+fn with_evidence(found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
     let words = |found: Finding, port: &SwitchPort<'_>| {
         let (family, what) = match port.standing {
             PortSignal::Dark(_) => (Family::Links, "no carrier"),

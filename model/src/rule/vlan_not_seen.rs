@@ -31,6 +31,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 const MIN_PEERS: usize = 3;
 /// Each of them must hear so many systems in it: one or two can be silent towards one node for a while.
 const MIN_ADDRESSES: u32 = 3;
+/// After a boot a bridge needs this long to learn the addresses that its peers know. It is their default ageing time.
+const LEARNS_MS: u64 = 300_000;
 
 /// The VLANs that one node hears by one port of one bridge.
 struct HeardVlans<'a> {
@@ -63,7 +65,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 fn ear<'a>(node: &'a FreshNode<'_>, bridge: &Bridge, port: &BridgePort) -> Option<HeardVlans<'a>> {
     let mut links = node.links()?.iter();
     let has_carrier = links.find(|link| link.name == port.name)?.carrier == Some(true);
-    let seen = bridge.seen.as_ref().filter(|_| has_carrier)?;
+    let has_learnt = node.node.past.boots.within(LEARNS_MS, node.now) == 0;
+    let seen = bridge.seen.as_ref().filter(|_| has_carrier && has_learnt)?;
     let mut hears = BTreeMap::new();
     for row in seen.iter().filter(|row| row.port == port.name) {
         *hears.entry(row.vlan).or_default() += row.addresses;
@@ -175,6 +178,8 @@ mod tests {
         assert!(world.found(RULE).is_empty());
         world.edit("pve-03", |report| hear(report, &[(1, 20)]));
         expect!["warning pve-03/bond0: vmbr0 of pve-03 hears nothing in VLAN 30 by bond0: all 7 other nodes hear 3 systems or more, so the switch port might not carry it"].assert_eq(&world.sentences(RULE));
+        world.reboot("pve-03");
+        assert!(world.found(RULE).is_empty(), "it is still learning");
     }
 
     #[test]

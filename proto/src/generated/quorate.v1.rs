@@ -4571,6 +4571,9 @@ pub struct Incident {
     /// The affected nodes.
     #[prost(string, repeated, tag = "40")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The effect that is or was worse than this incident itself. Severity and text are those of that effect, unless only the effect is over.
+    #[prost(uint64, optional, tag = "41")]
+    pub worst_effect: ::core::option::Option<u64>,
 }
 /// One alert about an incident to one receiver.
 #[derive(serde::Serialize, schemars::JsonSchema)]

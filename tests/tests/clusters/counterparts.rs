@@ -301,14 +301,14 @@ fn check_mail(security: &str) -> String {
 #[test]
 fn a_mail_goes_by_starttls_with_a_login_and_never_to_a_server_that_is_not_trusted() {
     expect![[r#"
-        not delivered; it would be tried again: answered 535: 5.7.8 Authentication credentials invalid
+        not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid
         not delivered, and would not be tried again: answered 550: no such user here"#]].assert_eq(&check_mail("starttls"));
 }
 
 #[test]
 fn a_mail_goes_by_tls_from_the_first_byte() {
     expect![[r#"
-        not delivered; it would be tried again: answered 535: 5.7.8 Authentication credentials invalid
+        not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid
         not delivered, and would not be tried again: answered 550: no such user here"#]].assert_eq(&check_mail("tls"));
 }
 

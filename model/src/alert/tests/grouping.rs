@@ -219,3 +219,63 @@ fn silenced_effect_does_not_escalate_its_cause() {
         [Severity::Warning]
     );
 }
+
+#[test]
+fn quorum_loss_of_all_is_sent_after_that_of_a_part() {
+    let lost = (rule::corosync_quorum_lost::RULE, Severity::Critical);
+    let mut both = cause_and_effect(lost, lost);
+    both[0].subject = Thing::Cluster;
+    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    assert_eq!(pipeline.run(&both[1..], &[0, 4, 61]).len(), 1);
+    let sent = pipeline.run(&both, &[0, 4]);
+    assert_eq!(
+        Vec::from_iter(sent.iter().map(|sent| sent.kind)),
+        [MessageKind::Worse]
+    );
+}
+
+#[test]
+fn acknowledged_cause_that_returns_with_an_alarm_is_sent() {
+    let cause = (rule::switch_down::RULE, Severity::Critical);
+    let both = cause_and_effect(
+        cause,
+        (rule::corosync_quorum_lost::RULE, Severity::Critical),
+    );
+    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route(&["chat"]));
+    pipeline.run(&both[..1], &[0, 4]);
+    pipeline.acknowledge_all();
+    assert_eq!(pipeline.run(&[], &[1, 31])[0].kind, MessageKind::Over);
+    assert_eq!(pipeline.run(&both[..1], &[0, 4]), []);
+    assert_eq!(pipeline.run(&both, &[0, 4])[0].kind, MessageKind::Again);
+}
+
+#[test]
+fn acknowledging_a_cause_stops_reminders_of_its_worst_effect() {
+    let cause = (rule::corosync_captured_ring::RULE, Severity::Warning);
+    let both = cause_and_effect(
+        cause,
+        (rule::corosync_quorum_lost::RULE, Severity::Critical),
+    );
+    let route = Route {
+        repeat_ms: Some(MIN),
+        ..route(&["chat"])
+    };
+    let mut pipeline = AlertPipeline::new(&testing::World::with_nodes(2), route);
+    assert_eq!(
+        pipeline.run(&both, &[0, 4, 61]).last().unwrap().kind,
+        MessageKind::Reminder
+    );
+    pipeline.chat.fold(AlertStep::Acknowledged(Acknowledgement {
+        incident: 1,
+        severity: Severity::Warning,
+        at_unix_ms: pipeline.chat.now,
+        by: "anna".to_owned(),
+        reason: "known".to_owned(),
+    }));
+    assert_eq!(pipeline.run(&both, &[61, 61]), []);
+    pipeline.run(&[], &[1, 31, 1]);
+    assert_eq!(
+        pipeline.chat.incidents.worst_past_effects()[&1].rule,
+        both[1].rule
+    );
+}
