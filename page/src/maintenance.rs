@@ -53,10 +53,10 @@ impl Page for MaintenancePage<'_> {
     }
 
     fn forms(&self) -> &'static [&'static str] {
-        match (self.context.can_act, self.held()) {
-            (false, _) => &[],
-            (true, Some(_)) => &["end-form"],
-            (true, None) => &["begin-form"],
+        // Both need the token: a live update replaces one form with the other.
+        match self.context.can_act {
+            true => &["begin-form", "end-form"],
+            false => &[],
         }
     }
 }

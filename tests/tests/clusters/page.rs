@@ -227,6 +227,29 @@ fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
         Ok((browser.value("!document.getElementById('end-form')")? == true).then_some(()))
     });
     ended.unwrap();
+    // The end form appears by a live update if somebody else begins, and must work too.
+    let begin = [
+        "maintenance",
+        "begin",
+        "pve-02",
+        "--reason",
+        "more fans",
+        "--override",
+        "pve-02",
+        "--json",
+    ];
+    let begun = ask(stage, &begin);
+    assert_eq!(crate::json(&begun)["outcome"]["status"], "done");
+    wait_for(
+        browser,
+        "the end form",
+        "!!document.getElementById('end-form')",
+    );
+    wait_until("the second maintenance to end", TIMEOUT, || {
+        submit(browser, "end-form", &[("not_rebooted", "yes")]);
+        Ok((browser.value("!!document.getElementById('begin-form')")? == true).then_some(()))
+    })
+    .unwrap();
     // Of the forged form.
     browser.complaints().unwrap();
 }
