@@ -1,5 +1,5 @@
-//! What chats hear of a real cluster: a switch that dies is one message, and nothing is lost or doubled while the collector is
-//! killed and those who are to be told fail.
+//! Alerts from a real cluster. A dead switch causes one message. No alert is lost or duplicated
+//! while the collector is killed and receivers fail.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,13 +17,13 @@ use super::wanted;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const FLEET: &str = env!("CARGO_BIN_EXE_fleet");
-/// As long as what comes of a dead switch keeps appearing: corosync notices last.
+/// Time for all effects of a dead switch to appear. Corosync notices last.
 const AFTERWARDS: Duration = Duration::from_secs(25);
 /// A tenth of what is asked for: `QUORATE_KILLS=300 cargo test -p quorate-tests --test alerts` is all of it, `QUORATE_SEED=4` begins elsewhere.
 const KILLS: u64 = 30;
-/// Of one collector; what it saw often lately flaps, and is not over for ten minutes.
+/// Kills per collector. An incident that recurs often is flapping and stays open for ten minutes.
 const KILLS_A_TIME: u64 = 30;
-/// The same, where it flaps, and where receivers fail so often that the pauses between two attempts become minutes.
+/// Like `OVER_WITHIN`, but allows for flapping and for retry delays that grow to minutes.
 const TOLD_WITHIN: Duration = Duration::from_secs(1_200);
 /// An incident is over after 30 s of calm, and its effects first.
 const OVER_WITHIN: Duration = Duration::from_secs(240);
@@ -45,7 +45,7 @@ fn expect_log(collector: &Collector, words: &str) {
     program.stderr.expect(words, TIMEOUT, is_it).unwrap();
 }
 
-/// The one message that came of it.
+/// Checks that the dead switch caused exactly one message, and returns it.
 fn check_dead_switch(hook: &Hook) -> Delivery {
     let heard = hook.deliveries();
     let told: Vec<String> = heard.iter().map(|one| one.body.to_string()).collect();
@@ -63,7 +63,7 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
 }
 
 #[test]
-fn a_dead_switch_is_one_message_to_each_receiver_and_its_return_another() {
+fn dead_switch_sends_one_alert_and_one_resolution() {
     let (nodes, links) = (4, 2);
     let mut rack = Rack::new(nodes, links).unwrap();
     give_cluster_id(&rack, CLUSTER).unwrap();
@@ -131,7 +131,7 @@ fn a_dead_switch_is_one_message_to_each_receiver_and_its_return_another() {
     }
 }
 
-/// Answers that fail more often than not, and now and then none.
+/// A receiver that fails most requests and sometimes does not answer.
 fn moody(seed: u64) -> impl Fn(usize) -> Reply + Send + Sync {
     move |before| {
         let mut random = fastrand::Rng::with_seed(seed ^ (before as u64).wrapping_mul(0x9E37));
@@ -145,7 +145,7 @@ fn moody(seed: u64) -> impl Fn(usize) -> Reply + Send + Sync {
 }
 
 #[test]
-fn every_beginning_and_every_end_arrives_in_order_while_the_collector_is_killed_again_and_again() {
+fn every_alert_arrives_in_order_despite_kills() {
     let kills = wanted("QUORATE_KILLS").unwrap_or(KILLS);
     let first = wanted("QUORATE_SEED").unwrap_or(1);
     let (mut killed, mut threads, mut messages, mut again) = (0, 0, 0, 0);
@@ -205,7 +205,7 @@ fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
     counted.collect()
 }
 
-/// Nothing that is told is open, and nobody is owed anything.
+/// Whether no alerted incident is open and no delivery is pending.
 fn is_all_told(collector: &Collector, rack: &Rack) -> bool {
     let status = collector.status(rack).unwrap();
     let clusters = status["clusters"].as_array().unwrap();
@@ -220,8 +220,8 @@ fn is_all_told(collector: &Collector, rack: &Rack) -> bool {
     })
 }
 
-/// Agents of eight clusters lose ports while the collector is killed again and again, and have them back for good, as long as what
-/// is given back lives.
+/// Takes ports down in eight clusters while the collector is killed repeatedly. The ports then stay
+/// up for as long as the returned value lives.
 fn break_and_mend(
     rack: &Rack,
     collector: &mut Collector,
@@ -268,8 +268,8 @@ fn break_and_mend(
     mended
 }
 
-/// Thread by thread what was taken: each begins with a beginning, and after an end comes only that it is there again. The
-/// same key is the same message.
+/// Checks the accepted messages of each thread: it starts with an opening, and only a reopening
+/// follows a resolution. Messages with the same key must be equal.
 fn check_order(hook: &Hook) -> BTreeMap<String, Vec<String>> {
     let mut bodies: BTreeMap<String, String> = BTreeMap::new();
     for one in hook.deliveries() {

@@ -1,6 +1,6 @@
-//! docs/terminal.md as it stands there: the playbook is run by Ansible, the line as cron runs it, and `check` as a monitoring
-//! plugin, on a real cluster. A reboot is a `systemctl` that is played, and then the node loses its power and gets it again with
-//! another boot id. `QUORATE_NODES` says how many nodes the playbook restarts.
+//! Runs the examples of docs/terminal.md on a real cluster: the Ansible playbook, the cron line,
+//! and `check` as a monitoring plugin. A reboot is a fake `systemctl`, followed by a power cycle
+//! with a new boot id. `QUORATE_NODES` sets how many nodes the playbook restarts.
 //!
 //! Needs root, corosync, iproute2, util-linux, and python3-venv.
 use std::fs;
@@ -42,7 +42,7 @@ fn stage() -> Stage {
     stage
 }
 
-/// Where a package puts it.
+/// Installs `quorate` at the path that the package uses.
 fn install(rack: &Rack, node: &str) {
     rack.install(node, &terminal_binary().unwrap()).unwrap();
 }
@@ -66,7 +66,7 @@ fn wait_until_ended(stage: &Stage) -> Value {
     .unwrap()
 }
 
-/// Waits until `check` says so, and holds its code against its first line.
+/// Waits until `check` reports this state, and compares its exit code with its first line.
 fn wait_for_state(stage: &Stage, node: &str, code: i32, word: &str) {
     let mut last = String::new();
     let came = wait_until(&format!("the answer {word}"), TIMEOUT, || {
@@ -116,7 +116,7 @@ fn cron(stage: &Stage, node: &str) -> Child {
     cron.spawn().unwrap()
 }
 
-/// A program for each node that enters it; a container that was opened anew has another number.
+/// Writes a script per node that enters its container. A restarted container has a new PID.
 fn doors(rack: &Rack, dir: &Path) {
     for node in rack.running() {
         let enter = rack.command(node, "").unwrap();
@@ -125,7 +125,7 @@ fn doors(rack: &Rack, dir: &Path) {
         let program = enter.get_program().to_string_lossy();
         let text = format!("#!/bin/sh\nexec {program} {} \"$@\"\n", words.join(" "));
         let door = dir.join(node);
-        // Never half written to who runs it.
+        // Write and rename, so that nobody runs a partial script.
         let half = dir.join("half");
         fs::write(&half, text).unwrap();
         fs::set_permissions(&half, fs::Permissions::from_mode(0o755)).unwrap();
@@ -164,7 +164,7 @@ fn ansible(dir: &Path, nodes: &[String]) -> Child {
 }
 
 #[test]
-fn what_the_page_on_automation_says_is_what_happens() {
+fn documented_automation_examples_work() {
     let mut stage = stage();
     exit_codes_and_first_lines_are_a_monitoring_plugins(&mut stage);
     nothing_is_restarted_while_somebody_else_has_the_lease(&stage);
@@ -238,7 +238,7 @@ fn ansible_restarts_one_node_after_the_other(stage: &mut Stage) {
     let mut last = lease(stage)["number"].as_u64().unwrap();
     for node in &nodes {
         wait_for_reboot(stage, node);
-        // There is a new lease, so that the last one is over; and nobody else is on his way.
+        // A new lease exists, so the previous one has ended. No other node is restarting.
         let held = lease(stage);
         assert_eq!(
             (&held["number"], &held["nodes"][0]),

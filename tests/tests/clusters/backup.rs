@@ -1,5 +1,6 @@
-//! A collector is lost and put back from a backup that was made while events arrived: what was kept and decided up to the
-//! backup is there under its numbers, nodes go on, and what was acknowledged since and is gone is told as missing.
+//! Restores a lost collector from a backup that was made while events arrived. Events and decisions
+//! up to the backup keep their numbers, and the nodes continue. Events that were acknowledged after
+//! the backup and are lost are reported as missing.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ impl Stage {
         self.collector.incidents(&self.rack, CLUSTER).unwrap()
     }
 
-    /// The next so many events are kept.
+    /// Waits until `SOME` more events are stored.
     fn wait_for_more(&self) {
         let before = self.events().len();
         let more = wait_until("more events", TIMEOUT, || {
@@ -113,7 +114,8 @@ impl Stage {
     }
 }
 
-/// Of each spool every number is there once: as an event, or told as missing. Gives how many are missing.
+/// Checks that each sequence number of each spool appears once, as an event or as a gap. Returns
+/// how many are missing.
 fn check_rows(events: &[v1::StoredEvent]) -> u64 {
     let mut next: BTreeMap<(&str, &[u8]), u64> = BTreeMap::new();
     let mut missing = 0;
@@ -134,7 +136,7 @@ fn check_rows(events: &[v1::StoredEvent]) -> u64 {
 }
 
 #[test]
-fn a_collector_that_is_put_back_from_a_backup_goes_on_where_that_was_made_and_tells_what_is_missing()
+fn restored_collector_resumes_and_reports_gaps()
  {
     let mut stage = Stage::set();
     stage.rack.wait_for_cluster().unwrap();

@@ -1,5 +1,5 @@
-//! Another CA takes the place of the collector's first one while its nodes stay enrolled: one agent is away while the new
-//! one is made, the collector is killed in between, and at the end the old CA is good for nothing.
+//! Rotates the collector's CA while its nodes stay enrolled. One agent is offline while the new CA
+//! is created, and the collector is killed midway. At the end the old CA is rejected.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::fs;
@@ -49,7 +49,7 @@ impl Stage {
         serde_json::from_str(&self.ca(&["show", "--json"]).unwrap()).unwrap()
     }
 
-    /// Who is in the way of the next step.
+    /// The holders of certificates that block the next step.
     fn not_ready(&self) -> Vec<String> {
         let shown = self.shown();
         let lost = shown["not_ready"].as_array().unwrap().iter();
@@ -83,7 +83,7 @@ impl Stage {
         self.collector.command(&self.rack, &add).unwrap();
     }
 
-    /// The new file takes the place of the one of before, which is handed out.
+    /// Replaces the operator's identity file with the new one. Returns the old contents.
     fn exchange_operators_file(&self) -> Vec<u8> {
         let (_, path) = self.collector.operator(&self.rack).unwrap();
         let before = fs::read(&path).unwrap();
@@ -116,7 +116,7 @@ fn the_ca_is_replaced_and_every_node_stays_enrolled() {
     stage.operator(SECOND_FILE);
     stage.wait_until_not_ready_are(&[AWAY]);
 
-    // The collector is another process from here on, and knows the same.
+    // The rotation state survives a restart.
     stage.collector.kill().unwrap();
     stage.collector.run(&stage.rack).unwrap();
     stage.wait_until_not_ready_are(&[AWAY]);
@@ -157,7 +157,7 @@ fn the_ca_is_replaced_and_every_node_stays_enrolled() {
     stage.collector.wait_for_agents(&stage.rack, NODES).unwrap();
     check_old_file(&stage, &old_file);
 
-    // All of it holds for whoever starts anew, on both ends.
+    // The result survives a restart of the collector and the agents.
     stage.collector.kill().unwrap();
     let Stage { rack, agents, .. } = &mut stage;
     for agent in agents {
@@ -169,7 +169,7 @@ fn the_ca_is_replaced_and_every_node_stays_enrolled() {
     assert_eq!(stage.shown()["cas"][0]["standing"], "retired");
 }
 
-/// A certificate of the old CA is refused, also by whoever is told to trust the new one.
+/// A certificate of the old CA is refused, even if its holder trusts the new CA.
 fn check_old_file(stage: &Stage, old_file: &[u8]) {
     let (_, path) = stage.collector.operator(&stage.rack).unwrap();
     let good = fs::read(&path).unwrap();

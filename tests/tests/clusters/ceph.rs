@@ -1,5 +1,5 @@
-//! The gate asks Ceph, on a real cluster with real agents. The rack has no Ceph: a `ceph` on each node is a fake that says what
-//! the test wants, in the words of ceph 16.2.15 (`facts/fixtures/ceph`).
+//! The gate's Ceph check, on a real cluster with real agents. The rack has no Ceph, so each node
+//! has a fake `ceph` that answers in the format of ceph 16.2.15 (`facts/fixtures/ceph`).
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::os::unix::fs::PermissionsExt as _;
@@ -51,7 +51,7 @@ fn begin(stage: &Stage) -> Value {
     json(&ask(stage, &[args.as_slice(), &["--json"]].concat()))
 }
 
-/// On every node, whose agents begin anew with it.
+/// Installs the fake on every node and restarts the agents.
 fn install(stage: &mut Stage, ceph: &Path) {
     for agent in &mut stage.agents {
         stage.rack.install(agent.node(), ceph).unwrap();
@@ -99,7 +99,7 @@ fn the_page_asks_ceph_only_for_who_opens_the_node(stage: &Stage) {
 }
 
 #[test]
-fn a_node_with_ceph_may_be_rebooted_when_ceph_says_so_and_not_before() {
+fn reboot_verdict_follows_ceph() {
     let plan = Plan::new(3, 2).token_ms(TOKEN_MS).playing_boot();
     let mut stage = Stage::set(plan, &format!("{UNHURRIED}{EXTERNAL}")).unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -127,7 +127,7 @@ fn a_node_with_ceph_may_be_rebooted_when_ceph_says_so_and_not_before() {
     assert_eq!(kinds(&refused["verdict"], "blocker"), ["ceph-not-ok"]);
     the_page_asks_ceph_only_for_who_opens_the_node(&stage);
 
-    // The no is shared for a while by all who ask.
+    // Ceph's refusal is cached for a while and shared by all requests.
     osd_is_needed(&stage, false);
     wait_until("Ceph's yes to be told", TIMEOUT, || {
         let verdict = check(&stage);

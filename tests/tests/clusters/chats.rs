@@ -1,4 +1,5 @@
-//! The real `quorate-collector alert-test` against a server that takes what each service publishes that it takes, and nothing else.
+//! Runs `quorate-collector alert-test` against a server that accepts only what each service
+//! documents.
 //!
 //! Needs python3.
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ const KINDS: [&str; 7] = [
 ];
 const RECEIVERS: &str = include_str!("../../fixtures/receivers.toml");
 const KEY: &str = "5ecre7-key-of-the-webhook";
-/// Receivers, and receipts as their services gave them; "": they have none.
+/// Receivers and the receipts that their services return; empty if a service has none.
 const RECEIPTS: &[(&str, &str)] = &[
     ("slack", "C0000000001/1503435956.000247"),
     ("slack-hook", ""),
@@ -73,7 +74,7 @@ impl Stage {
 }
 
 #[test]
-fn every_service_takes_every_kind_of_message_and_no_secret_is_shown() {
+fn services_accept_all_messages_without_leaking_secrets() {
     let stage = Stage::set();
     let mut endings = BTreeSet::new();
     for (name, receipt) in RECEIPTS {
@@ -121,7 +122,7 @@ fn every_service_takes_every_kind_of_message_and_no_secret_is_shown() {
 }
 
 #[test]
-fn a_command_is_told_the_same_as_a_webhook_and_gets_its_arguments_as_they_are() {
+fn command_gets_webhook_payload_and_verbatim_arguments() {
     let stage = Stage::set();
     let output = stage.test(&["command", "--incident", "bond-degraded"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
@@ -142,7 +143,7 @@ fn a_command_is_told_the_same_as_a_webhook_and_gets_its_arguments_as_they_are() 
 }
 
 #[test]
-fn what_is_wrong_is_said_and_what_there_is_is_listed() {
+fn errors_name_the_problem_and_list_choices() {
     let stage = Stage::set();
     let listed = stage.test(&[]);
     let said = text(&listed);
@@ -176,7 +177,7 @@ fn what_is_wrong_is_said_and_what_there_is_is_listed() {
 }
 
 #[test]
-fn a_system_that_trusts_nobody_still_tells_a_server_without_tls() {
+fn plain_http_works_without_ca_certificates() {
     let stage = Stage::set();
     let nobody = stage.dir.path().join("no-roots.pem");
     fs::write(&nobody, "").unwrap();
@@ -255,7 +256,7 @@ fn python_says(body: &Path, headers: [&str; 2], key: &str) -> String {
 }
 
 #[test]
-fn the_python_of_the_page_knows_a_real_delivery_from_a_forged_one() {
+fn documented_python_detects_forged_deliveries() {
     let stage = Stage::set();
     assert_eq!(stage.test(&["webhook"]).status.code(), Some(0));
     let came = stage.services.seen().remove(0);

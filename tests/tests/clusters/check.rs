@@ -1,5 +1,5 @@
-//! `quorate check` on real clusters: what is not known is never a GO, and what costs the quorum is a NO-GO. Nodes of a rack have
-//! no systemd, so that nobody knows whether they are on their way down: a GO is for the model's tests to show.
+//! `quorate check` on real clusters. Missing data never gives a GO, and losing quorum is a NO-GO.
+//! Rack nodes have no systemd, so their boot state is unknown; the model's tests cover GO.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::Output;
@@ -28,7 +28,7 @@ fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_gate_says_unknown_no_go_and_why_at_the_terminal() {
+fn check_explains_unknown_and_no_go() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
     let plain = check(&stage, &["pve-03"]);

@@ -11,7 +11,7 @@ use quorate_tests::{
 use serde_json::Value;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// The agent listens to it, and nothing on a rack speaks in its name.
+/// A journal identifier that the agent follows and nothing else on a rack uses.
 const SPEAKER: &str = "pmxcfs";
 
 /// The numbers of the speaker's lines that came last without a gap, in the collector's order.
@@ -29,7 +29,7 @@ fn cluster(collector: &Collector, rack: &Rack) -> Value {
     status["clusters"][0].clone()
 }
 
-/// Waits until the collector hears the node.
+/// Waits until the agent is connected.
 fn wait_for_agent(collector: &Collector, rack: &Rack) {
     wait_until("the agent to be connected", TIMEOUT, || {
         let cluster = cluster(collector, rack);

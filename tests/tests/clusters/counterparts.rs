@@ -29,7 +29,7 @@ impl Drop for Running {
     }
 }
 
-/// A port that nobody has now. Two tests at the same time get two.
+/// An unused port. Concurrent tests get different ones.
 fn free_port() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.local_addr().unwrap().port()
@@ -54,7 +54,7 @@ fn delivered(config: &Path, roots: Option<&Path>, args: &[&str]) -> String {
     said
 }
 
-/// What an address says as JSON, `None` if nobody answers yet.
+/// Fetches JSON. Returns `None` if the server does not answer yet.
 fn curl(args: &[&str]) -> Option<Value> {
     let output = Command::new("curl")
         .args(["-sS", "--max-time", "20"])
@@ -106,7 +106,7 @@ impl Alertmanager {
         alertmanager
     }
 
-    /// Those that fire.
+    /// The firing alerts.
     fn alerts(&self) -> Vec<Value> {
         curl(&[&self.url]).unwrap().as_array().unwrap().clone()
     }
@@ -126,7 +126,7 @@ impl Alertmanager {
 }
 
 #[test]
-fn alertmanager_fires_what_is_open_and_resolves_what_is_over() {
+fn alertmanager_fires_and_resolves() {
     let alertmanager = Alertmanager::start();
     let tell = |kind| {
         delivered(
@@ -150,7 +150,7 @@ fn alertmanager_fires_what_is_open_and_resolves_what_is_over() {
 }
 
 #[test]
-fn what_becomes_worse_is_one_alert_in_alertmanager_and_not_two() {
+fn escalation_stays_one_alert_in_alertmanager() {
     let alertmanager = Alertmanager::start();
     let before = json!([{
         "labels": {"alertname": "switch-down", "cluster": "test", "cluster_id": "00000000-0000-4000-8000-000000000000",
@@ -281,7 +281,7 @@ fn check_mail(security: &str) -> String {
     let nobody = server.config(security, PASSWORD, "'nobody@example.com'");
     let said = text(&alert_test(&nobody, roots, &["ops"]).unwrap());
     let errors = format!("{bad_login}\n{}", error_of(&said));
-    // Its certificate is of nobody whom the system trusts.
+    // The system does not trust the server's CA.
     let said = text(
         &alert_test(
             &server.config(security, PASSWORD, "'ops@example.com'"),
@@ -299,14 +299,14 @@ fn check_mail(security: &str) -> String {
 }
 
 #[test]
-fn a_mail_goes_by_starttls_with_a_login_and_never_to_a_server_that_is_not_trusted() {
+fn mail_uses_starttls_and_rejects_untrusted_servers() {
     expect![[r#"
         not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid
         not delivered, and would not be tried again: answered 550: no such user here"#]].assert_eq(&check_mail("starttls"));
 }
 
 #[test]
-fn a_mail_goes_by_tls_from_the_first_byte() {
+fn mail_uses_implicit_tls() {
     expect![[r#"
         not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid
         not delivered, and would not be tried again: answered 550: no such user here"#]].assert_eq(&check_mail("tls"));
@@ -390,7 +390,7 @@ impl Matrix {
             "report_stats": false,
             "trusted_key_servers": [],
         });
-        // YAML is more than JSON, and all of JSON.
+        // JSON is valid YAML.
         fs::write(&settings, yaml.to_string()).unwrap();
         let child = Command::new(&interpreter)
             .args(["-m", "synapse.app.homeserver", "--config-path", &settings])

@@ -1,5 +1,6 @@
-//! Clusters on this machine: real corosyncs, agents and collectors. A capability is a module, and every test builds what it needs.
-//! They are one program, as thirty took minutes to link; `cargo xtask test --all` gives each test a process of its own.
+//! Tests on local clusters of real corosyncs, agents and collectors, one module per capability.
+//! Every test builds what it needs. They share one binary because thirty took minutes to link;
+//! `cargo xtask test --all` runs each test in its own process.
 //!
 //! Needs root, and what `xtask/src/test/needs.rs` lists.
 #![allow(
@@ -60,7 +61,7 @@ fn json(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// All that it printed.
+/// Standard output followed by standard error.
 fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned()
 }
@@ -84,7 +85,7 @@ fn has_sentence(text: &str, sentence: &str) -> bool {
         .any(|line| sentence.split(&any).all(|part| line.contains(part)))
 }
 
-/// How much is played, or which seed, where the environment says so.
+/// Reads a test volume or a seed from the environment.
 fn wanted(variable: &str) -> Option<u64> {
     Some(std::env::var(variable).ok()?.parse().unwrap())
 }

@@ -1,4 +1,5 @@
-//! What root on a node can ask, without a file of his own: the node's agent passes it on, and the collector hears who asks.
+//! Requests by root on a node, without an identity file. The agent forwards them, and the collector
+//! learns who is asking.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::Output;
@@ -12,14 +13,14 @@ use serde_json::Value;
 use super::text;
 
 const TOKEN_MS: u32 = 2_000;
-/// An agent looks every 15 s whether it is to guard.
+/// An agent checks every 15 s whether the reboot guard is enabled.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Root of this node asks.
+/// Runs `quorate` as root on this node.
 fn ask(stage: &Stage, node: &str, args: &[&str]) -> Output {
     let binary = terminal_binary().unwrap();
     let mut command = stage.rack.command(node, &binary.to_string_lossy()).unwrap();
-    // Nobody's file is found there.
+    // No identity file exists there.
     let command = command.env("HOME", "/run").env_remove("QUORATE_IDENTITY");
     command.args(args).output().unwrap()
 }
@@ -38,7 +39,7 @@ fn begin<'a>(node: &'a str, reason: &'a str) -> [&'a str; 8] {
 }
 
 #[test]
-fn root_on_a_node_asks_over_its_agent_for_any_node_and_takes_the_lease_of_his_own_alone() {
+fn root_checks_any_node_but_leases_only_its_own() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
     let status = ask(&stage, "pve-02", &["status", "--json"]);
@@ -73,7 +74,8 @@ fn root_on_a_node_asks_over_its_agent_for_any_node_and_takes_the_lease_of_his_ow
     by_its_own_word(&stage);
 }
 
-/// Without a collector its own agent is asked, which is never better than WARN; a rack's node does not tell how it boots.
+/// Without a collector the local agent answers, at best with WARN. A rack node does not report its
+/// boot state.
 fn by_its_own_word(stage: &Stage) {
     let local = ask(stage, "pve-02", &["check", "--local", "--json"]);
     assert_eq!(local.status.code(), Some(3), "{}", text(&local));
@@ -89,7 +91,7 @@ fn by_its_own_word(stage: &Stage) {
 }
 
 #[test]
-fn whoever_is_not_root_is_told_so_and_gets_nothing() {
+fn non_root_user_is_refused() {
     let stage = Stage::declared(Plan::new(2, 1).token_ms(TOKEN_MS)).unwrap();
     let binary = terminal_binary().unwrap();
     let binary = binary.to_string_lossy();
@@ -104,7 +106,7 @@ fn whoever_is_not_root_is_told_so_and_gets_nothing() {
 /// Whether it may be enabled on this machine (its systemd, its UPS) is for the command; what that leaves is enough here. A
 /// rack's node does not tell how it boots, so that the answer is UNKNOWN, and nothing is blocked.
 #[test]
-fn an_agent_that_guards_reboots_asks_by_itself_and_is_answered() {
+fn reboot_guard_requests_a_verdict() {
     let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let agent = agent_binary().unwrap();
     let run = |program: &str, args: &[&str]| {

@@ -1,4 +1,4 @@
-//! Root at the collector's commands: what is done in a state directory of somebody else is done as that user.
+//! Collector commands run by root act as the user who owns the state directory.
 //!
 //! Needs root.
 use std::fs;
@@ -19,7 +19,7 @@ fn collector(dir: &Path, words: &[&str]) -> Output {
 }
 
 #[test]
-fn what_root_makes_is_the_collector_s_and_what_only_root_can_read_is_not_called_good() {
+fn root_acts_as_the_state_directory_owner() {
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let (state, token) = (dir.path().join("state"), dir.path().join("token"));
@@ -55,7 +55,7 @@ const LEAD_ASTRAY: &str = "while :; do for dir in \"$1\"/.quorate-restore-*; do
     ln -sf \"$2\" \"$dir/ca/key.pem\"; ln -sf \"$2\" \"$dir/identity.db\"; done; done 2>/dev/null";
 
 #[test]
-fn a_process_of_the_collector_s_user_leads_a_restore_of_root_to_no_other_file() {
+fn restore_by_root_resists_symlink_attacks() {
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let path = |name: &str| dir.path().join(name);

@@ -38,7 +38,7 @@ fn log_in(stage: &Stage, browser: &Browser) {
     is_whole(browser, "the login");
     browser.click("#login button").unwrap();
     wait_for(browser, "the first page to be live", IS_LIVE);
-    // It was good once.
+    // The link works only once.
     browser.go_to(link["url"].as_str().unwrap()).unwrap();
     assert_eq!(
         browser
@@ -52,7 +52,7 @@ fn log_in(stage: &Stage, browser: &Browser) {
 }
 
 #[test]
-fn the_page_is_true_while_one_looks() {
+fn open_page_stays_current() {
     let plan = Plan::new(3, 2).playing_boot();
     let toml = format!("{UNHURRIED}\n{}", declaration(&plan));
     let mut stage = Stage::set(plan, &toml).unwrap();
@@ -66,7 +66,7 @@ fn the_page_is_true_while_one_looks() {
     a_cut_cable_is_shown_and_acknowledged(&mut stage, &browser);
     a_wall_and_a_page_without_script_keep_no_old_verdict(&stage, &browser);
 
-    // A switch dies: nobody loads the page anew.
+    // A switch dies. The page is not reloaded.
     open(&browser, "/");
     browser.value("window.isTheSame = true").unwrap();
     let begun = Instant::now();
@@ -81,7 +81,7 @@ fn the_page_is_true_while_one_looks() {
     wait_for(&browser, "the dead link on the page", links);
     assert_eq!(browser.value("window.isTheSame").unwrap(), true);
 
-    // A collector that stands still answers nothing, and an old GO is none.
+    // A frozen collector does not answer, and a stale GO must not be shown.
     let collector = stage.collector.program().unwrap();
     collector.signal(Signal::SIGSTOP).unwrap();
     let begun = Instant::now();
@@ -100,7 +100,7 @@ fn the_page_is_true_while_one_looks() {
         open(&browser, "/");
     }
 
-    // Whoever is sent away sees no more.
+    // A revoked user loses access.
     let revoked = stage
         .collector
         .command(&stage.rack, &["operator", "revoke", "anna"]);
@@ -148,7 +148,7 @@ fn is_whole(browser: &Browser, page: &str) {
     browser.look(Look::LIGHT).unwrap();
 }
 
-/// As an address names it, and as the terminal does.
+/// Each item as a URL names it, and as command-line arguments.
 const THINGS: &[(&str, [&str; 2])] = &[
     ("pve-01", ["--down", "pve-01"]),
     ("pve-02", ["--down", "pve-02"]),

@@ -1,11 +1,11 @@
-//! A client that nobody here wrote, against a real collector: gRPC's own Python with code generated from the .proto
-//! files enrols, streams a report and asks.
+//! A third-party client against a real collector. gRPC's Python library, with code generated from
+//! the .proto files, enrols, streams a report and queries.
 //!
 //! Needs root, corosync, iproute2, util-linux, and python3-venv.
 use quorate_tests::{Collector, Rack, python};
 
 #[test]
-fn a_client_of_another_make_enrols_streams_and_asks() {
+fn python_client_enrols_streams_and_queries() {
     let mut rack = Rack::new(1, 1).unwrap();
     let collector = Collector::start(&mut rack, 1).unwrap();
     let invitation = collector.token(&rack, &[]).unwrap();

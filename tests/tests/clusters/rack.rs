@@ -1,4 +1,5 @@
-//! The rack itself: what its verbs do is seen by corosync's own tools, and nothing of it outlives its builder.
+//! Tests of the rack itself. Corosync's own tools see its operations, and nothing outlives the
+//! process that built it.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::collections::BTreeSet;
@@ -50,7 +51,7 @@ fn the_nodes_of_a_rack_form_one_quorate_cluster() {
 }
 
 #[test]
-fn cables_and_switches_take_links_from_the_nodes_that_hang_on_them() {
+fn cable_and_switch_failures_take_links_down() {
     let mut rack = Rack::new(3, 2).unwrap();
     rack.cut_cable("pve-03", 1).unwrap();
     assert!(!carrier(&rack, "pve-03", "eth1"));
@@ -141,7 +142,7 @@ fn addresses_and_mtu_are_those_of_the_card() {
 }
 
 #[test]
-fn a_program_s_lines_come_as_they_are_printed_and_it_ends_with_its_rack() {
+fn program_output_streams_and_ends_with_rack() {
     let rack = Rack::new(1, 1).unwrap();
     let script = r#"echo noise; echo '{"number": 1}'; echo '{"number": 2}'; exec sleep 1000"#;
     let program = rack.start("pve-01", "sh", &["-c", script]).unwrap();
@@ -157,7 +158,7 @@ fn a_program_s_lines_come_as_they_are_printed_and_it_ends_with_its_rack() {
     left.wait().unwrap();
 }
 
-/// What stands outside a rack and could be left behind by one.
+/// Host state that a rack could leak.
 #[derive(Debug, PartialEq)]
 struct Surroundings {
     mounts: String,
@@ -243,7 +244,7 @@ fn wait_until_gone(processes: &BTreeSet<String>, namespaces: &BTreeSet<String>) 
 }
 
 #[test]
-fn nothing_is_left_of_a_rack_whose_builder_was_killed() {
+fn killed_builder_leaks_nothing() {
     let before = Surroundings::now();
     let (mut holder, namespaces) = another_holder(3);
     let processes = processes_in(&namespaces);
@@ -257,7 +258,7 @@ fn nothing_is_left_of_a_rack_whose_builder_was_killed() {
 }
 
 #[test]
-fn racks_stand_beside_each_other_and_one_after_the_other() {
+fn racks_run_concurrently_and_in_sequence() {
     let before = Surroundings::now();
     let (mut other, other_namespaces) = another_holder(2);
     for _ in 0..2 {

@@ -1,5 +1,5 @@
-//! Stories that real parts can play, and what is told of them: real corosyncs and agents on a rack, the collector's incidents
-//! read over the wire. Each failure is one incident with one cause.
+//! Failure scenarios with real corosyncs and agents on a rack. Incidents are read over the API.
+//! Each failure must be one incident with one cause.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::thread;
@@ -9,9 +9,9 @@ use proto::v1;
 use quorate_tests::truth::{Stage, UNHURRIED, declaration};
 use quorate_tests::{Plan, TIMEOUT, wait_until};
 
-/// What comes of a failure has come after so long.
+/// Time for all effects of a failure to appear.
 const AFTERMATH: Duration = Duration::from_secs(20);
-/// As corosync has it by itself, this takes half a minute.
+/// With corosync's default token timeout this takes half a minute.
 const TOKEN_MS: u32 = 2_000;
 
 fn stage(nodes: usize, links: usize) -> Stage {
@@ -24,10 +24,10 @@ fn of_plan(plan: Plan) -> Stage {
     Stage::set(plan, &toml).unwrap()
 }
 
-/// What is so by the plan of a rack with one link, and no failure.
+/// The finding that a rack with one link always has.
 const STANDING: &str = "corosync-single-link";
 
-/// All but those that are only worth knowing, as that the number of votes is even, and what is so by plan.
+/// All incidents except informational ones (such as an even vote count) and `STANDING`.
 fn incidents(stage: &Stage) -> Vec<v1::Incident> {
     let all = stage.collector.cluster(&stage.rack, true).unwrap();
     let counts = |incident: &v1::Incident| {
@@ -61,8 +61,8 @@ fn lines(stage: &Stage) -> Vec<String> {
     incidents(stage).iter().map(line).collect()
 }
 
-/// Waits until this is told, and all that comes after it has come: it is the one cause, open or over, and nothing else was
-/// told of beside it.
+/// Waits for this incident and its effects. Checks that it is the only cause, open or closed, and
+/// that nothing else was reported.
 #[track_caller]
 fn expect_one_cause(stage: &Stage, rule: &str, subject: &str) -> v1::Incident {
     let is_it = |incident: &v1::Incident| {
@@ -106,7 +106,7 @@ fn a_dead_switch_is_named() {
 }
 
 #[test]
-fn a_dead_switch_is_named_although_the_agents_streams_went_over_it() {
+fn dead_switch_is_named_despite_carrying_agent_streams() {
     let mut stage = stage(4, 2);
     stage.rack.kill_switch(0).unwrap();
     expect_one_cause(&stage, "switch-down", "switch sw-0");
@@ -120,7 +120,7 @@ fn swapped_cables_are_one_incident_of_their_node() {
 }
 
 #[test]
-fn half_of_eight_behind_each_of_two_switches_is_one_incident_of_the_switch_that_is_out_of_sight() {
+fn losing_half_the_nodes_is_one_switch_incident() {
     let mut stage = of_plan(Plan::new(8, 1).halves());
     stage.rack.cut_uplink(0).unwrap();
     expect_one_cause(&stage, "switch-down", "switch sw-1");
@@ -131,7 +131,7 @@ fn half_of_eight_behind_each_of_two_switches_is_one_incident_of_the_switch_that_
 }
 
 #[test]
-fn a_cluster_whose_only_switch_dies_is_out_of_sight() {
+fn losing_the_only_switch_makes_cluster_unreachable() {
     let mut stage = stage(4, 1);
     stage.rack.kill_switch(0).unwrap();
     expect_one_cause(&stage, "cluster-out-of-sight", "the cluster");

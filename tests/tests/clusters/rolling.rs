@@ -1,6 +1,7 @@
-//! A rolling restart with `quorate guard` in a loop, on a real cluster of eight: one node at a time, quorum is never lost, and
-//! a node that does not come back stops the row. Reboots are played: the node loses its power, and gets it again with another
-//! boot id. `QUORATE_NODES` says how many nodes are restarted; docs/testing.md names the full volume.
+//! A rolling restart with `quorate guard` in a loop, on a real cluster of eight. One node restarts
+//! at a time, quorum is never lost, and a node that does not return stops the loop. A reboot is a
+//! power cycle with a new boot id. `QUORATE_NODES` sets how many nodes restart; docs/testing.md
+//! names the full volume.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::path::Path;
@@ -42,7 +43,7 @@ fn code(output: &Output) -> Option<i32> {
     output.status.code()
 }
 
-/// Somebody else wants to begin with another node: not now.
+/// Checks that maintenance on another node is refused.
 fn nobody_else_may(stage: &Stage, node: &str) {
     let args = [
         "maintenance",
@@ -69,7 +70,7 @@ fn all_others_are_quorate(stage: &Stage, node: &str) {
     }
 }
 
-/// Its end, while the others are watched.
+/// Waits for the guard to exit, checking that the other nodes stay quorate.
 fn end_of(mut guard: Child, stage: &Stage, node: &str) -> Output {
     let mut waited = Duration::ZERO;
     while guard.try_wait().unwrap().is_none() {
@@ -82,7 +83,7 @@ fn end_of(mut guard: Child, stage: &Stage, node: &str) -> Output {
 }
 
 #[test]
-fn nodes_are_restarted_one_after_the_other_and_one_that_stays_away_stops_the_row() {
+fn rolling_restart_stops_at_a_missing_node() {
     let mut stage = gate::stage().unwrap();
     let many = wanted("QUORATE_NODES").map_or(RESTARTED, |many| many.try_into().unwrap());
     let nodes: Vec<String> = stage.rack.nodes().map(str::to_owned).collect();

@@ -1,4 +1,5 @@
-//! `quorate-agent run` as it lives on a node: who may ask it, what it gives up, and what it survives.
+//! `quorate-agent run` on a node: access control, dropped privileges, and failures that it
+//! survives.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::fs;
@@ -50,7 +51,7 @@ fn status(agent: &Program, key: &str) -> String {
 }
 
 #[test]
-fn it_gives_up_its_powers_answers_root_and_leaves_nothing_behind() {
+fn agent_drops_privileges_answers_root_and_cleans_up() {
     let rack = Rack::new(2, 1).unwrap();
     let agent = start(&rack);
     for set in ["CapEff", "CapPrm", "CapBnd"] {
@@ -82,7 +83,7 @@ fn it_gives_up_its_powers_answers_root_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn killed_it_comes_back_with_the_same_spool() {
+fn killed_agent_keeps_its_spool() {
     let rack = Rack::new(1, 1).unwrap();
     let spool = |rack: &Rack| {
         let told = wait_until("the state of the spool", TIMEOUT, || {
@@ -101,7 +102,7 @@ fn killed_it_comes_back_with_the_same_spool() {
 }
 
 #[test]
-fn a_bare_node_is_absent_in_every_part_and_breaks_nothing() {
+fn bare_node_reports_all_facts_absent() {
     let rack = Rack::new(1, 1).unwrap();
     rack.stop_corosync(NODE).unwrap();
     fs::remove_file(rack.path(NODE, "/etc/corosync/corosync.conf").unwrap()).unwrap();
@@ -131,7 +132,7 @@ fn a_bare_node_is_absent_in_every_part_and_breaks_nothing() {
 }
 
 #[test]
-fn a_corosync_that_stands_still_costs_one_thread_and_stalls_nothing() {
+fn frozen_corosync_blocks_only_one_thread() {
     let rack = Rack::new(2, 1).unwrap();
     let agent = start(&rack);
     let threads = || status(&agent, "Threads").parse::<usize>().unwrap();
@@ -171,7 +172,7 @@ fn a_corosync_that_stands_still_costs_one_thread_and_stalls_nothing() {
 }
 
 #[test]
-fn lldpd_is_heard_without_the_powers_of_root() {
+fn lldpd_is_read_without_root_privileges() {
     let rack = Rack::new(1, 1).unwrap();
     let _lldpd = rack.start(NODE, "lldpd", &["-d"]).unwrap();
     wait_until("lldpd's socket", TIMEOUT, || {

@@ -1,4 +1,5 @@
-//! What people say of alerts, at the terminal of a real cluster: it stands with the incident, and outlives the collector.
+//! Acknowledgements and silences on a real cluster. They appear with the incident and survive a
+//! collector restart.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::Output;
@@ -19,7 +20,7 @@ fn check(output: &Output, code: i32, word: &str, subject: &str) {
     assert!(said.starts_with(word) && said.contains(subject), "{said}");
 }
 
-/// The first incident that is open and nobody's effect, as soon as this is so.
+/// Waits until the first open incident without a cause satisfies `is_so`.
 fn incident(stage: &Stage, is_so: impl Fn(&Value) -> bool) -> Value {
     wait_until("an incident", TIMEOUT, || {
         let told = json(&ask(stage, &["incidents", "--json"]));
@@ -31,7 +32,7 @@ fn incident(stage: &Stage, is_so: impl Fn(&Value) -> bool) -> Value {
 }
 
 #[test]
-fn an_incident_is_acknowledged_and_silenced_until_somebody_ends_it() {
+fn acknowledgement_and_silence_last_until_ended() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     stage.rack.stop_node("pve-03").unwrap();
     let open = incident(&stage, |one| one["severity"] != "info");

@@ -1,5 +1,6 @@
-//! A collector that is stopped (SIGSTOP: the connection stands, and nothing comes back) while a node's journal is flooded:
-//! the agent does not grow, its spool stays within its limit, what is given up is counted, and all else arrives once.
+//! The collector is stopped with SIGSTOP (connected, but not answering) while a node's journal is
+//! flooded. The agent's memory and spool stay bounded, dropped events are counted, and all others
+//! arrive once.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::path::Path;
@@ -12,11 +13,11 @@ use quorate_tests::{
 };
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// The agent listens to it, and nothing on a rack speaks in its name.
+/// A journal identifier that the agent follows and nothing else on a rack uses.
 const SPEAKER: &str = "pmxcfs";
 const SPOOL: &str = "/var/lib/quorate/agent/spool";
 const SPOOL_BYTES: u64 = 1 << 20;
-/// How often the spool gives up its oldest file while the memory is looked at.
+/// How often the spool drops its oldest file while memory is measured.
 const OVERFLOWS: usize = 5;
 /// What the allocator may keep besides; each line that waited would be 350 bytes, and 10,000 wait.
 const GROWTH_KIB: u64 = 2_048;

@@ -154,7 +154,7 @@ fn is_about(line: &Value, family: &str, subject: &str) -> bool {
     line["family"] == family && line["subject"] == subject
 }
 
-/// Did the value at a path that ends so become this?
+/// Whether the value at a path with this suffix changed to `after`.
 fn became(line: &Value, path: &str, after: &Value) -> bool {
     changes(line, path).any(|change| change["after"] == *after)
 }
@@ -174,7 +174,7 @@ fn changes<'a>(line: &'a Value, path: &'a str) -> impl Iterator<Item = &'a Value
 }
 
 #[test]
-fn a_pulled_cable_is_a_lost_carrier_and_a_link_that_is_not_connected() {
+fn pulled_cable_reports_lost_carrier_and_link() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);
     rack.cut_cable(NODE, 0).unwrap();
@@ -188,7 +188,7 @@ fn a_pulled_cable_is_a_lost_carrier_and_a_link_that_is_not_connected() {
 }
 
 #[test]
-fn a_dead_switch_is_told_by_every_card_on_it_and_a_mute_one_by_corosync_alone() {
+fn dead_switch_drops_carrier_but_mute_switch_only_links() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);
     rack.kill_switch(1).unwrap();
@@ -206,7 +206,7 @@ fn a_dead_switch_is_told_by_every_card_on_it_and_a_mute_one_by_corosync_alone() 
 }
 
 #[test]
-fn a_node_without_power_is_a_member_less_on_the_others() {
+fn powered_off_node_leaves_the_membership() {
     let mut rack = Rack::new(3, 1).unwrap();
     let mut watch = Watch::start(&rack);
     rack.stop_node("pve-03").unwrap();
@@ -221,7 +221,7 @@ fn a_node_without_power_is_a_member_less_on_the_others() {
 }
 
 #[test]
-fn an_address_and_an_mtu_are_told_when_they_change() {
+fn address_and_mtu_changes_are_reported() {
     let rack = Rack::new(2, 1).unwrap();
     let mut watch = Watch::start(&rack);
     let address = |line: &Value, word: &str| {
@@ -240,7 +240,7 @@ fn an_address_and_an_mtu_are_told_when_they_change() {
 }
 
 #[test]
-fn corosync_stopped_killed_and_restarted_is_told_each_time() {
+fn corosync_stop_kill_and_restart_are_reported() {
     let rack = Rack::new(3, 1).unwrap();
     let mut watch = Watch::start(&rack);
     rack.stop_corosync(NODE).unwrap();
@@ -265,7 +265,7 @@ fn corosync_stopped_killed_and_restarted_is_told_each_time() {
 }
 
 #[test]
-fn a_corosync_that_stands_still_fails_by_its_deadline_and_stalls_nothing_else() {
+fn frozen_corosync_times_out_without_stalling_others() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);
     rack.freeze_corosync(NODE).unwrap();

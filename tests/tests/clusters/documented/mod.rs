@@ -1,5 +1,6 @@
-//! Every command that README.md and docs/ show is run, on a real cluster with a collector beside it, in the order in which it stands there.
-//! That there are such commands and options, also those of synopses and of running text, is held by `named_commands.rs`.
+//! Runs every command shown in README.md and docs/, in document order, on a real cluster with a
+//! collector. `named_commands.rs` checks that the commands and options exist, including those in
+//! synopses and prose.
 //!
 //! Needs root, corosync, iproute2, util-linux, python3 and socat.
 mod stand;
@@ -16,7 +17,7 @@ use stand::{LEDGER, Stand};
 const ELSEWHERE: [(&str, &str); 7] = [
     // The real packages, in a plain Debian.
     ("apt install", "xtask/deb/installed.sh"),
-    // These are the commands that this is a part of.
+    // These commands run this test.
     ("cargo xtask", "xtask/src/test/mod.rs"),
     ("cargo test", "xtask/src/test/binaries.rs"),
     ("cargo build --release", "xtask/src/deb/programs.rs"),
@@ -47,7 +48,7 @@ fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// What is to be run, of these documents.
+/// The commands to run from these documents.
 fn to_run(of: &[&str]) -> Vec<Documented> {
     let all = commands(workspace()).unwrap();
     let of = of.iter().flat_map(|file| {
@@ -66,7 +67,7 @@ fn is_for_a_rack(documented: &Documented) -> bool {
 }
 
 #[test]
-fn nothing_that_a_document_shows_is_run_by_nobody() {
+fn every_documented_command_is_covered() {
     let told: BTreeSet<PathBuf> = [ASKED.as_slice(), &OPERATED]
         .concat()
         .iter()
@@ -84,7 +85,7 @@ fn nothing_that_a_document_shows_is_run_by_nobody() {
 }
 
 #[test]
-fn a_cluster_is_set_up_and_asked_as_the_documents_say() {
+fn documented_setup_and_queries_work() {
     let mut stand = Stand::build().unwrap();
     let (set_up, asked): (Vec<_>, Vec<_>) = to_run(&ASKED).into_iter().partition(is_set_up);
     let is_later = |one: &Documented| PULLED.iter().any(|begin| one.command.starts_with(begin));
@@ -105,7 +106,7 @@ fn a_cluster_is_set_up_and_asked_as_the_documents_say() {
     );
 }
 
-/// The lines of README.md by which it is installed; what comes after them is asked.
+/// Whether this is one of the installation commands in README.md. Queries follow them.
 fn is_set_up(documented: &Documented) -> bool {
     let words = ["quorate-collector init", "systemctl", "quorate-agent join"];
     let is_one = words
@@ -115,7 +116,7 @@ fn is_set_up(documented: &Documented) -> bool {
 }
 
 #[test]
-fn a_collector_is_operated_as_the_documents_say() {
+fn documented_operations_work() {
     let mut stand = Stand::build().unwrap();
     let all = to_run(&OPERATED);
     let joined = all
@@ -134,7 +135,8 @@ fn a_collector_is_operated_as_the_documents_say() {
     stand.wait_for_all().unwrap();
 }
 
-/// As a newer collector leaves it: the copy from before, and a ledger of a form that this one does not know, which it refuses.
+/// Leaves the state as a newer collector would: a copy of the old ledger, and a ledger with an
+/// unknown schema version, which this collector refuses.
 fn newer_form(stand: &mut Stand) {
     let form = stand
         .ledger("print(c.execute('PRAGMA user_version').fetchone()[0])")

@@ -1,6 +1,6 @@
-//! Where documented commands are run: three nodes, a machine for the collector, and another one. What a rack has not is played, and
-//! nothing else: `systemctl` starts and ends the program that the unit runs, `/etc/pve` is carried to the other nodes, and `ssh` goes
-//! nowhere.
+//! The environment for documented commands: three nodes, a collector machine and a spare machine.
+//! Only what a rack lacks is faked: `systemctl` starts and stops the unit's program, `/etc/pve` is
+//! copied to the other nodes, and `ssh` does nothing.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -36,14 +36,15 @@ const NODE: &str = "pve-01";
 const NODES_BEGIN: &str = "pve-";
 pub(super) const LEDGER: &str = "/var/lib/quorate/collector/ledger.db";
 const CONFIG: &str = "/etc/quorate/collector.toml";
-/// Whoever runs a command sits there; the sources' folder with examples is in it.
+/// The home directory for commands. Contains the repository's examples folder.
 const HOME: &str = "/run/home";
 const IDENTITY: &str = "/run/home/.config/quorate/identity.json";
 const JOIN_FILE: &str = "/etc/pve/priv/quorate/join.json";
 /// Beside programs of the system, in every container.
 const BIN: &str = "/run/documented";
 const SSH: &str = "#!/bin/sh\nexit 0\n";
-/// What goes on until it is stopped: so long, and then Ctrl-C; it has shown something by then.
+/// Commands that run until interrupted. They get Ctrl-C after a while and must have printed
+/// something by then.
 const FOLLOWS: [&str; 3] = [
     "quorate events -f",
     "quorate-agent watch",
@@ -52,19 +53,19 @@ const FOLLOWS: [&str; 3] = [
 const FOLLOWED_S: u32 = 8;
 const HAPPENS: &str =
     "sleep 4; ip address add 192.0.2.1/32 dev lo; sleep 2; ip address del 192.0.2.1/32 dev lo";
-/// So timeout(1) says that it had to.
+/// The exit code of timeout(1) when it stopped the command.
 const STOPPED: i32 = 124;
 
 pub(super) struct Stand {
     rack: Rack,
     /// What the units run, by place and program.
     running: BTreeMap<(String, String), Program>,
-    /// What stands for something in the documents, and what it is here.
+    /// Placeholders in the documents, and their values here.
     filled_in: Vec<(String, String)>,
-    /// After `cd`, of places.
+    /// The working directory of each machine after `cd`.
     cwd: BTreeMap<String, String>,
     site: String,
-    /// Where it is now: it moves.
+    /// The machine that currently hosts the collector.
     collector: &'static str,
 }
 
@@ -130,7 +131,7 @@ impl Stand {
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// The name that the documents give to the collector is that of this machine, wherever it is asked for.
+    /// Makes the documented host name of the collector resolve to this machine everywhere.
     fn name_collector(&self, station: &str) -> Result<()> {
         let address = self.rack.address(station, 0)?;
         for place in self.places() {
@@ -141,7 +142,7 @@ impl Stand {
         Ok(())
     }
 
-    /// From now on this stands for that.
+    /// Replaces `words` with `here` in later commands.
     pub(super) fn fill_in(&mut self, words: &str, here: &str) {
         self.filled_in.push((words.to_owned(), here.to_owned()));
     }
@@ -183,7 +184,7 @@ impl Stand {
         here
     }
 
-    /// On which machines it is run.
+    /// The machines that run this command.
     fn whose(&self, documented: &Documented) -> Vec<String> {
         let of = |program: &str| documented.command.contains(program);
         let place = match documented.place.as_str() {
@@ -227,7 +228,7 @@ impl Stand {
         let said = String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat())
             .into_owned();
         let is_fine = if command.starts_with("quorate check") {
-            // It has answered, whatever.
+            // Any verdict counts as success.
             matches!(code, Some(0..=2))
         } else if follows(command) {
             matches!(code, Some(0 | STOPPED)) && !output.stdout.is_empty()
@@ -238,7 +239,7 @@ impl Stand {
         self.learn(place, command, &said)
     }
 
-    /// A person looks again until the nodes are ready.
+    /// Repeats the command until all nodes are ready.
     fn until_no_node_is_named(&self, place: &str, command: &str) -> Result<Output> {
         wait_until("all nodes to be ready", TIMEOUT, || {
             let output = self.shell(place, command)?;
@@ -264,7 +265,7 @@ impl Stand {
         shell.output().context("sh cannot be run")
     }
 
-    /// What a person would take from one command to the next.
+    /// Remembers output that a person would copy into later commands.
     fn learn(&mut self, place: &str, command: &str, said: &str) -> Result<()> {
         if command.starts_with("quorate-collector init") {
             let mut words = said.split_whitespace();
@@ -338,7 +339,7 @@ impl Stand {
         Ok(program)
     }
 
-    /// A start of the collector that it refuses; gives what it says.
+    /// Starts the collector, expects it to refuse, and returns its output.
     pub(super) fn refused_start(&self) -> Result<String> {
         let output = self.shell(COLLECTOR, "quorate-collector run")?;
         ensure!(!output.status.success(), "it runs");
@@ -385,7 +386,7 @@ impl Stand {
         Ok(())
     }
 
-    /// Until root on a node is told of all nodes.
+    /// Waits until root on a node sees all nodes.
     pub(super) fn wait_for_all(&self) -> Result<()> {
         let mut last = String::new();
         let all = wait_until("all nodes to be heard", TIMEOUT, || {
@@ -407,7 +408,7 @@ impl Stand {
         all.with_context(|| last)
     }
 
-    /// Somebody who asks from the collector's machine.
+    /// Creates an operator identity on the collector's machine.
     pub(super) fn make_operator(&self, name: &str) -> Result<()> {
         let dir = Path::new(IDENTITY)
             .parent()
@@ -433,7 +434,7 @@ impl Stand {
         self.write(COLLECTOR, CONFIG, &format!("{}{receiver}", self.site))
     }
 
-    /// A cable is pulled; the documents' number of an incident is that one's from now on.
+    /// Pulls a cable. Its incident replaces the incident number in the documents.
     pub(super) fn have_an_incident(&mut self) -> Result<()> {
         self.rack.cut_cable("pve-02", 1)?;
         let number = wait_until("an incident", TIMEOUT, || {

@@ -1,5 +1,6 @@
-//! The collector's disk is full, or fails, while agents tell: it says so, acknowledges nothing that it could not write,
-//! goes on watching, and has everything exactly once when there is a disk again.
+//! The collector's disk fills up or fails while agents send events. The collector reports this,
+//! acknowledges nothing that it could not write, and keeps monitoring. Once the disk is back, every
+//! event is stored exactly once.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ const AGENTS: usize = 4;
 const SILENT: &str = "pve-05";
 /// The agents write about one of these a second. It must not fill up by itself, however slow the machine is.
 const DISK_MIB: u32 = 256;
-/// In a few seconds more than what waits for a ledger.
+/// Within seconds, this rate exceeds the queue in front of the ledger.
 const TELL: [&str; 3] = ["--events-per-second", "400", "--print-acks"];
 
 fn not_written() -> String {
@@ -61,7 +62,7 @@ fn is_told_while_nothing_can_be_kept(stage: &Stage) {
     );
 }
 
-/// The code that a program on the collector's machine is answered with.
+/// The HTTP status that a client on the collector's machine gets.
 fn answered(stage: &Stage, path: &str) -> String {
     let station = stage.collector.station();
     let mut curl = stage.rack.command(station, "curl").unwrap();
@@ -77,7 +78,7 @@ fn answered(stage: &Stage, path: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// What is on the disk, which is at least what the agents were told.
+/// Checks that all acknowledged events are on disk, and returns what is stored.
 #[track_caller]
 fn check_acknowledged_is_kept(stage: &Stage, fleet: &Program) -> Kept {
     let heard = acknowledged(&fleet.stdout.rest());
@@ -88,7 +89,7 @@ fn check_acknowledged_is_kept(stage: &Stage, fleet: &Program) -> Kept {
     kept
 }
 
-/// Of every spool an event that is made so many later.
+/// For each spool, the sequence number `events` after the last stored one.
 fn later(kept: &Kept, events: u64) -> BTreeMap<Spool, u64> {
     let spools = kept.iter();
     spools
@@ -96,7 +97,7 @@ fn later(kept: &Kept, events: u64) -> BTreeMap<Spool, u64> {
         .collect()
 }
 
-/// Ends the agents once all that they made before is acknowledged; what they heard is on the disk.
+/// Stops the agents once their earlier events are acknowledged, and checks that these are on disk.
 fn check_exactly_once(stage: &Stage, fleet: &Program, before: &BTreeMap<Spool, u64>) {
     let caught_up = wait_until("all to be kept", TIMEOUT, || {
         let kept = stage.kept();
@@ -110,7 +111,7 @@ fn check_exactly_once(stage: &Stage, fleet: &Program, before: &BTreeMap<Spool, u
 }
 
 #[test]
-fn on_a_full_disk_nothing_is_acknowledged_that_is_not_written_and_with_room_all_is_kept_once() {
+fn full_disk_loses_no_acknowledged_event() {
     let (stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS + 1);
     let fleet = stage.start(AGENTS, &TELL);
@@ -133,7 +134,7 @@ fn on_a_full_disk_nothing_is_acknowledged_that_is_not_written_and_with_room_all_
 }
 
 #[test]
-fn a_collector_that_starts_on_a_full_disk_watches_and_keeps_once_there_is_room() {
+fn collector_starts_on_full_disk_and_recovers() {
     let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS);
     let fleet = stage.start(AGENTS, &TELL);
@@ -150,7 +151,7 @@ fn a_collector_that_starts_on_a_full_disk_watches_and_keeps_once_there_is_room()
 }
 
 #[test]
-fn on_a_disk_that_failed_nothing_is_acknowledged_and_nothing_is_lost_when_it_is_back() {
+fn failed_disk_loses_no_acknowledged_event() {
     let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS);
     let fleet = stage.start(AGENTS, &TELL);
@@ -169,7 +170,7 @@ fn on_a_disk_that_failed_nothing_is_acknowledged_and_nothing_is_lost_when_it_is_
 }
 
 #[test]
-fn a_collector_that_starts_on_a_disk_that_failed_watches_and_keeps_once_there_is_another() {
+fn collector_starts_on_failed_disk_and_recovers() {
     let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS);
     let fleet = stage.start(AGENTS, &TELL);
@@ -192,7 +193,7 @@ fn a_collector_that_starts_on_a_disk_that_failed_watches_and_keeps_once_there_is
 }
 
 #[test]
-fn with_a_damaged_ledger_the_collector_says_what_to_do_watches_and_acknowledges_nothing() {
+fn damaged_ledger_stops_acks_but_not_monitoring() {
     let mut stage = Stage::set();
     stage.enrol(AGENTS);
     stage.fleet(AGENTS, 3, &TELL);
@@ -216,7 +217,7 @@ fn with_a_damaged_ledger_the_collector_says_what_to_do_watches_and_acknowledges_
     let said = stage.collector.program().unwrap().stderr.rest();
     assert!(has_sentence(&said, &damaged), "{said}");
     assert_eq!(std::fs::read(&ledger).unwrap(), bytes);
-    // What it says to do helps.
+    // Following the advice fixes the problem.
     stage.collector.kill().unwrap();
     std::fs::rename(&ledger, ledger.with_extension("damaged")).unwrap();
     stage.collector.run(&stage.rack).unwrap();

@@ -1,5 +1,5 @@
-//! One agent never stops talking: the others do not notice, the collector does not grow, and in the end it shows what
-//! is so.
+//! One agent floods the collector. Other agents are not delayed, memory stays bounded, and the
+//! final state is correct.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const AGENTS: usize = 8;
 /// The first cluster of the fleet.
 const CLUSTER: &str = "f1ee7000-0000-4000-8000-000000000000";
 const FLAPPING: &str = "pve-01";
-/// Of each of the quiet ones, until the flood is over.
+/// Events that each quiet agent sends before the flood ends.
 const EVENTS_WANTED: u64 = 100;
 /// What the mailbox and the socket of one stream hold, several times over.
 const MOST_GROWN_MIB: u64 = 96;
@@ -34,7 +34,7 @@ fn rss_mib(collector: &Program) -> u64 {
         >> 10
 }
 
-/// The last number that each node was told is kept.
+/// The last acknowledged sequence number of each node.
 fn by_node(lines: &str) -> BTreeMap<String, u64> {
     let acks = acknowledged(lines).into_iter();
     acks.map(|((_, node, _), up_to)| (node, up_to)).collect()
@@ -57,11 +57,11 @@ fn carrier(stage: &Stage, link: usize) -> Option<bool> {
 }
 
 #[test]
-fn an_agent_that_flaps_10_000_times_a_second_delays_nobody_and_its_last_state_is_shown() {
+fn flapping_agent_does_not_delay_others() {
     let stage = Stage::set();
     stage.enrol(AGENTS);
     let tell = ["--events-per-second", "20", "--print-acks"];
-    // So many are acknowledged to each without a flood in the same time.
+    // Baseline: acknowledgements in the same time without a flood.
     let calm = stage.fleet(AGENTS, 10, &tell);
     let calm: Vec<String> = calm.iter().map(Value::to_string).collect();
     let calm = by_node(&calm.join("\n"));

@@ -1,6 +1,6 @@
-//! Simulated agents against a real collector: they enrol, come back after it was killed, and are refused for what they
-//! say of themselves that is not so; the collector's disk fills up or fails; one of them never stops talking, and the key of
-//! one is stolen.
+//! Simulated agents against a real collector. They enrol, reconnect after it is killed, and are
+//! refused for a false identity. Submodules cover a full or failed disk, a flooding agent and a
+//! stolen key.
 //!
 //! Needs root, corosync, iproute2, util-linux and e2fsprogs.
 mod disk;
@@ -17,7 +17,7 @@ use stage::{Stage, is, of, spool};
 const MANY: usize = 200;
 
 #[test]
-fn simulated_agents_enrol_once_are_welcomed_and_what_is_acknowledged_is_kept() {
+fn agents_enrol_and_acknowledged_events_are_stored() {
     let stage = Stage::set();
     let first = stage.enrol(40);
     for event in ["enrolled", "all_welcomed", "all_answered", "summary"] {
@@ -42,7 +42,7 @@ fn simulated_agents_enrol_once_are_welcomed_and_what_is_acknowledged_is_kept() {
 }
 
 #[test]
-fn all_come_back_after_the_collector_was_killed_and_nothing_is_lost_or_doubled() {
+fn agents_reconnect_without_loss_or_duplicates() {
     let mut stage = Stage::set();
     stage.enrol(MANY);
     let fleet = stage.start(MANY, &["--events-per-second", "0.5"]);
@@ -68,13 +68,13 @@ fn an_agent_that_speaks_as_another_node_is_refused() {
     for word in ["pve-01", "pve-02"] {
         assert!(errors.contains(word), "{errors}");
     }
-    // And the one that is so is welcome afterwards.
+    // The real node is still accepted afterwards.
     let lines = stage.fleet(1, 3, &[]);
     assert_eq!(lines.last().unwrap()["welcomed"], 1, "{lines:#?}");
 }
 
 #[test]
-fn agents_up_to_two_minor_versions_older_and_one_newer_are_welcome_and_others_are_refused_by_name()
+fn agents_outside_the_version_window_are_refused()
 {
     let stage = Stage::set();
     stage.enrol(1);

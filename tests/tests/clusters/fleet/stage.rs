@@ -13,7 +13,7 @@ const PER_CLUSTER: usize = 16;
 
 /// Cluster, node, and the spool's id.
 pub(crate) type Spool = (String, String, String);
-/// How many events are kept of each, and the number of the last.
+/// For each spool, the count of stored events and the last sequence number.
 pub(crate) type Kept = BTreeMap<Spool, (u64, u64)>;
 
 pub(crate) struct Stage {
@@ -30,7 +30,7 @@ impl Stage {
         Self::of(rack, collector)
     }
 
-    /// What the collector keeps lies on a disk of its own.
+    /// Puts the collector's state on a separate disk.
     pub(crate) fn set_on_disk(mib: u32) -> (Self, Disk) {
         let mut rack = Rack::new(1, 1).unwrap();
         let (collector, disk) = Collector::start_on_disk(&mut rack, 1, mib).unwrap();
@@ -97,7 +97,7 @@ impl Stage {
         path.to_string_lossy().into_owned()
     }
 
-    /// What the collector has kept.
+    /// The events that the collector has stored.
     pub(crate) fn kept(&self) -> Kept {
         let (operator, _) = self.collector.operator(&self.rack).unwrap();
         assert!(Path::new(operator).is_absolute());
@@ -115,7 +115,7 @@ impl Stage {
         lines.iter().map(of).collect()
     }
 
-    /// Waits until the status says something of the kind, or does not any more.
+    /// Waits until the status contains this sentence, or no longer does.
     pub(crate) fn wait_for_finding(&self, sentence: &str, is_said: bool) {
         let mut last = Value::Null;
         let found = wait_until("the status to say it", TIMEOUT, || {
@@ -160,7 +160,7 @@ pub(crate) fn is(event: &'static str) -> impl Fn(&Value) -> bool {
     move |line| line["event"] == event
 }
 
-/// The number up to which each spool was told that its events are kept.
+/// The highest acknowledged sequence number of each spool.
 pub(crate) fn acknowledged(lines: &str) -> BTreeMap<Spool, u64> {
     let lines = lines.lines().filter(|line| !line.is_empty());
     let lines = lines.map(|line| serde_json::from_str(line).unwrap());

@@ -1,4 +1,5 @@
-//! Everything at once that a stolen key of one agent can send: the other agents, and who asks, do not notice.
+//! All attacks that one stolen agent key allows, at once. Other agents and operators are
+//! unaffected.
 
 use std::time::{Duration, Instant};
 
@@ -45,7 +46,7 @@ fn memory_max_mib() -> u64 {
 }
 
 #[test]
-fn all_attacks_of_one_stolen_key_at_once_cost_the_others_nothing() {
+fn stolen_key_attacks_do_not_affect_others() {
     let stage = Stage::set();
     stage.enrol(AGENTS);
     let honest = ["--events-per-second", EVENTS_PER_SECOND];
@@ -54,7 +55,7 @@ fn all_attacks_of_one_stolen_key_at_once_cost_the_others_nothing() {
 
     let stolen = stage.identity(STOLEN);
     let node = stage.rack.nodes().next().unwrap();
-    // What the thief's own machine works is not the collector's to bear.
+    // Low priority: the attacker's own CPU use must not slow the collector.
     let words = ["-n", "19", FLEET, "--attack", &stolen];
     let thief = stage.rack.start(node, "nice", &words).unwrap();
     thief
@@ -85,7 +86,7 @@ fn all_attacks_of_one_stolen_key_at_once_cost_the_others_nothing() {
     );
     assert_eq!(summary["errors"], serde_json::json!({}), "{summary}");
     assert_eq!(summary["events_not_made"], 0, "{summary}");
-    // None is missing within a spool: that is looked at here.
+    // `kept` asserts that no spool has a gap.
     stage.kept();
     assert!(stormy <= calm * SLOWER, "{calm:?}, and {stormy:?}");
     assert!(peak_mib < memory_max_mib() / 2, "{peak_mib} MiB");

@@ -1,4 +1,5 @@
-//! Five members. Round after round the one that decides fails, or the primary does, while people ask for maintenance.
+//! Five members. In each round the decider or the database primary fails while operators request
+//! maintenance.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -83,7 +84,8 @@ fn race(site: &MemberSite, members: [usize; 3]) -> Vec<&'static str> {
         .collect()
 }
 
-/// Plays one fault. Gives the times until each cluster had a decider, and until the real agents were with it.
+/// Injects one fault. Returns the times until every cluster had a decider, and until the real
+/// agents had connected to it.
 fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Duration, Duration) {
     let victim = site.deciding();
     let others = [1, 2, 3].map(|more| (victim + more) % MEMBERS);

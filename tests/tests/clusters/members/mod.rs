@@ -13,7 +13,7 @@ use super::text;
 use site::{MemberSite, wait};
 
 #[test]
-fn without_the_database_alerts_go_out_and_nothing_is_promised() {
+fn database_outage_allows_alerts_but_no_leases() {
     let mut site = MemberSite::build(2);
     let fleet = site.start_fleet();
     wait("a GO", || site.check() <= 1);
@@ -106,7 +106,7 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
 }
 
 #[test]
-fn a_member_that_the_nodes_do_not_reach_loses_their_cluster() {
+fn unreachable_member_loses_the_cluster() {
     let site = MemberSite::build(2);
     let (rack, deaf) = (&site.stage.rack, site.member(site.deciding()).station());
     for node in rack.nodes() {

@@ -80,7 +80,7 @@ impl MemberSite {
                 .unwrap();
             site.hooks.push(hook);
         }
-        // Nobody tells the agents of the new members but the collector.
+        // The agents learn of the new members only from the collector.
         for node in site.stage.rack.nodes() {
             let last = site.address(members - 1);
             let mut grep = site.stage.rack.command(node, "grep").unwrap();
@@ -198,7 +198,8 @@ impl MemberSite {
         self.hooks.iter().flat_map(Hook::deliveries).collect()
     }
 
-    /// Each event is there once, and each alert that was decided has arrived under its key. Says how many.
+    /// Checks that each event is stored once and each alert arrived under its key. Returns both
+    /// counts.
     pub(super) fn all_is_kept_and_told(&self, fleet: &Program) -> (u64, usize) {
         let made = next_state(fleet)["events_made"].as_u64();
         let state = fleet
@@ -236,7 +237,7 @@ impl MemberSite {
         (kept, wanted.len())
     }
 
-    /// The keys of those that ring: a silent edit can be overtaken by the next one.
+    /// The keys of the alerts that notify. A silent edit can be superseded by the next one.
     fn decided_alerts(&self) -> BTreeSet<String> {
         use model::alert::{AlertStep, AlertTransition, MessageKind};
 

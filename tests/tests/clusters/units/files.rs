@@ -1,4 +1,4 @@
-//! The files: what systemd itself says of them.
+//! Checks the unit files with systemd's own tools.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +21,7 @@ fn unit(name: &str) -> PathBuf {
     root().join("systemd").join(name)
 }
 
-/// The settings of a unit, as `KEY` to all that was said of it.
+/// The settings of a unit: each key with all its values.
 fn settings(name: &str) -> BTreeMap<String, Vec<String>> {
     let mut settings: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for line in fs::read_to_string(unit(name)).unwrap().lines() {
@@ -75,7 +75,7 @@ fn systemd_understands_every_unit() {
 }
 
 #[test]
-fn what_the_units_leave_open_is_within_limits() {
+fn unit_exposure_is_within_limits() {
     for (name, most) in [
         ("quorate-agent", 25),
         ("quorate-agent-join", 20),
@@ -84,16 +84,16 @@ fn what_the_units_leave_open_is_within_limits() {
         let found = exposure(&unit(&format!("{name}.service")));
         assert!(found <= most, "{name}: {found} tenths, {most} are the most");
     }
-    // What is measured is measured: without its sandbox a unit is open.
+    // Control: without its sandbox the unit scores as exposed.
     let dir = tempfile::tempdir().unwrap();
     let bare = dir.path().join("bare.service");
     fs::write(&bare, "[Service]\nExecStart=/bin/true\n").unwrap();
     assert!(exposure(&bare) > 80);
 }
 
-/// Each was seen to take something from the agent without any error.
+/// Each of these settings was seen to hide data from the agent without any error.
 #[test]
-fn nothing_stands_in_the_agents_unit_that_blinds_it() {
+fn agent_unit_has_no_setting_that_hides_data() {
     let agent = settings("quorate-agent.service");
     for key in [
         "PrivateUsers",
@@ -119,7 +119,7 @@ fn nothing_stands_in_the_agents_unit_that_blinds_it() {
         "SystemCallFilter",
         "@system-service adjtimex clock_adjtime"
     ));
-    // It is stopped behind all that it tells of, and holds up nothing at boot.
+    // The agent stops after the services that it watches, and does not delay the boot.
     let before = &agent["Before"][0];
     for watched in ["corosync", "pve-cluster", "pve-guests"] {
         assert!(before.contains(&format!("{watched}.service")), "{watched}");
@@ -130,7 +130,7 @@ fn nothing_stands_in_the_agents_unit_that_blinds_it() {
 
 /// The others see there who joins; an agent renews the invitation.
 #[test]
-fn whoever_joins_or_invites_can_write_below_etc_pve() {
+fn join_and_invite_units_can_write_etc_pve() {
     for name in ["quorate-agent.service", "quorate-agent-join.service"] {
         assert_eq!(settings(name)["ReadWritePaths"], ["-/etc/pve"], "{name}");
     }
@@ -215,7 +215,7 @@ fn addition_for_pve(root: &Path) -> Option<String> {
 
 /// That systemd then starts it is seen in the lab machine, with a file system that is dead.
 #[test]
-fn the_agents_unit_does_not_name_an_etc_pve_that_cannot_be_looked_at() {
+fn agent_unit_omits_inaccessible_etc_pve() {
     let agent = settings("quorate-agent.service");
     assert_eq!(agent["ReadWritePaths"], ["-/etc/pve"]);
     assert_eq!(agent["Wants"], ["quorate-agent-pve.service"]);

@@ -1,4 +1,4 @@
-//! A disk that stands still: everything that writes to it waits, for as long as the kernel is told so (fsfreeze(8)).
+//! A frozen disk: every write blocks until it is thawed (fsfreeze(8)).
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -33,7 +33,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // Whoever waits for it goes on, and it can be taken away.
+        // Thaw the disk, so that blocked writers continue and it can be unmounted.
         let _ = Command::new("fsfreeze")
             .arg("--unfreeze")
             .arg(&self.at)
@@ -49,7 +49,7 @@ fn run(command: &mut Command) {
 }
 
 #[test]
-fn a_disk_that_stands_still_keeps_the_collector_from_being_ready_and_never_ends_it() {
+fn frozen_disk_makes_collector_unready_but_not_exit() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Disk::mount(dir.path());
     let state = disk.at.join("state");

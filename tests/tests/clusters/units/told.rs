@@ -1,4 +1,4 @@
-//! What systemd is told, over a socket of the test in the place of systemd's.
+//! Notifications to systemd, received on a socket of the test.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write as _, pipe};
@@ -31,14 +31,14 @@ impl Systemd {
         Self { socket, path }
     }
 
-    /// Puts into the environment what systemd would.
+    /// Sets the environment variables that systemd would set.
     pub(crate) fn runs(&self, command: &mut Command) {
         command
             .env("NOTIFY_SOCKET", &self.path)
             .env("WATCHDOG_USEC", WATCHDOG.as_micros().to_string());
     }
 
-    /// What comes next within that time, if anything does.
+    /// The next notification, if one arrives in time.
     fn next(&self, within: Duration) -> Option<String> {
         let within = within.max(Duration::from_millis(1));
         self.socket.set_read_timeout(Some(within)).unwrap();
@@ -47,7 +47,7 @@ impl Systemd {
         Some(String::from_utf8(bytes[..length].to_vec()).unwrap())
     }
 
-    /// Waits for it, and gives all that came, itself at the end.
+    /// Waits for `word`. Returns all notifications up to and including it.
     pub(crate) fn expect(&self, word: &str) -> Vec<String> {
         let (begun, mut came) = (Instant::now(), Vec::new());
         loop {
@@ -81,7 +81,7 @@ impl Systemd {
         came
     }
 
-    /// Signs of life come as long as is looked, none later than systemd waits for it.
+    /// Checks that watchdog pings keep arriving in time.
     pub(crate) fn expect_signs(&self, during: Duration) {
         let begun = Instant::now();
         while begun.elapsed() < during {
@@ -91,7 +91,7 @@ impl Systemd {
         }
     }
 
-    /// No sign of life comes any more.
+    /// Checks that watchdog pings stop.
     fn expect_silence(&self) {
         let begun = Instant::now();
         while !self.hear(WATCHDOG).is_empty() {
@@ -133,7 +133,7 @@ impl Running {
         kill(Pid::from_raw(pid), signal).unwrap();
     }
 
-    /// Nobody reads its standard error any more, and there is no room: who says something next stands still.
+    /// Fills the unread stderr pipe, so that the next write blocks.
     fn stop_its_mouth(&self) {
         let path = format!("/proc/self/fd/{}", self.writer.as_raw_fd());
         let mut filler: File = OpenOptions::new()
@@ -199,7 +199,7 @@ pub(crate) fn init(dir: &Path, state: &Path) {
 }
 
 #[test]
-fn the_agent_is_ready_when_it_answers_gives_signs_of_life_and_says_that_it_ends() {
+fn agent_notifies_ready_watchdog_and_stopping() {
     let dir = tempfile::tempdir().unwrap();
     let systemd = Systemd::new(dir.path());
     let mut command = agent(dir.path());
@@ -238,7 +238,7 @@ fn the_agent_is_ready_when_it_answers_gives_signs_of_life_and_says_that_it_ends(
 }
 
 #[test]
-fn an_agent_whose_loop_stands_still_gives_no_sign_of_life() {
+fn blocked_agent_stops_watchdog_pings() {
     let dir = tempfile::tempdir().unwrap();
     let systemd = Systemd::new(dir.path());
     let mut command = agent(dir.path());
@@ -248,13 +248,13 @@ fn an_agent_whose_loop_stands_still_gives_no_sign_of_life() {
     systemd.current_status();
     systemd.expect_signs(WATCHDOG);
     running.stop_its_mouth();
-    // It complains of this, in vain, in the thread of everything.
+    // Logging this error blocks the agent's main thread.
     write(&dir.path().join("state/enrolment"), "no directory");
     systemd.expect_silence();
 }
 
 #[test]
-fn the_collector_is_ready_reloads_and_says_that_it_ends() {
+fn collector_notifies_ready_reloading_and_stopping() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     init(dir.path(), &state);
@@ -297,7 +297,7 @@ fn the_collector_is_ready_reloads_and_says_that_it_ends() {
 }
 
 #[test]
-fn a_collector_that_cannot_begin_is_never_ready_and_one_that_stands_still_gives_no_sign() {
+fn failed_or_blocked_collector_does_not_notify() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let systemd = Systemd::new(dir.path());
@@ -315,7 +315,7 @@ fn a_collector_that_cannot_begin_is_never_ready_and_one_that_stands_still_gives_
     systemd.expect("READY=1");
     systemd.expect_signs(WATCHDOG);
     running.stop_its_mouth();
-    // It says that it read its configuration, in vain.
+    // Logging the reload blocks.
     running.signal(Signal::SIGHUP);
     systemd.expect_silence();
 }

@@ -1,5 +1,5 @@
-//! A switch dies, and every node has a thousand lines to tell of it in the same second: one cause, all of its history,
-//! and no more memory than before.
+//! A switch dies, and every node logs a thousand lines in the same second. The result is one cause
+//! with its full history, in bounded memory.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const LINK: usize = 1;
 const ROOT: (&str, &str) = ("corosync-network-down", "corosync network 1");
 /// Eight reports, eight thousand lines on their way, and what they are written with; a mailbox alone may hold 5 MiB.
 const MOST_GROWN_KIB: u64 = 64 << 10;
-/// Until what opened while the cluster formed is over.
+/// Time for the incidents from cluster formation to close.
 const SETTLED: Duration = Duration::from_secs(300);
 
 /// The memory that is the collector's own, its share of what it shares included.
@@ -35,7 +35,7 @@ fn open(incidents: &[v1::Incident]) -> Vec<&v1::Incident> {
 }
 
 #[test]
-fn a_dying_switch_is_one_incident_its_whole_history_is_kept_and_memory_is_bounded() {
+fn log_flood_is_one_incident_in_bounded_memory() {
     let mut stage = Stage::set(1);
     stage.rack.wait_for_cluster().unwrap();
     let told = stage.silence();

@@ -1,6 +1,7 @@
-//! What the wire promises, on a rack: collector and agents are killed and come back, cables and switches fail, and at the
-//! end every event is there exactly once, and the collector's state is the nodes' own. Cables stay pulled over several
-//! kills: each has its incident, which is neither lost nor doubled, and is over only once the cable is in again.
+//! The protocol's guarantees, on a rack. Collector and agents are killed and restarted, and cables
+//! and switches fail. At the end every event is stored exactly once, and the collector's state
+//! matches the nodes. Cables stay pulled across several kills. Each has one incident, which is
+//! never lost or duplicated and closes only after the cable is plugged in.
 //!
 //! `QUORATE_RESTARTS` says how often the collector is killed, and as often an agent; docs/testing.md names the full volume.
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
@@ -11,13 +12,13 @@ use super::wanted;
 use stage::{NODES, Stage};
 
 const RESTARTS: u64 = 20;
-/// So often it is waited for that all are back: what is always killed gets nowhere.
+/// Rounds between waits for all agents to reconnect. Without them nothing would make progress.
 const ROUNDS_BETWEEN_RESTS: u64 = 5;
 /// A cable is pulled for so many rounds, and in between all are in for one.
 const ROUNDS_PULLED: u64 = 3;
 
 #[test]
-fn every_event_is_there_exactly_once_the_state_is_the_nodes_own_and_no_incident_is_lost_or_doubled()
+fn every_event_and_incident_survives_kills_exactly_once()
 {
     let restarts = wanted("QUORATE_RESTARTS").unwrap_or(RESTARTS);
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));

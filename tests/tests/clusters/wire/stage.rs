@@ -1,4 +1,4 @@
-//! A rack with a collector, an agent in each node, and programs that speak to their journals.
+//! A rack with a collector, an agent on each node, and programs that write to the journals.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use serde_json::Value;
 pub(crate) const NODES: usize = 8;
 const LINKS: usize = 2;
 pub(crate) const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// The agent listens to it, and nothing on a rack speaks in its name.
+/// A journal identifier that the agent follows and nothing else on a rack uses.
 pub(crate) const SPEAKER: &str = "pmxcfs";
 const LONGEST_PAUSE_MS: u64 = 1_500;
 /// The rule that names a node whose cable to a network is pulled.
@@ -80,7 +80,7 @@ impl Stage {
         stage
     }
 
-    /// Waits until the collector hears every node.
+    /// Waits until every node is connected.
     pub(crate) fn rest(&self) {
         let mut last = Value::Null;
         let all = wait_until("all nodes to be connected", TIMEOUT, || {
@@ -93,7 +93,7 @@ impl Stage {
         assert!(all.is_ok(), "{all:?}: {last:#}");
     }
 
-    /// A random moment.
+    /// Sleeps for a random time.
     pub(crate) fn pause(&mut self) {
         std::thread::sleep(Duration::from_millis(self.random.u64(0..LONGEST_PAUSE_MS)));
     }
@@ -165,7 +165,7 @@ impl Stage {
         }
     }
 
-    /// Holds the incidents against all that was shown before, and against the cable that is pulled.
+    /// Compares the incidents with those seen earlier and with the pulled cable.
     pub(crate) fn look(&mut self) -> Vec<v1::Incident> {
         let incidents = self.collector.incidents(&self.rack, CLUSTER).unwrap();
         self.history.look(&incidents).unwrap();
@@ -177,7 +177,7 @@ impl Stage {
         incidents
     }
 
-    /// All is well again, and so is every incident about a link of corosync.
+    /// Checks that all corosync link incidents close after recovery.
     pub(crate) fn check_incidents(&mut self) {
         let mut open = Vec::new();
         let over = wait_until("the incidents to be over", CALM, || {
@@ -219,7 +219,7 @@ impl Stage {
         }
     }
 
-    /// Each line of a flood once and in order, behind those that were told before.
+    /// Checks that each line of a flood is stored once, in order, after the earlier lines.
     pub(crate) fn check_flood(
         &self,
         told: &BTreeMap<String, u64>,
