@@ -1,4 +1,4 @@
-//! `quorate simulate` as its users meet it: answers, errors that say what to do, and exit codes.
+//! End-to-end tests of `quorate simulate`: answers, error messages and exit codes.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::path::{Path, PathBuf};
@@ -66,7 +66,7 @@ fn conf_with(dir: &Path, quorum: &str) -> String {
 }
 
 #[test]
-fn the_json_holds_one_entry_for_the_start_and_one_for_each_step() {
+fn json_has_start_and_one_entry_per_step() {
     let answer = json(&[
         "simulate",
         "--config",
@@ -103,7 +103,7 @@ fn the_json_holds_one_entry_for_the_start_and_one_for_each_step() {
 }
 
 #[test]
-fn steps_are_taken_in_the_order_in_which_they_stand() {
+fn steps_run_in_argument_order() {
     let early = json(&[
         "simulate", "--config", EIGHT, "--up", "1", "--down", "1", "--json",
     ]);
@@ -148,7 +148,7 @@ fn nodes_can_be_given_by_name() {
 }
 
 #[test]
-fn nobody_left_is_an_answer_too() {
+fn all_nodes_down_is_a_valid_answer() {
     let answer = json(&[
         "simulate",
         "--config",
@@ -161,7 +161,7 @@ fn nobody_left_is_an_answer_too() {
 }
 
 #[test]
-fn the_window_of_last_man_standing_passes_between_steps_unless_they_are_fast() {
+fn last_man_standing_window_elapses_unless_fast() {
     let dir = tempfile::tempdir().unwrap();
     let conf = conf_with(dir.path(), "  last_man_standing: 1\n");
     let steps = ["--down", "1", "--down", "2", "--json"];
@@ -321,7 +321,7 @@ fn exit_64_for_wrong_usage() {
 }
 
 #[test]
-fn a_reader_who_goes_away_is_met_with_silence_and_not_with_0() {
+fn broken_pipe_is_silent_and_nonzero() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let output = Command::new(env!("CARGO_BIN_EXE_quorate"))

@@ -1,4 +1,4 @@
-//! `quorate status` as its users meet it, against a collector of a few lines: real mutual TLS, certificates made here.
+//! End-to-end tests of `quorate status` against a stub collector, with real mutual TLS.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -139,7 +139,7 @@ impl Query for Collector {
     type ListHistoryStream =
         tokio_stream::Iter<std::vec::IntoIter<Result<v1::ListHistoryResponse, Status>>>;
 
-    /// Two events; a follower is left alone after the first one, and turned away after the second one.
+    /// Two events. A follower is disconnected after the first and refused after the second.
     async fn list_history(
         &self,
         request: Request<v1::ListHistoryRequest>,
@@ -274,7 +274,7 @@ fn incident(number: u64, severity: v1::Severity, cause: Option<u64>) -> v1::Inci
     }
 }
 
-/// Serves until the test's process ends; only whom this CA signed may ask. It is too old to know of silences.
+/// Serves clients of this CA until the process ends. Has no alerts service, like an old collector.
 fn serve(ca: &Ca) -> SocketAddr {
     serve_all(ca, Routes::new(QueryServer::new(Collector)))
 }
@@ -309,7 +309,7 @@ async fn accept(listener: TcpListener, config: Arc<ServerConfig>, routes: Routes
     let acceptor = TlsAcceptor::from(config);
     loop {
         let (tcp, _) = listener.accept().await.unwrap();
-        // Whoever is refused here is what a test is about.
+        // Some tests expect the handshake to fail.
         let Ok(mut tls) = acceptor.accept(tcp).await else {
             continue;
         };
@@ -347,7 +347,7 @@ fn quorate(home: &Path, args: &[&str]) -> Output {
     run(home, &[&["status"], args].concat())
 }
 
-/// Nothing of the machine that the test runs on plays a part.
+/// Runs `quorate` isolated from the host's environment.
 fn run(home: &Path, args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_quorate"))
         .args(args)
@@ -376,7 +376,7 @@ fn check_no_answer(output: &Output, says: &[&str]) -> String {
 }
 
 #[test]
-fn the_collector_is_asked_with_the_file_in_the_home_directory() {
+fn identity_is_read_from_home_directory() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
@@ -406,11 +406,11 @@ fn the_collector_is_asked_with_the_file_in_the_home_directory() {
 }
 
 #[test]
-fn the_json_is_one_object_with_null_for_what_is_unknown() {
+fn json_uses_null_for_unknown_values() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
-    // The first address answers nobody.
+    // Nothing listens on the first address.
     let nobody = TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
@@ -458,7 +458,7 @@ fn the_json_is_one_object_with_null_for_what_is_unknown() {
 }
 
 #[test]
-fn without_a_file_it_is_said_where_one_comes_from() {
+fn missing_identity_error_explains_how_to_get_one() {
     let dir = tempfile::tempdir().unwrap();
     let missing = dir.path().join("none.json");
     let output = quorate(dir.path(), &["--identity", missing.to_str().unwrap()]);
@@ -486,7 +486,7 @@ fn a_file_that_others_may_read_is_refused() {
 }
 
 #[test]
-fn a_file_that_is_none_is_named() {
+fn invalid_identity_file_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let file = write(dir.path(), "{\"addresses\": 5}", 0o600);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
@@ -502,7 +502,7 @@ fn a_file_that_is_none_is_named() {
 }
 
 #[test]
-fn a_collector_that_is_not_there_and_one_of_another_ca_give_no_answer() {
+fn unreachable_or_untrusted_collector_gives_no_answer() {
     let dir = tempfile::tempdir().unwrap();
     let (own, foreign) = (ca(), ca());
     let nobody = TcpListener::bind("127.0.0.1:0")
@@ -524,7 +524,7 @@ fn a_collector_that_is_not_there_and_one_of_another_ca_give_no_answer() {
 }
 
 #[test]
-fn a_certificate_that_the_collector_does_not_take_gives_no_answer() {
+fn rejected_certificate_gives_no_answer() {
     let dir = tempfile::tempdir().unwrap();
     let (own, foreign) = (ca(), ca());
     let address = serve(&foreign).to_string();
@@ -592,7 +592,7 @@ fn incidents_show_each_cause_once_and_count_what_it_hides() {
 }
 
 #[test]
-fn an_incident_is_opened_up_by_its_number_and_one_that_is_not_there_is_no_answer() {
+fn incident_is_looked_up_by_number() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
@@ -625,7 +625,7 @@ fn an_incident_is_opened_up_by_its_number_and_one_that_is_not_there_is_no_answer
 }
 
 #[test]
-fn events_are_a_line_each_and_as_json_an_object_each() {
+fn events_print_one_line_or_object_each() {
     check_answer(
         &["events"],
         &expect![[r#"
@@ -658,7 +658,7 @@ fn events_are_a_line_each_and_as_json_an_object_each() {
 }
 
 #[test]
-fn whoever_follows_is_told_that_the_collector_went_and_gets_each_event_once() {
+fn follow_reports_disconnects_without_duplicates() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
@@ -682,7 +682,7 @@ fn whoever_follows_is_told_that_the_collector_went_and_gets_each_event_once() {
 }
 
 #[test]
-fn what_events_does_not_understand_is_wrong_usage() {
+fn invalid_events_arguments_are_usage_errors() {
     let dir = tempfile::tempdir().unwrap();
     for words in [["--since", "whenever"], ["-n", "10001"], ["-n", "many"]] {
         let output = run(dir.path(), &[&["events"][..], &words].concat());
@@ -691,7 +691,7 @@ fn what_events_does_not_understand_is_wrong_usage() {
 }
 
 #[test]
-fn what_if_tells_the_outcome_why_and_what_is_not_known() {
+fn what_if_shows_outcome_reasons_and_unknowns() {
     check_answer(
         &["what-if", "--down", "pve-01,pve-02", "--network", "0"],
         &expect![[r#"

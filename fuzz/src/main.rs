@@ -1,6 +1,7 @@
-//! Every parser of facts, and the messages of strangers and agents, fed with bytes by libFuzzer: none makes it panic, hang or grow. One
-//! program for all, as thirty took minutes to link: `PARSER` names the one that is fed, and without it the program lists them.
-//! `cargo xtask fuzz` runs it.
+//! Fuzzes every fact parser, and the messages of agents and unauthenticated clients, with
+//! libFuzzer. No input may cause a panic, a hang or unbounded memory use. All targets share one
+//! binary because thirty took minutes to link. `PARSER` selects the target; without it the program
+//! lists them. `cargo xtask fuzz` runs it.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -48,7 +49,8 @@ fuzz_target!(
     }
 );
 
-/// What the collector reads before it believes anybody. What it makes of it is tried by its own tests (collector/tests/messages.rs).
+/// Untrusted messages that the collector decodes. Their handling is tested in
+/// collector/tests/messages.rs.
 const MESSAGES: &[(&str, MessageReader)] = &[
     ("agent_message", |bytes| {
         if proto::codec::check_fields(bytes).is_err() {

@@ -1,4 +1,4 @@
-//! What the shells complete; each file is called as its shell looks for it.
+//! Shell completions. Each file has the name that its shell expects.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! The manual pages of the configuration files: each is the documented example, which a test of its program holds against the table
-//! of keys.
+//! Manual pages of the configuration files. Each is the documented example, which a test of its
+//! program compares with the table of keys.
 
 use std::fs;
 use std::path::Path;

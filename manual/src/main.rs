@@ -1,5 +1,6 @@
-//! Writes the manual pages and the completions of all programs into a folder. Both are made from what the programs themselves say,
-//! so that there is no second text to keep: `cargo run -p quorate-manual -- DIR`.
+//! Writes the manual pages and completions of all programs into a folder: `cargo run -p
+//! quorate-manual -- DIR`. Both are generated from the programs' own help, so there is no second
+//! text to maintain.
 
 mod completions;
 mod configuration;
@@ -17,7 +18,7 @@ struct Args {
     dir: PathBuf,
 }
 
-/// A program, and the section of the manual that it stands in.
+/// A program and its manual section.
 struct ManualProgram {
     command: Command,
     section: &'static str,

@@ -11,7 +11,7 @@ use clap_mangen::roff::{Roff, bold, roman};
 use super::ManualProgram;
 
 const MANUAL: &str = "Quorate";
-/// How the help of every program begins to tell of its exit codes.
+/// The prefix of the exit code section in every program's help.
 const EXIT_CODES: &str = "Exit codes: ";
 
 pub(crate) fn write_all(program: &ManualProgram, dir: &Path) -> Result<()> {
@@ -51,7 +51,7 @@ fn write(program: &ManualProgram, command: &Command, dir: &Path) -> Result<()> {
     fs::write(&path, page).with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// What the help says last, and, for the program itself, its files.
+/// The closing text of the help and, for the top-level command, its files.
 fn ending(program: &ManualProgram, command: &Command) -> Roff {
     let mut roff = Roff::new();
     let help = command.get_after_long_help().or(command.get_after_help());

@@ -1,5 +1,6 @@
-//! How long the brain thinks: a change and all rules after it, and every failure played. Each figure is the median of many
-//! runs, and one over its limit fails. `cargo xtask bench` runs it and keeps the result.
+//! Benchmarks of the model: evaluating all rules after a change, and simulating every failure. Each
+//! figure is the median of many runs and fails if it exceeds its limit. `cargo xtask bench` runs
+//! this and stores the result.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -59,14 +60,14 @@ impl std::fmt::Display for Figure {
     }
 }
 
-/// Of what `run` says it took.
+/// The median of the durations that `run` returns.
 fn median(runs: usize, mut run: impl FnMut(usize) -> Duration) -> Duration {
     let mut took: Vec<Duration> = (0..runs).map(&mut run).collect();
     took.sort_unstable();
     took[runs / 2]
 }
 
-/// A port of one node goes down and comes up, and each time every rule looks and incidents are told of it.
+/// Toggles a port of one node. After each change, evaluates all rules and updates the incidents.
 fn rules(nodes: u32, limit: Duration) -> Figure {
     let mut world = World::with_nodes(nodes);
     let node = name("pve-03");
@@ -79,7 +80,7 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
     let took = median(2_000, |run| {
         world.now.mono_ms += 100;
         world.now.unix_ms += 100;
-        // All speak all the while: who is not heard costs nothing.
+        // Keep all nodes fresh: a silent node costs nothing to evaluate.
         for node in world.cluster.nodes.values_mut() {
             std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(world.now.mono_ms);
         }

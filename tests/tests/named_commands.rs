@@ -1,4 +1,4 @@
-//! What README.md and docs/ name must be there: each command of ours, with each of its options.
+//! Every command and option named in README.md and docs/ must exist.
 
 #![allow(clippy::unwrap_used, reason = "all of this is tests")]
 
@@ -7,12 +7,12 @@ use std::path::Path;
 use clap::CommandFactory as _;
 use quorate_tests::documents::{hold_against, mentions};
 
-/// Fewer, and the documents are not read as they are written.
+/// Finding fewer commands means that the documents are parsed incorrectly.
 const AT_LEAST: usize = 60;
 const TASKS_AT_LEAST: usize = 20;
 
 #[test]
-fn every_command_that_a_document_names_is_one_that_there_is() {
+fn documented_commands_exist() {
     let programs = [
         quorate::command(),
         quorate_agent::command(),
@@ -32,7 +32,7 @@ fn every_command_that_a_document_names_is_one_that_there_is() {
 }
 
 #[test]
-fn every_task_that_a_document_names_is_one_that_there_is() {
+fn documented_xtask_tasks_exist() {
     let xtask = xtask::command::Cli::command();
     let mut count = 0;
     for (place, words) in mentions(workspace(), "cargo").unwrap() {

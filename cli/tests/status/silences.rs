@@ -1,4 +1,4 @@
-//! Silences, acknowledgements and receivers as users meet them, against a collector of a few lines.
+//! End-to-end tests of silences, acknowledgements and receivers against a stub collector.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use super::*;
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// Refuses incident 404, cannot write that of 503, and does the rest.
+/// Refuses incident 404, fails to store incident 503, and accepts the rest.
 struct Words;
 
 #[async_trait]
@@ -167,7 +167,7 @@ fn an_incident_is_acknowledged() {
 }
 
 #[test]
-fn without_a_collector_nothing_is_known_to_be_done() {
+fn outcome_is_unknown_without_a_collector() {
     let dir = tempfile::tempdir().unwrap();
     for words in [
         &["ack", "7", "--reason", "x"][..],
@@ -204,7 +204,7 @@ fn without_a_collector_nothing_is_known_to_be_done() {
 }
 
 #[test]
-fn what_silence_and_ack_do_not_understand_is_wrong_usage() {
+fn invalid_silence_and_ack_arguments_are_usage_errors() {
     let dir = tempfile::tempdir().unwrap();
     let add = ["silence", "add", "--reason", "x"];
     for words in [
@@ -229,7 +229,7 @@ fn what_silence_and_ack_do_not_understand_is_wrong_usage() {
 }
 
 #[test]
-fn a_receiver_at_which_nothing_arrives_stands_in_the_status() {
+fn status_shows_failing_receiver() {
     let dir = tempfile::tempdir().unwrap();
     let output = ask_in(dir.path(), &["status", "--cluster", "failing"]);
     let shown = text(&output.stdout);

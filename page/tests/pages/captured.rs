@@ -1,4 +1,5 @@
-//! A real Proxmox VE cluster, as its nodes told: the model's own topology, risks, findings and verdicts on the pages.
+//! Pages for reports captured from a real Proxmox VE cluster, with the model's own topology, risks,
+//! findings and verdicts.
 
 use std::path::Path;
 

@@ -1,8 +1,8 @@
-//! What is true of every page, whatever stands on it.
+//! Checks that apply to every page.
 
 use std::collections::BTreeSet;
 
-/// Elements without an end.
+/// Elements without a closing tag.
 const VOID: &[&str] = &["br", "hr", "img", "input", "link", "meta"];
 
 #[track_caller]

@@ -1,4 +1,5 @@
-//! Every page of made-up clusters: whole, free of what others could smuggle in, and written to `target/tmp/pages` to look at.
+//! Renders every page for sample clusters and checks that it is well-formed and free of injected
+//! markup. The pages are written to `target/tmp/pages` for inspection.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -229,7 +230,7 @@ fn now_page<'a>(sample: &'a Sample, context: PageContext<'a>, shows_people: bool
 }
 
 #[test]
-fn every_page_is_whole() {
+fn every_page_is_well_formed() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pages");
     for sample in sample::all().into_iter().chain(captured::all()) {
         let links = Links {
@@ -301,7 +302,7 @@ fn node_page_lists_incidents_that_affect_the_node() {
     assert!(!shows_it("/node/pve-01"));
 }
 
-/// What a person reads, with every sentence where it stands.
+/// Snapshots the visible text in page order.
 #[test]
 fn a_dead_switch_is_one_cause_and_no_node_is_a_go() {
     let text = checks::words(&first_page("dead-switch"));
@@ -356,7 +357,7 @@ fn links_do_not_depend_on_wording() {
 }
 
 #[test]
-fn a_thing_is_always_in_the_same_place_on_the_map() {
+fn map_positions_are_stable() {
     let sample = sample::all().remove(2);
     let links = Links::default();
     let context = PageContext {
@@ -373,9 +374,9 @@ fn a_thing_is_always_in_the_same_place_on_the_map() {
     expect_file!["map.html"].assert_eq(&map);
 }
 
-/// Everybody who looks would be sent a region that changes by itself.
+/// A region that changed by itself would be resent to every viewer.
 #[test]
-fn where_nothing_happens_nothing_is_sent() {
+fn idle_cluster_sends_no_updates() {
     let links = Links::default();
     let regions = |sample: &Sample, later_s: i64| {
         let now = sample::now() + jiff::SignedDuration::from_secs(later_s);

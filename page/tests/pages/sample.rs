@@ -1,4 +1,4 @@
-//! Made-up clusters, as the collector would tell of them. The sentences are those of the model.
+//! Sample clusters as the collector would report them. The sentences come from the model.
 
 use facts::name::{IfaceName, NodeName};
 use jiff::Timestamp;
@@ -27,7 +27,7 @@ pub(crate) fn now() -> Timestamp {
     NOW.parse().unwrap()
 }
 
-/// Milliseconds since 1970, so long ago.
+/// The Unix time in milliseconds, `seconds` ago.
 pub(crate) fn ago(seconds: i64) -> i64 {
     now().as_millisecond() - seconds * 1_000
 }
@@ -645,7 +645,7 @@ fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
     }
 }
 
-/// What the nodes said when the switch died.
+/// The nodes' events from when the switch died.
 fn story(nodes: &[String]) -> Vec<v1::HistoryEntry> {
     let start = ago(390);
     let entry = |ms: i64, node: &str, source: &str, sentence: String| v1::HistoryEntry {
@@ -811,7 +811,7 @@ fn empty() -> Sample {
 
 pub(crate) const MARKUP: &str = "<img src=x onerror=alert(1)>\"'&\u{202e}\u{7}";
 
-/// Long names, and words of others that are none.
+/// Long names and hostile text from outside.
 fn foreign() -> Sample {
     let names = [
         "production-hv-eu-01a",

@@ -1,5 +1,5 @@
-//! `cargo xtask gen`: makes the code of `proto/src/generated` from the .proto files, without a `protoc`. With `--check` it only
-//! compares.
+//! `cargo xtask gen`: generates `proto/src/generated` from the .proto files, without `protoc`. With
+//! `--check` it only compares.
 //!
 //! The code is checked in, so that building needs none of this; the test command makes it again and compares.
 
@@ -24,7 +24,7 @@ fn main() -> Result<()> {
     }
 }
 
-/// What is checked in must be what the .proto files give.
+/// Checks that the committed code matches the .proto files.
 fn check() -> Result<()> {
     let fresh = tempfile::tempdir()?;
     generate(fresh.path())?;
@@ -53,7 +53,7 @@ fn generate(into: &Path) -> Result<()> {
         .codec_path("crate::codec::BoundedCodec")
         .compile_fds(descriptors.clone())
         .context("the code cannot be generated")?;
-    // Comments are for readers of the .proto files, not for whoever asks a running collector.
+    // Strip comments: reflection clients do not need them.
     let mut descriptors = descriptors;
     for file in &mut descriptors.file {
         file.source_code_info = None;

@@ -1,5 +1,5 @@
-//! `quorate events -f` on a rack while its collector is killed again and again: what is followed is all that is kept, each
-//! event once and in one order; and what `quorate status` and `quorate incidents` say of the same rack.
+//! `quorate events -f` on a rack while the collector is killed repeatedly. A follower gets every
+//! stored event once and in order. Also tests `quorate status` and `quorate incidents`.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use serde_json::Value;
 const NODES: usize = 3;
 const LINKS: usize = 2;
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// The agent listens to it, and nothing on a rack speaks in its name.
+/// A journal identifier that the agent follows and nothing else on a rack uses.
 const SPEAKER: &str = "pmxcfs";
 const KILLS: usize = 5;
 
@@ -62,7 +62,7 @@ impl Stage {
     }
 }
 
-/// Of all ways between different nodes, how many are of each kind.
+/// Counts the paths between different nodes by state.
 fn ways(cluster: &Value) -> BTreeMap<String, usize> {
     let mut ways = BTreeMap::new();
     for link in cluster["link_matrix"]["links"]
@@ -121,7 +121,7 @@ fn heard(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
 }
 
 #[test]
-fn an_alarm_of_the_watchdog_is_an_incident_before_the_node_resets_itself() {
+fn watchdog_alarm_opens_incident_before_reset() {
     let stage = Stage::set();
     let mut says = stage.rack.command("pve-02", "systemd-cat").unwrap();
     let alarm = "client (PID 7) watchdog is about to expire";
@@ -134,7 +134,7 @@ fn an_alarm_of_the_watchdog_is_an_incident_before_the_node_resets_itself() {
 }
 
 #[test]
-fn whoever_follows_gets_every_event_once_while_the_collector_is_killed() {
+fn follower_gets_each_event_once_despite_kills() {
     let mut stage = Stage::set();
     let nodes: Vec<String> = stage.rack.nodes().map(str::to_owned).collect();
     let speakers: Vec<Speaker> = nodes
@@ -175,7 +175,7 @@ fn whoever_follows_gets_every_event_once_while_the_collector_is_killed() {
         let expected: Vec<u64> = (1..=written[&node]).collect();
         assert_eq!(numbers, expected, "each line of {node} once, in order");
     }
-    // And the places tell the same: whoever goes on behind one leaves nothing out.
+    // The cursors agree: resuming after one skips nothing.
     let place = |line: &Value, of: &str| line["cursor"][of].as_u64().unwrap();
     for pair in followed.lines.windows(2) {
         let steps = place(&pair[1], "step") - place(&pair[0], "step");
@@ -191,7 +191,7 @@ fn whoever_follows_gets_every_event_once_while_the_collector_is_killed() {
 }
 
 #[test]
-fn a_cut_link_and_a_lost_node_are_seen_at_a_glance() {
+fn status_shows_cut_link_and_lost_node() {
     let mut stage = Stage::set();
     let all = NODES * (NODES - 1) * LINKS;
     let healthy = stage.wait_for_status("all ways to be connected", |cluster| {

@@ -1,5 +1,6 @@
-//! A healthy cluster of eight is asked every second, as by somebody who does not trust Quorate yet: every `check` is GO, no screen
-//! has an `unknown`, and no incident comes. An hour of it: `QUORATE_SECONDS=3600 cargo test -p quorate-tests --test clusters healthy`.
+//! Polls a healthy cluster of eight every second. Every `check` must be GO, no screen may show
+//! `unknown`, and no incident may open. To run it for an hour: `QUORATE_SECONDS=3600 cargo test -p
+//! quorate-tests --test clusters healthy`.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::thread;
@@ -13,7 +14,7 @@ use super::wanted;
 
 const SECONDS: u64 = 60;
 
-/// What somebody who looks now would not want to see of a healthy cluster.
+/// Current output that a healthy cluster should not produce.
 fn doubts(stage: &Stage, node: &str) -> Vec<String> {
     let asked = |args: &[&str]| {
         let output = stage.collector.asked(&stage.rack, args).unwrap();
@@ -28,7 +29,7 @@ fn doubts(stage: &Stage, node: &str) -> Vec<String> {
         doubts.push(screen);
     }
     let cluster = stage.collector.cluster(&stage.rack, true).unwrap();
-    // That eight votes can part in two halves is only worth knowing, and stands.
+    // Eight votes can split evenly. That finding is informational and stays open.
     let incidents = cluster.incidents.iter();
     let incidents = incidents.filter(|it| it.severity() != v1::Severity::Info);
     doubts.extend(incidents.map(|it| format!("{} {}", it.rule, it.subject_label())));

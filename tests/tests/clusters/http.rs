@@ -1,5 +1,5 @@
-//! Health and metrics of a real collector with real agents, asked by curl, read by promtool and scraped by a real Prometheus
-//! with the settings and rules that docs/metrics.md shows, as they stand there.
+//! Health and metrics of a real collector with real agents. They are fetched by curl, checked by
+//! promtool, and scraped by Prometheus with the settings and rules from docs/metrics.md.
 //!
 //! Needs root, corosync, iproute2, util-linux, curl and prometheus.
 use std::fs;
@@ -15,7 +15,7 @@ const PAGE: &str = include_str!("../../../docs/metrics.md");
 const COLLECTOR: &str = "http://127.0.0.1:7463";
 const PROMETHEUS: &str = "127.0.0.1:9090";
 const TOKEN_MS: u32 = 2_000;
-/// What curl says where nobody listens.
+/// The exit code of curl when it cannot connect.
 const NOBODY_LISTENS: i32 = 7;
 
 /// A block of the page that begins with this word.
@@ -31,7 +31,7 @@ fn curl(rack: &Rack, node: &str, args: &[&str]) -> Output {
     curl.args(args).output().unwrap()
 }
 
-/// The body, and behind it the code and the type.
+/// Returns the body, and the status code with the content type.
 fn ask(stage: &Stage, path: &str, more: &[&str]) -> (String, String) {
     let url = format!("{COLLECTOR}/{path}");
     let told = ["--write-out", "\n%{http_code} %{content_type}", &url];
@@ -45,7 +45,7 @@ fn ask(stage: &Stage, path: &str, more: &[&str]) -> (String, String) {
     (body.to_owned(), told.to_owned())
 }
 
-/// Runs `promtool check metrics` over a text; what it complains of.
+/// Runs `promtool check metrics` on the text and returns its complaints.
 fn complaints(text: &str) -> String {
     let mut promtool = Command::new("promtool");
     promtool.args(["check", "metrics"]);
@@ -72,7 +72,7 @@ fn stage() -> Stage {
 }
 
 #[test]
-fn health_and_metrics_are_for_the_collectors_own_machine_and_can_be_turned_off() {
+fn health_and_metrics_are_local_and_optional() {
     let mut rack = Rack::new(1, 1).unwrap();
     let off = "[http]\nlisten = \"\"\n";
     let collector = Collector::start_configured(&mut rack, 1, off).unwrap();
@@ -81,7 +81,7 @@ fn health_and_metrics_are_for_the_collectors_own_machine_and_can_be_turned_off()
 }
 
 #[test]
-fn a_real_prometheus_reads_what_the_cluster_says() {
+fn prometheus_scrapes_cluster_metrics() {
     let mut stage = stage();
     answers_by_itself(&stage);
     let _prometheus = start_prometheus(&stage);
@@ -118,7 +118,7 @@ fn answers_by_itself(stage: &Stage) {
     assert!(plain.contains("\nquorate_cluster_votes{"), "{plain}");
 }
 
-/// Beside the collector, with the page's settings and rules, only quicker.
+/// Starts Prometheus next to the collector with the documented settings and rules, but faster.
 fn start_prometheus(stage: &Stage) -> Program {
     let station = stage.collector.station();
     let dir = stage.rack.path(station, "/etc/prometheus").unwrap();
@@ -153,7 +153,7 @@ fn query(stage: &Stage, query: &str) -> Value {
     said["data"]["result"].clone()
 }
 
-/// Until the one value of a query is this.
+/// Waits until the query returns this single value.
 fn wait_for(stage: &Stage, what: &str, value: &str) {
     wait_until(&format!("{what} to be {value}"), TIMEOUT, || {
         let found = query(stage, what);
@@ -210,7 +210,7 @@ fn check_values(stage: &Stage) {
         rules.iter().all(|rule| rule["health"] == "ok"),
         "{rules:#?}"
     );
-    // Before the first scrape there was reason for one.
+    // An alert may have fired before the first scrape.
     wait_until("no alert", TIMEOUT, || {
         let alerts = query(stage, "ALERTS");
         Ok((alerts == Value::Array(Vec::new())).then_some(()))
@@ -229,7 +229,7 @@ fn promtool(dir: &Path, args: &[&str]) -> String {
 }
 
 #[test]
-fn the_pages_rules_are_good_and_call_when_they_say() {
+fn documented_prometheus_rules_fire_as_described() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("rules.yml"), block("groups")).unwrap();
     fs::write(dir.path().join("tests.yml"), STORIES).unwrap();
@@ -242,7 +242,7 @@ fn the_pages_rules_are_good_and_call_when_they_say() {
     promtool(dir.path(), &["test", "rules", "tests.yml"]);
 }
 
-/// All goes wrong; all is well; of two collectors one is away.
+/// Three cases: everything fails, everything is healthy, and one of two collectors is down.
 const STORIES: &str = r#"
 rule_files: [rules.yml]
 evaluation_interval: 30s

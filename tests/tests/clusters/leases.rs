@@ -1,6 +1,7 @@
-//! The lease on a real cluster, at the terminal: one of many who ask gets it, it outlives the collector, what its node does is
-//! filed under it, and `guard` says how it ended. Nodes of a rack have no systemd and never reboot, so that every lease here is
-//! taken against UNKNOWN and broken in the end; the life of a whole one is for the model's tests to show.
+//! Leases on a real cluster, through the CLI. One of many requests wins, the lease survives a
+//! collector restart, its node's incidents are attributed to it, and `guard` reports how it ended.
+//! Rack nodes have no systemd and never reboot, so every lease here overrides UNKNOWN and is broken
+//! at the end. The model's tests cover a complete lease.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::{Child, Output, Stdio};
@@ -16,7 +17,8 @@ use serde_json::Value;
 use super::{ask, json, text, wanted};
 
 const TOKEN_MS: u32 = 2_000;
-/// So many ask at the same moment, so often; `QUORATE_ASKERS` and `QUORATE_ROUNDS` say otherwise, `QUORATE_SEED` when the collector is killed.
+/// Concurrent requests and rounds; `QUORATE_ASKERS` and `QUORATE_ROUNDS` override them.
+/// `QUORATE_SEED` decides when the collector is killed.
 const ASKERS: usize = 10;
 const ROUNDS: u64 = 3;
 
@@ -47,7 +49,7 @@ struct Asker {
     process: Child,
 }
 
-/// All of them at once.
+/// Starts all requests at once.
 fn all_ask(rack: &Rack, collector: &Collector) -> Vec<Asker> {
     let nodes = ["pve-01", "pve-02", "pve-03"];
     let ask = |asker: usize| {
@@ -61,7 +63,7 @@ fn all_ask(rack: &Rack, collector: &Collector) -> Vec<Asker> {
     (0..askers).map(ask).collect()
 }
 
-/// The numbers of those who were told that they have it.
+/// The numbers of the leases that were reported as granted.
 fn told(askers: Vec<Asker>) -> Vec<u64> {
     let mut told = Vec::new();
     for asker in askers {
@@ -80,8 +82,8 @@ fn give_up(stage: &Stage, lease: &Value) {
     assert_eq!(ask(stage, &args).status.code(), Some(0));
 }
 
-/// The collector is killed at some moment while they ask. Who was told that he has the
-/// lease has it, though he may not have been told.
+/// The collector is killed at a random moment during the requests. A lease reported as granted must
+/// exist, but a granted lease may go unreported.
 #[test]
 fn never_two_get_it_whenever_the_collector_is_killed() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
@@ -113,7 +115,7 @@ fn never_two_get_it_whenever_the_collector_is_killed() {
 }
 
 #[test]
-fn one_gets_the_lease_it_outlives_the_collector_and_its_node_is_expected_to_be_away() {
+fn lease_is_exclusive_durable_and_explains_downtime() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
     let plain = ["maintenance", "begin", "pve-03", "--reason", "new kernel"];
@@ -166,14 +168,14 @@ fn one_gets_the_lease_it_outlives_the_collector_and_its_node_is_expected_to_be_a
         let Some([planned, left]) = both(&stage, rules) else {
             return Ok(None);
         };
-        // Nobody is called for it.
+        // No alert is sent for it.
         assert_eq!(planned["severity"], "info");
         Ok((left["cause"] == planned["number"]).then_some(()))
     })
     .unwrap();
 }
 
-/// The incidents of these two rules, if both are told.
+/// The incidents of these two rules, if both exist.
 fn both(stage: &Stage, rules: [&str; 2]) -> Option<[Value; 2]> {
     let told = json(&ask(stage, &["incidents", "--all", "--json"]));
     let all = told["clusters"][0]["incidents"].as_array().unwrap().clone();
@@ -182,7 +184,7 @@ fn both(stage: &Stage, rules: [&str; 2]) -> Option<[Value; 2]> {
 }
 
 #[test]
-fn a_switch_is_held_its_loss_calls_nobody_and_the_lease_ends_when_it_is_back() {
+fn switch_lease_suppresses_alerts_until_switch_returns() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let name = switch_name(1);
     let begin = |name: &str| {
@@ -271,7 +273,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
     assert_eq!(code(&next), Some(2), "{}", text(&next));
     give_up(&stage, &lease);
 
-    // Whoever ends it from outside leaves a lease that says so.
+    // Terminating the guard is recorded in the lease.
     let args = [
         "guard",
         "pve-03",
@@ -306,7 +308,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
 }
 
 #[test]
-fn a_node_that_is_away_for_good_can_be_accepted_until_it_is_there_again() {
+fn missing_node_can_be_accepted_until_it_returns() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let accept = |node: &str| {
         let args = [
@@ -353,7 +355,7 @@ fn a_node_that_is_away_for_good_can_be_accepted_until_it_is_there_again() {
     })
     .unwrap();
 
-    // How it came to be can be asked for afterwards, and comes out the same.
+    // The verdict can be replayed later, with the same result.
     let verdict = json(&ask(&stage, &["check", "pve-02", "--json"]));
     let id = verdict["id"].as_str().unwrap();
     let replayed = ask(&stage, &["replay", id, "--json"]);

@@ -1,4 +1,5 @@
-//! `what-if` against real corosync: asked before, then done, and every node's membership and quorum compared.
+//! Compares `what-if` with real corosync: predicts a failure, injects it, and checks every node's
+//! membership and quorum.
 //!
 //! `QUORATE_FAILURES` says how many are played, `QUORATE_SEED` which; docs/testing.md names the full volume. Needs root,
 //! corosync, iproute2 and util-linux.
@@ -7,11 +8,11 @@ use quorate_tests::truth;
 use super::wanted;
 
 const FAILURES: usize = 6;
-/// Racks that stand at the same time.
+/// Racks that run concurrently.
 const AT_ONCE: usize = 2;
 
 #[test]
-fn what_a_failure_does_to_the_real_cluster_was_foretold() {
+fn what_if_predicts_real_failures() {
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));
     let failures = wanted("QUORATE_FAILURES").map_or(FAILURES, |many| many.try_into().unwrap());
     let at_once = wanted("QUORATE_RACKS").map_or(AT_ONCE, |many| many.try_into().unwrap());

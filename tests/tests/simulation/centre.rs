@@ -22,13 +22,13 @@ pub(crate) struct Centre {
     cluster: ClusterId,
     core: KeeperState,
     began_ms: u64,
-    /// Those whose Hello was heard, by wire.
+    /// Streams that have sent `Hello`, by wire.
     streams: BTreeMap<usize, (StreamId, Intake)>,
     opened: u64,
-    /// What the ledger is asked, and when it answers.
+    /// The pending ledger request, and when it is answered.
     asked: Option<(u64, LedgerRequest)>,
     pub(crate) view: Option<ClusterView>,
-    /// What those who asked for the lease were told since they listened last.
+    /// Answers to lease requests that have not been collected yet.
     pub(crate) leased: Vec<LeaseAnswer>,
 }
 
@@ -71,7 +71,7 @@ impl Centre {
         }
     }
 
-    /// Everything that the collector does in one moment. `nodes` are those at the other ends of the wires.
+    /// Runs one step of the collector. `nodes` are at the other ends of the wires.
     pub(crate) fn live(
         &mut self,
         wires: &mut [Wire],
@@ -200,7 +200,7 @@ impl Centre {
             .map(|(number, _)| *number)
     }
 
-    /// No fact is held for younger than it is.
+    /// Checks that no fact appears fresher than it is.
     fn never_younger(&self, view: &ClusterView, nodes: &[Node]) {
         for node in nodes {
             let Some(seen) = view.nodes.get(&node.name) else {

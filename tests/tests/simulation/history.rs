@@ -1,4 +1,4 @@
-//! What was ever seen of incidents, over all lives of the collector, held against what was really done to the cables.
+//! All incidents seen across collector restarts, compared with what really happened to the cables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,7 @@ use quorate_collector as collector;
 
 use super::node::{BONDS, Node};
 
-/// The rule that speaks of a pulled cable.
-/// How long nothing must be wrong until an incident is over, and within which time what comes back is the same one.
+/// The calm time before an incident closes, and the time within which a recurrence reopens it.
 const CALM_MS: u64 = 30_000;
 const RETURN_MS: i64 = 600_000;
 /// How far the collector may lag behind a node that it calls connected: missed heartbeats, and what is under way.
@@ -42,7 +41,7 @@ impl History {
         }
     }
 
-    /// How many there ever were.
+    /// The total number of incidents seen.
     pub(crate) fn incidents(&self) -> u64 {
         self.numbers.len() as u64
     }
@@ -95,7 +94,7 @@ impl History {
         }
     }
 
-    /// It was not called over while the cable was still pulled.
+    /// Checks that the incident did not close while the cable was still pulled.
     fn check_over(&self, incident: &Incident, over_ms: u64, nodes: &[Node]) {
         let Some((node, bond)) = bond_of(incident, nodes) else {
             return;
@@ -109,7 +108,8 @@ impl History {
         );
     }
 
-    /// What is shown as wrong has its incident, once the rules had time to look and nothing waits for the ledger.
+    /// Checks that every visible fault has an incident, once the rules have run and no ledger write
+    /// is pending.
     fn check_told(&mut self, view: &ClusterView, now_ms: u64) {
         let open = open_bonds(view);
         let shown = if view.steps_waiting == 0 {
@@ -130,7 +130,7 @@ impl History {
     }
 }
 
-/// The bonds that incidents are open about.
+/// The bonds with an open incident.
 pub(crate) fn open_bonds(view: &ClusterView) -> BTreeSet<Thing> {
     let open = view.incidents.open();
     let open = open.filter(|incident| incident.rule == RULE);
@@ -146,7 +146,7 @@ pub(crate) fn down_bonds(nodes: &[Node]) -> BTreeSet<Thing> {
     down.map(|(node, bond)| thing(node, bond)).collect()
 }
 
-/// The bonds that the collector shows with a port down, of nodes that it hears.
+/// The bonds of connected nodes that the collector shows with a port down.
 fn shown_down(view: &ClusterView) -> BTreeSet<Thing> {
     let heard = view.nodes.iter();
     let heard = heard.filter(|(_, node)| node.hearing == Hearing::Connected);

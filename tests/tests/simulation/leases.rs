@@ -1,5 +1,5 @@
-//! Those who ask for the lease, and what they were told. Whoever was told that he has it, has it, until it is over; and no
-//! number is given to two.
+//! Lease requests and their answers. A granted lease stays with its holder until it ends, and no
+//! number is granted twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,13 +14,13 @@ use quorate_collector as collector;
 #[derive(Default)]
 pub(crate) struct Asking {
     asked: u64,
-    /// To whom which lease was given.
+    /// The holder of each granted lease.
     given: BTreeMap<u64, String>,
     broken: BTreeSet<u64>,
 }
 
 impl Asking {
-    /// Two times of three somebody wants it, and otherwise somebody has enough of it.
+    /// The next request: two of three ask for the lease, the others end it.
     pub(crate) fn next(&mut self, node: &NodeName, chance: &mut fastrand::Rng) -> LeaseRequest {
         self.asked += 1;
         let by = format!("asker {}", self.asked);
@@ -55,7 +55,7 @@ impl Asking {
         assert_eq!(before, None, "lease {} was given twice", lease.number);
     }
 
-    /// How many were given; all of them stand in the ledger as they were told.
+    /// Checks that the ledger has every lease as it was granted. Returns their number.
     pub(crate) fn check(&self, seed: u64, kept: &Leases) -> usize {
         let held = kept.current().into_iter();
         let all: BTreeMap<u64, _> = held

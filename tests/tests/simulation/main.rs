@@ -1,7 +1,6 @@
-//! Uplink, keeper and ledger in one thread, under a clock that only the simulation moves, over a network and a store that
-//! fail as a seed says. The state machines are those of the agent and of the collector; only sockets and disks are not
-//! there. What must hold at the end of every run is in [`World::check`], what must hold all the time in `centre`, `node` and
-//! `history`.
+//! Runs uplink, keeper and ledger in one thread with a simulated clock. A seed decides how network
+//! and store fail. The state machines are the real ones, without sockets and disks.
+//! [`World::check`] has the final checks; `centre`, `node` and `history` have the invariants.
 //!
 //! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-tests --test simulation` plays one again; `cargo xtask gather simulation`
 //! plays more.
@@ -34,7 +33,7 @@ fn wanted(variable: &str, usual: u64) -> u64 {
 }
 
 #[test]
-fn whatever_fails_every_event_is_kept_once_the_state_is_that_of_the_nodes_and_incidents_are_true() {
+fn whatever_fails_invariants_hold() {
     let first = wanted("QUORATE_SEED", 1);
     let seeds = first..first + wanted("QUORATE_SEEDS", usual_seeds());
     let (mut events, mut streams, mut restarts, mut incidents, mut leases) = (0, 0, 0, 0, 0);
@@ -59,7 +58,7 @@ fn whatever_fails_every_event_is_kept_once_the_state_is_that_of_the_nodes_and_in
 }
 
 #[test]
-fn the_same_seed_lives_the_same_life() {
+fn same_seed_gives_same_run() {
     let life = |seed| {
         let mut world = World::new(seed);
         world.live();

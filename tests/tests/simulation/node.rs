@@ -18,18 +18,18 @@ use serde_json::{Value, json};
 
 use super::wire::Wire;
 
-/// What one look into the spool brings.
+/// Records per read of the spool.
 const READ_AT_ONCE: usize = 40;
 const LONGEST_PAUSE_MS: u64 = 5_000;
 /// Bonds of a node, with two ports each.
 pub(crate) const BONDS: usize = 2;
-/// What is acknowledged is not in the spool any more, but for the records that share a segment with later ones.
+/// Acknowledged records that stay in the spool because they share a segment with later ones.
 const KEPT_BEHIND: u64 = 5;
 
 pub(crate) struct Node {
     pub(crate) name: NodeName,
     boot_id: String,
-    /// CLOCK_BOOTTIME is the world's time and this.
+    /// The offset of `CLOCK_BOOTTIME` from the simulated time.
     boottime_ahead_ms: u64,
     wall_ahead_ms: i64,
     pub(crate) facts: BTreeMap<Family, Arc<ReadFact>>,
@@ -78,7 +78,7 @@ impl Node {
         }
     }
 
-    /// The agent's process starts anew: what it knew is read again, what it kept on its disk is there.
+    /// Restarts the agent. Facts are read again, and the spool survives.
     pub(crate) fn restart(&mut self, now_ms: u64, chance: &mut fastrand::Rng) {
         self.instance += 1;
         self.stream = None;
@@ -89,7 +89,7 @@ impl Node {
         }
     }
 
-    /// A family is read and says something, now and then what it said before.
+    /// Reads a family. The result sometimes equals the previous one.
     pub(crate) fn read(&mut self, family: Family, now_ms: u64, chance: &mut fastrand::Rng) {
         let fact = match (chance.u8(0..6), self.facts.get(&family)) {
             (0, _) if family == Family::Bonds => {
@@ -215,7 +215,7 @@ impl Node {
         self.stream = Some(Stream { wire, session });
     }
 
-    /// Everything that the agent does in one moment.
+    /// Runs one step of the agent.
     pub(crate) fn live(&mut self, wires: &mut [Wire], now_ms: u64, chance: &mut fastrand::Rng) {
         let now = self.now(now_ms);
         let Some(mut stream) = self.stream.take() else {

@@ -1,14 +1,14 @@
-//! One connection: messages in both directions, in order, each after a delay, until it breaks. Each end notices a break
-//! in its own time, and what was under way is lost.
+//! One connection. Messages travel both ways, in order and with a delay, until it breaks. Each end
+//! notices the break at a different time, and messages in flight are lost.
 
 use std::collections::VecDeque;
 
 use proto::v1;
 
-/// How many messages of an agent may be under way: then the transport takes no more.
+/// The maximum number of an agent's messages in flight.
 const ROOM: usize = 3;
 const LONGEST_DELAY_MS: u64 = 400;
-/// Until an end notices that the other is gone.
+/// The longest time until an end notices that the other is gone.
 const LONGEST_IGNORANCE_MS: u64 = 20_000;
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl<T> Lane<T> {
         }
     }
 
-    /// Behind what is under way already.
+    /// Queues the message after those in flight.
     fn send(&mut self, message: T, now_ms: u64, chance: &mut fastrand::Rng) {
         let arrives_ms = now_ms + chance.u64(0..=LONGEST_DELAY_MS);
         let behind = self.under_way.back().map_or(0, |(at, _)| *at);
@@ -96,7 +96,7 @@ impl Wire {
         self.to_node.arrived(now_ms)
     }
 
-    /// What is under way is lost, and neither end knows it yet.
+    /// Breaks the connection. Messages in flight are lost, and neither end knows yet.
     pub(crate) fn break_off(&mut self, now_ms: u64, chance: &mut fastrand::Rng) {
         if self.broken.is_none() {
             self.to_centre.under_way.clear();

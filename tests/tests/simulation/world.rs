@@ -23,15 +23,15 @@ pub(crate) const VERSION: &str = "0.1.0";
 const NODES: u8 = 3;
 const FAMILIES: [Family; 4] = [Family::Lldp, Family::Members, Family::Power, Family::Bonds];
 const STEP_MS: u64 = 50;
-/// So long things go wrong.
+/// The duration of the phase with faults.
 const LIFE_MS: u64 = 120_000;
-/// And so long at most until all is well again.
+/// The longest time allowed for recovery.
 const REST_MS: u64 = 300_000;
 /// Then in longer steps until no incident changes any more: what flapped is over only after ten minutes.
 const CALM_STEP_MS: u64 = 500;
 const CALM_MS: u64 = 700_000;
 const LONGEST_ABSENCE_MS: u64 = 20_000;
-/// In a thousand appends and reads.
+/// Faults per thousand appends and reads.
 const FAULTS: Faults = Faults {
     conflict: 50,
     unknown_done: 80,
@@ -48,10 +48,10 @@ pub(crate) struct World {
     cluster: ClusterId,
     nodes: Vec<Node>,
     wires: Vec<Wire>,
-    /// Whose wire it is.
+    /// The node that owns each wire.
     owners: Vec<usize>,
     ledger: Memory,
-    /// Or when it starts again.
+    /// The running collector, or the time at which it restarts.
     centre: Result<Centre, u64>,
     history: History,
     asking: Asking,
@@ -105,7 +105,7 @@ impl World {
         self.now_ms
     }
 
-    /// Things happen, and things go wrong.
+    /// Runs the phase with faults.
     pub(crate) fn live(&mut self) {
         while self.now_ms < LIFE_MS {
             self.something_happens();
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// Nothing goes wrong any more, until everything has arrived.
+    /// Runs without faults until everything has arrived.
     pub(crate) fn come_to_rest(&mut self) {
         self.ledger.set_faults(Faults::default());
         for node in &mut self.nodes {
@@ -235,7 +235,7 @@ impl World {
         }
     }
 
-    /// What is open though it is mended, or is not written yet.
+    /// Describes incidents that are open although fixed, or not stored yet.
     fn unsettled_incidents(&self) -> Option<String> {
         let view = self.centre.as_ref().ok()?.view.as_ref()?;
         if view.steps_waiting > 0 {
@@ -245,7 +245,7 @@ impl World {
         (open != expected).then(|| format!("{open:?} are open, and {expected:?} are down"))
     }
 
-    /// What anybody makes of the ledger is what the keeper shows, and what the store adds up to.
+    /// Checks that replaying the ledger gives the same incidents as the keeper and the store.
     pub(crate) fn check_incidents(&self) -> u64 {
         let mut replayed = Incidents::default();
         for step in self.ledger.all_steps(&self.cluster) {
@@ -278,7 +278,7 @@ impl World {
             };
             for (family, fact) in &node.facts {
                 let here = seen.facts.get(family).map(|aged| &*aged.fact);
-                // When it was read is held against the truth elsewhere.
+                // The time of the reading is checked elsewhere.
                 let text = |fact: &facts::report::Fact| {
                     let json = fact.to_json();
                     (
