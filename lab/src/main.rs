@@ -1,5 +1,5 @@
-//! What tries and measures the product on this machine. `cargo xtask demo`, `oracle`, `rack`, `lab`, `bench` and `pictures` build
-//! all that it needs and hand their words over to it.
+//! Local experiments and measurements. `cargo xtask demo`, `oracle`, `rack`, `lab`, `bench` and
+//! `pictures` build what this program needs and pass their arguments to it.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,

@@ -1,4 +1,4 @@
-//! `cargo xtask pictures`: the tests of the crate `page` write its pages, and a browser takes their pictures.
+//! `cargo xtask pictures`: takes browser screenshots of the pages that the `page` tests write.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! How long what a person waits for takes, process start included.
+//! Latency of interactive commands, including process start.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use xtask::command::bench::Bench;
 use xtask::{record, shell};
 
-/// What is timed, and what it may take.
+/// A command to time, and its limit.
 struct Subject {
     what: &'static str,
     command: Vec<String>,
@@ -47,7 +47,7 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
     Ok(())
 }
 
-/// What a benchmark of ours says; it fails if a figure is over its limit.
+/// Runs a benchmark and returns its output. Fails if a figure exceeds its limit.
 fn figures(package: &str, bench: &str) -> Result<String> {
     let mut run = Command::new("cargo");
     run.args(["bench", "--locked", "--quiet", "-p", package]);

@@ -1,4 +1,4 @@
-//! What a process and its children cost, as /proc tells it.
+//! CPU and memory use of a process and its children, read from /proc.
 
 use std::process::Command;
 
@@ -34,7 +34,7 @@ impl Meter {
         Ok(meter)
     }
 
-    /// Looks at its memory.
+    /// Samples the memory use.
     pub(super) fn sample(&mut self) -> Result<()> {
         let tree = self.tree()?;
 
@@ -70,7 +70,7 @@ impl Meter {
         Ok(ticks as f64 / self.ticks_a_second)
     }
 
-    /// The process, its children, theirs …
+    /// The process and all its descendants.
     fn tree(&self) -> Result<Vec<Pid>> {
         let mut tree = vec![self.root];
         let mut next = 0;
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_of_a_process_may_hold_anything() {
+    fn cpu_ticks_handles_any_process_name() {
         let stat = "7 (a) b (c)) S 1 7 7 0 -1 4194560 100 200 0 0 11 22 33 44 20 0 1 0 5 6 7";
         assert_eq!(cpu_ticks(stat), Some(110));
         assert_eq!(cpu_ticks("7 (a) S 1"), Some(0));

@@ -1,5 +1,6 @@
-//! The same pull told by Quorate, and by Prometheus and Alertmanager as Debian has them: a node exporter on every node, one alert
-//! for a card without carrier, one group for a switch's cards, and the same webhook.
+//! Compares the detection time of Quorate with Debian's Prometheus and Alertmanager. They get a
+//! node exporter on every node, one alert for a card without carrier, one group per switch, and the
+//! same webhook.
 
 use std::fs;
 use std::thread;
@@ -11,7 +12,7 @@ use quorate_tests::{Cable, Hook, Plan, Program, Rack, Reply, TIMEOUT, wait_until
 use serde_json::Value;
 use xtask::shell;
 
-/// What is needed, and its package.
+/// Required programs and their packages.
 const PROGRAMS: [(&str, &str); 4] = [
     ("prometheus", "prometheus"),
     ("prometheus-alertmanager", "prometheus-alertmanager"),
@@ -32,7 +33,7 @@ struct PrometheusPace {
     group_wait_s: u64,
 }
 
-/// The files of Debian's packages say so.
+/// The defaults of Debian's packages.
 const STOCK: PrometheusPace = PrometheusPace {
     what: "Prometheus and Alertmanager, stock settings (15 s, 15 s, 30 s)",
     scrape_s: 15,
@@ -40,7 +41,7 @@ const STOCK: PrometheusPace = PrometheusPace {
     group_wait_s: 30,
 };
 
-/// As fast as their settings go without parts of a second.
+/// The fastest settings in whole seconds.
 const TUNED: PrometheusPace = PrometheusPace {
     what: "Prometheus and Alertmanager, 1 s scrape, 1 s evaluation, no group wait",
     scrape_s: 1,
@@ -82,7 +83,7 @@ pub(super) fn run() -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// All but the first, over which everybody speaks.
+/// Takes down each switch except the first, which carries the monitoring traffic.
 fn pull_each_switch(what: &str, rack: &Rack, hook: &Hook, scrape_s: u64) -> Result<String> {
     let mut times = Vec::new();
     for switch in 1..LINKS {
@@ -116,7 +117,7 @@ fn pull_each_switch(what: &str, rack: &Rack, hook: &Hook, scrape_s: u64) -> Resu
 }
 
 impl PrometheusPace {
-    /// All programs, and every card seen with its carrier.
+    /// Starts all programs and waits until every card is seen with a carrier.
     fn start(&self, rack: &Rack, hook: &Hook) -> Result<Vec<Program>> {
         let mut running = Vec::new();
         let mut targets = Vec::new();

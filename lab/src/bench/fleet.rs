@@ -1,4 +1,5 @@
-//! What many agents cost a collector, and how soon they are back after it was killed. They are simulated, and share its machine.
+//! The collector's cost for many agents, and how soon they reconnect after it is killed. The agents
+//! are simulated on the same machine.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -91,7 +92,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// Fails unless they are all that were made.
+/// The number of stored events. Fails if any is missing.
 fn kept_events(rack: &Rack, collector: &Collector, fleets: &[SimulatedFleet]) -> Result<u64> {
     let made: u64 = fleets
         .iter()

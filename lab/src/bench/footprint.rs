@@ -1,5 +1,5 @@
-//! What one agent costs its node, beside the agents that people are used to. Each has a node of a real cluster for itself, and
-//! Debian's settings.
+//! The cost of one agent, compared with common monitoring agents. Each runs alone on a node of a
+//! real cluster, with Debian's settings.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use crate::shipped;
 const LINKS: usize = 2;
 const NODE: &str = "pve-01";
 const ASK_EVERY_S: u64 = 15;
-/// What follows a start is not idle.
+/// Time for startup work to finish before measuring.
 const SETTLE: Duration = Duration::from_secs(30);
 
 struct OtherAgent {

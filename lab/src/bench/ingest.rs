@@ -1,4 +1,5 @@
-//! How many events a second a collector makes durable, beside two sinks; and how soon it judges a real node meanwhile.
+//! Events per second that a collector stores durably, compared with two minimal sinks. Also
+//! measures detection latency for a real node under that load.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -76,7 +77,8 @@ fn rate_during<T>(fleet: &SimulatedFleet, work: impl FnOnce() -> Result<T>) -> R
     ))
 }
 
-/// From a pull until an operator who asks sees it found, the shortest first. The first pull opens the incident, and does not count.
+/// Times from pulling a cable until an operator sees the finding, shortest first. The first pull
+/// opens the incident and does not count.
 fn verdict_times(stage: &Stage) -> Result<Vec<Duration>> {
     let cable = stage.rack.cable("pve-03", 1)?;
     let wait_until_found = |is_found: bool| {

@@ -42,7 +42,7 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
     Ok(())
 }
 
-/// Between the two marks `<!-- NAME -->`.
+/// Writes the table between the two `<!-- NAME -->` markers.
 fn put_into_page(name: &str, table: &str) -> Result<()> {
     let (page, mark) = (std::fs::read_to_string(PAGE)?, format!("<!-- {name} -->"));
     let around = page.split_once(&mark).zip(page.rsplit_once(&mark));

@@ -1,4 +1,4 @@
-//! Memory and processor of a collector by its agents, as two charts.
+//! Two charts: a collector's memory and CPU use by number of agents.
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PlotPoint {

@@ -43,7 +43,7 @@ impl SimulatedFleet {
             .with_context(|| self.0.stderr.rest())
     }
 
-    /// The next line that says how it stands; one comes every five seconds.
+    /// The next status line. One is printed every five seconds.
     pub(super) fn state(&self) -> Result<Line> {
         drop(self.0.stdout.rest());
         self.wait_for("state")

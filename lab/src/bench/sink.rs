@@ -1,4 +1,5 @@
-//! The least that a collector could do with events, behind the same TLS: acknowledge them at once, or when SQLite has synced them.
+//! Minimal event sinks with the collector's TLS. They acknowledge events at once, or after SQLite
+//! has synced them.
 
 use std::path::Path;
 use std::sync::Arc;

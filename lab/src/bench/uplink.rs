@@ -11,16 +11,16 @@ use xtask::shell;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const SOCKET: &str = "/run/quorate/agent.sock";
-/// What comes before IP; what the counters of a card count with it.
+/// The Ethernet header, which interface counters include.
 const ETHERNET_HEADER_BYTES: u64 = 14;
 
-/// A collector on the switches of a rack, which only its streams speak with.
+/// A collector on a rack whose only traffic is agent streams.
 #[derive(Debug)]
 pub(super) struct BenchUplink {
     collector: Collector,
 }
 
-/// What came and went at the collector's cards so far, with all headers from IP on.
+/// Traffic at the collector's interfaces so far, including IP and higher headers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bytes {
     pub(super) to_collector: u64,
@@ -78,7 +78,7 @@ impl BenchUplink {
 }
 
 impl Bytes {
-    /// A sentence on what came and went since.
+    /// Describes the traffic since `before`.
     pub(super) fn since(self, before: Self, seconds: f64) -> String {
         let to_collector = (self.to_collector - before.to_collector) as f64 / seconds;
         let to_agents = (self.to_agents - before.to_agents) as f64 / seconds;

@@ -1,5 +1,5 @@
-//! `cargo xtask demo`: a cluster on this machine with an agent on every node and a collector, and one incident from before it
-//! happens until it is over. Whatever was started ends with this program.
+//! `cargo xtask demo`: runs a local cluster with agents and a collector, and shows one incident
+//! from start to end. All started processes end with this program.
 
 mod playground;
 mod real;
@@ -17,11 +17,11 @@ use screen::Screen;
 use xtask::command::demo::Demo;
 use xtask::shell;
 
-/// The cluster that the story is told on.
+/// The cluster that the demo runs on.
 trait DemoCluster {
-    /// `quorate` with these words, asked as the operator.
+    /// A `quorate` command with these arguments, run as the operator.
     fn ask(&self, words: &[&str]) -> Result<Command>;
-    /// The address of the page that a browser on this machine reaches, where the collector says another one.
+    /// Translates the collector's page address into one that a local browser can reach.
     fn reachable(&self, address: &str) -> String {
         address.to_owned()
     }

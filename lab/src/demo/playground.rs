@@ -1,4 +1,4 @@
-//! After the story: whoever looked on breaks things himself.
+//! The interactive part after the demo, in which the user injects failures.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
@@ -12,11 +12,11 @@ use quorate_tests::terminal_binary;
 use super::DemoCluster;
 use super::screen::Screen;
 
-/// Something that can be taken away and given back.
+/// A component that can be failed and restored.
 pub(super) struct Toggle {
     pub(super) key: &'static str,
     pub(super) name: &'static str,
-    /// What taking it away and giving it back is called.
+    /// The labels for failing and restoring it.
     pub(super) words: [&'static str; 2],
     pub(super) is_away: bool,
 }
@@ -24,11 +24,11 @@ pub(super) struct Toggle {
 /// A scene in which things can be broken.
 pub(super) trait Breakable: DemoCluster {
     fn toggles(&self) -> &[Toggle];
-    /// Takes the thing of this key away, or gives it back.
+    /// Fails or restores the component with this key.
     fn toggle(&mut self, key: &str) -> Result<()>;
 }
 
-/// Asks what to do until there is nothing more to be done.
+/// Prompts for actions until the user quits.
 pub(super) fn play(screen: &Screen, scene: &mut dyn Breakable) -> Result<()> {
     if screen.is_hurried() || !std::io::stdin().is_terminal() {
         return Ok(());
@@ -91,14 +91,15 @@ fn shell(scene: &dyn DemoCluster) -> Result<()> {
     let mut shell: Command = scene.shell()?;
     shell.env("PATH", format!("{programs}:{path}"));
     shell.env("PS1", "quorate demo \\$ ");
-    // Whatever its last command said, the shell was there.
+    // The shell's exit code does not matter.
     shell.status().context("cannot run bash")?;
     take_terminal()
 }
 
-/// A shell in a container of its own does not know whom the terminal belonged to before it.
+/// Reclaims the terminal. A shell in its own container cannot restore the previous foreground
+/// group.
 fn take_terminal() -> Result<()> {
-    // Who asks for it from the background is stopped otherwise.
+    // Otherwise SIGTTOU stops a background process that calls `tcsetpgrp`.
     SigSet::from(Signal::SIGTTOU).thread_block()?;
     tcsetpgrp(std::io::stdin(), getpgrp())?;
     SigSet::from(Signal::SIGTTOU).thread_unblock()?;

@@ -31,7 +31,7 @@ const NODE: &str = "3";
 const CUT: &str = "pve-03";
 const STOPPED: &str = "pve-05";
 const ALL_NOTICE: Duration = Duration::from_secs(3);
-/// What the collector cannot know of a rack.
+/// Configuration that the collector cannot discover on a rack.
 const DECLARED: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
 
 struct RealCluster {
@@ -144,7 +144,7 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     Ok(())
 }
 
-/// The message of this number, once it has come.
+/// Waits for the message with this number.
 fn message(scene: &RealCluster, number: usize) -> Result<Delivery> {
     wait_until("the message", TIMEOUT, || {
         Ok(scene.hook.deliveries().get(number).cloned())

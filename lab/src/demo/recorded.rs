@@ -1,4 +1,5 @@
-//! Three nodes that say what real ones have said once, and a real collector: for whoever may not make network namespaces.
+//! A real collector with three nodes that replay recorded reports, for users who cannot create
+//! network namespaces.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -51,7 +52,7 @@ impl DemoCluster for RecordedCluster {
     }
 }
 
-/// What was recorded cannot be broken, only asked.
+/// A recorded cluster can only be queried, not broken.
 impl Breakable for RecordedCluster {
     fn toggles(&self) -> &[Toggle] {
         &[]
@@ -63,7 +64,7 @@ impl Breakable for RecordedCluster {
 }
 
 impl RecordedCluster {
-    /// What the chat has been told, in the order of its arrival.
+    /// The messages that the chat received, in order.
     fn told(&self) -> Result<Vec<Value>> {
         let text = fs::read_to_string(self.file("told")).unwrap_or_default();
         let lines = text.lines().map(|line| Ok(serde_json::from_str(line)?));
@@ -74,7 +75,7 @@ impl RecordedCluster {
         self.dir.path().join(name)
     }
 
-    /// The nodes, as long as what is given back lives.
+    /// Runs the nodes for as long as the returned value lives.
     fn nodes(&self, more: &[&str]) -> Result<RunningProgram> {
         let mut fleet = Command::new(fleet_binary()?);
         fleet
@@ -199,7 +200,7 @@ fn collector(dir: &Path, words: &[&str]) -> Result<Command> {
     Ok(collector)
 }
 
-/// One that nobody has now.
+/// A local address with an unused port.
 fn free_port() -> Result<String> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string())
 }

@@ -1,4 +1,4 @@
-//! What the person who looks on sees: a word on what happens, the command that anybody would type, and its real answer.
+//! The demo's output: narration, the command that a user would type, and its real answer.
 
 use std::io::IsTerminal as _;
 use std::thread;
@@ -15,7 +15,7 @@ pub(super) struct Screen {
     is_terminal: bool,
 }
 
-/// As `quorate login --json` has it.
+/// The login link from `quorate login --json`.
 fn login(scene: &dyn DemoCluster) -> Result<String> {
     let output = scene.ask(&["login", "--json"])?.output()?;
     let link: Value = serde_json::from_slice(&output.stdout)?;
@@ -47,7 +47,7 @@ impl Screen {
         println!("\n{}", self.bold(&format!("== {words}")));
     }
 
-    /// Runs the command, and shows it with what it answers; whatever it answers is an answer.
+    /// Runs the command and shows it with its output, whatever the exit code.
     pub(super) fn show(&self, scene: &dyn DemoCluster, words: &[&str]) -> Result<()> {
         println!("\n{}", self.bold(&format!("$ quorate {}", words.join(" "))));
         let status = scene.ask(words)?.status().context("cannot run quorate")?;

@@ -1,4 +1,4 @@
-//! The way for a browser outside of the rack to the page of the collector within.
+//! Port forwarding from a browser outside the rack to the collector's page inside.
 
 use std::io::copy;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -8,13 +8,13 @@ use anyhow::{Context as _, Result};
 use nix::unistd::Pid;
 use quorate_tests::in_network_of;
 
-/// Of the page, as the collector has it without a configuration.
+/// The page's default port.
 const PORT: u16 = 7462;
 
-/// Passes on what comes to a port of this machine, as long as the program runs; which port it is.
+/// Forwards a local port for as long as the program runs. Returns the port.
 pub(super) fn open(container: Pid) -> Result<u16> {
     let here = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-    // A collector of this machine may have it.
+    // A local collector may already use the port.
     let listener = here(PORT).or_else(|_| here(0));
     let listener = listener.context("no port for the page")?;
     let port = listener.local_addr()?.port();
@@ -26,7 +26,7 @@ pub(super) fn open(container: Pid) -> Result<u16> {
     Ok(port)
 }
 
-/// The browser tries again what fails.
+/// Forwards one connection. Errors are ignored because the browser retries.
 fn pass_on(browser: &TcpStream, container: Pid) -> Option<()> {
     let page = in_network_of(container, || {
         Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, PORT))?)
@@ -40,7 +40,7 @@ fn pass_on(browser: &TcpStream, container: Pid) -> Option<()> {
 }
 
 fn one_way(mut from: &TcpStream, mut to: &TcpStream) {
-    // Whoever has hung up ends both ways.
+    // When one side closes, shut down both directions.
     let _ = copy(&mut from, &mut to);
     let _ = to.shutdown(std::net::Shutdown::Both);
     let _ = from.shutdown(std::net::Shutdown::Both);

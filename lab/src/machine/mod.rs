@@ -1,6 +1,6 @@
-//! `cargo xtask lab`: boots a Debian 13, makes the fixtures that only a real kernel, a real corosync and a real journal can make, and
-//! puts the agent and the collector before those. It is emulated where bonds are needed, and a container where not. The work is done
-//! by the scripts in `lab/machine/`.
+//! `cargo xtask lab`: boots Debian 13, captures fixtures that need a real kernel, corosync and
+//! journal, and tests agent and collector against them. The machine is emulated where bonds are
+//! needed, and a container otherwise. The scripts in `lab/machine/` do the work.
 
 mod packages;
 mod power;
@@ -19,7 +19,7 @@ use anyhow::{Context as _, bail, ensure};
 use xtask::command::lab::{Agent, Lab, LabTask};
 use xtask::shell;
 
-/// What the machine is built by; a machine is kept until this file changes.
+/// The script that builds the machine. The machine is cached until this file changes.
 const RECIPE: &str = "build-machine.sh";
 /// An emulated machine needs about 6 minutes for the captures on two idle cores.
 const CAPTURES_DEADLINE_S: u32 = 1800;
@@ -64,7 +64,7 @@ fn captures(out: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The cases are in the scripts; each says what it saw.
+/// Runs the agent's cases, which are defined in the scripts.
 fn agent(args: &Agent) -> anyhow::Result<()> {
     let binary = args.agent.clone().unwrap_or_else(|| built("quorate-agent"));
     let inputs = tempfile::tempdir().context("a directory for the machine's inputs")?;
@@ -91,7 +91,7 @@ fn agent(args: &Agent) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Below the real systemd, with the unit that is shipped.
+/// Tests shutdown under real systemd, with the shipped unit.
 fn shutdown() -> anyhow::Result<()> {
     let work = tempfile::tempdir().context("a directory for the machine's files")?;
     let agent = work.path().join("quorate-agent");
@@ -112,7 +112,7 @@ fn built(name: &str) -> PathBuf {
     workspace().join("target/debug").join(name)
 }
 
-/// Symbols are a hundred times what the machine needs.
+/// Strips the binary. With symbols it is a hundred times larger.
 fn strip(binary: &Path, to: &Path) -> anyhow::Result<()> {
     shell::run(Command::new("strip").arg("-o").arg(to).arg(binary))
 }

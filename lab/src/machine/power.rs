@@ -24,7 +24,7 @@ use xtask::shell;
 const FIRST_WORD: Duration = Duration::from_secs(300);
 /// From the first acknowledgement of a life to the cut.
 const LONGEST_LIFE_MS: u64 = 8_000;
-/// An incident is over after half a minute of calm: so often a life is long enough for that.
+/// Every so many boots, one lasts long enough for an incident to close (30 s of calm).
 const LONG_LIFE_EVERY: u32 = 5;
 const LONG_LIFE_MS: u64 = 60_000;
 const LOOK: Duration = Duration::from_millis(50);
@@ -75,7 +75,7 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Holds what a life showed of incidents against all before; gives how often it showed them.
+/// Compares one boot's incidents with all earlier ones. Returns how often they were printed.
 fn shown(history: &mut History, log: &str) -> anyhow::Result<usize> {
     let looks = log.lines().filter_map(watch::read);
     looks
@@ -89,7 +89,7 @@ fn kept(log: &str) -> Vec<KeptEvents> {
         .collect()
 }
 
-/// What the machine is made of, for all its lives.
+/// The machine's files, shared by all boots.
 struct Lab {
     machine: PathBuf,
     dir: PathBuf,
@@ -124,12 +124,12 @@ impl Lab {
         })
     }
 
-    /// One life, cut so long after its first acknowledgement. Gives what it said.
+    /// Boots once and cuts the power `life` after the first acknowledgement. Returns the log.
     fn live(&self, number: u32, life: Duration) -> anyhow::Result<String> {
         let log = self.dir.join(format!("life-{number}"));
         let mut machine = self.boot(&log, "")?;
         machine.wait_for(&log, "\"event\":\"ack\"")?;
-        // Of incidents something must have been shown before the first cut, however slow the machine is.
+        // An incident must be seen before the first cut, however slow the machine is.
         if number == 1 {
             machine.wait_for(&log, "\"opened\":")?;
         }
@@ -139,7 +139,7 @@ impl Lab {
         fs::read_to_string(&log).context("what the machine said")
     }
 
-    /// The last life: what is kept, as the fleet found it by asking.
+    /// The last boot, in which the fleet queries what is stored.
     fn audit(&self) -> anyhow::Result<String> {
         let log = self.dir.join("audit");
         let mut machine = self.boot(&log, " last")?;
@@ -196,7 +196,7 @@ impl Lab {
     }
 }
 
-/// What the kernel of a life says, beside what the life says.
+/// The path of a boot's kernel log.
 fn console(log: &Path) -> PathBuf {
     log.with_extension("console")
 }
@@ -205,7 +205,7 @@ fn console(log: &Path) -> PathBuf {
 struct VirtualMachine(Child);
 
 impl VirtualMachine {
-    /// Until it has said so; a machine that has ended says nothing more.
+    /// Waits until the log contains `word`, or the machine has exited.
     fn wait_for(&mut self, log: &Path, word: &str) -> anyhow::Result<()> {
         let end = Instant::now() + FIRST_WORD;
         loop {
@@ -258,14 +258,14 @@ struct KeptEvents {
     count: u64,
 }
 
-/// What the collector acknowledged, over all lives.
+/// The collector's acknowledgements across all boots.
 #[derive(Debug, Default)]
 struct Promises {
     up_to: BTreeMap<SpoolKey, u64>,
 }
 
 impl Promises {
-    /// The last line of a life may be cut short, and is none then.
+    /// Reads a boot's log. A truncated last line is ignored.
     fn hear(&mut self, log: &str) {
         for line in log.lines() {
             if let Ok(Ack { spool, up_to }) = serde_json::from_str(line) {
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_that_is_not_kept_is_found() {
+    fn lost_acknowledged_event_is_detected() {
         let mut promises = Promises::default();
         promises.hear(ACKS);
         assert_eq!(promises.events(), 9);

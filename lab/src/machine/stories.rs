@@ -1,4 +1,5 @@
-//! `cargo xtask lab stories`: failures that need real bonds and VLANs, and what a collector tells of them.
+//! `cargo xtask lab stories`: failures that need real bonds and VLANs, and how a collector reports
+//! them.
 //!
 //! The lab machine runs a whole site: a cluster of three with an agent on each node, a switch, a collector. Each failure is
 //! one incident that stands by itself, and nothing else is told beside it. The stories are in the scripts.
@@ -14,9 +15,9 @@ use xtask::record;
 
 /// An emulated machine needs about a quarter of an hour on two idle cores.
 const DEADLINE_S: u32 = 2400;
-/// What the machine leaves: each failure, and below it what was told of it.
+/// The machine's result file: each failure, followed by what was reported.
 const TOLD: &str = "stories.txt";
-/// Each is the program of the package of its name.
+/// Each program is built by the package of the same name.
 const PROGRAMS: [&str; 3] = ["quorate-agent", "quorate-collector", "quorate"];
 
 pub(super) fn run(args: &Stories) -> anyhow::Result<()> {

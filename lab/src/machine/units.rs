@@ -1,4 +1,4 @@
-//! `cargo xtask lab units`: agent and collector below the real systemd, by the units that are shipped.
+//! `cargo xtask lab units`: agent and collector under real systemd, with the shipped units.
 
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ const FILES: [&str; 6] = [
     "systemd/quorate.tmpfiles",
 ];
 
-/// The cases are in the script; each says what it saw.
+/// Runs the cases, which are defined in the script.
 pub(super) fn run(args: &Units) -> anyhow::Result<()> {
     let work = tempfile::tempdir().context("a directory for the machine's files")?;
     let scripts = ["units-init.sh", "machine.sh", "captures-node.sh"];

@@ -1,15 +1,15 @@
-//! Draws a cluster and a story from a seed and a number.
+//! Generates a random cluster and scenario from a seed and a case number.
 
 use std::fmt::Write as _;
 
 use fastrand::Rng;
 
-/// What is done to the simulated cluster. Every act is one command of the simulator.
+/// An action on the simulated cluster. Each is one simulator command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Act {
     Down(u32),
     Up(u32),
-    /// The running nodes fall into these groups; whoever stands in none stays where it is.
+    /// Splits the running nodes into these groups. Unlisted nodes stay where they are.
     Split(Vec<Vec<u32>>),
     Join,
     /// Every running node gets the qdevice's vote, or none does.

@@ -12,10 +12,10 @@ use quorum::event::{Event, QdeviceState};
 
 use super::vqsim::VqsimAnswer;
 
-/// How many clusters may be possible at once; beyond it the first ones are followed.
+/// The maximum number of candidate clusters. Only the first ones are followed.
 const MOST_CLUSTERS: usize = 200;
 
-/// What was done, and what every node answered when all was settled.
+/// One step's events, and every node's answer after it settled.
 pub(crate) struct PlayRecord {
     /// How many acts of the story had been played; 0 is the start.
     pub(crate) after: usize,
@@ -31,7 +31,7 @@ pub(crate) enum Explanation {
     Plain,
     /// In another order: what a node hears first decides here.
     OtherOrder,
-    /// In none. `after` so many acts, and what each side says.
+    /// No order matches. Holds the number of acts and both sides' answers.
     None { after: usize, what: String },
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn explain(start: &Voters, records: &[PlayRecord]) -> Explanation {
     }
 }
 
-/// Plays all records; after each, only the clusters that are as corosync says are followed further.
+/// Replays all records. After each, keeps only the clusters that match corosync.
 fn follow<E: std::fmt::Display>(
     start: &Voters,
     records: &[PlayRecord],

@@ -1,4 +1,4 @@
-//! Plays one case on both sides and compares what every node says after every act.
+//! Runs one case in the simulator and the model, and compares every node after every act.
 
 use std::fmt;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(crate) enum PlayOutcome {
     Disagreed(Disagreement),
 }
 
-/// Where the two sides part.
+/// The point at which simulator and model differ.
 #[derive(Debug, Clone)]
 pub(crate) struct Disagreement {
     pub(crate) case: DrawnCase,
@@ -125,8 +125,8 @@ fn record(case: &DrawnCase, vqsim: &mut Vqsim, pause: Duration) -> Result<Vec<Pl
     Ok(records)
 }
 
-/// Leaves acts out as long as the two sides still disagree. A story that agrees when it is played again is kept
-/// whole: it says that one of the two sides is not settled.
+/// Removes acts as long as the two sides still disagree. A case that agrees on a rerun is kept
+/// whole: one of the two sides had not settled.
 pub(crate) fn shrink(found: &Disagreement) -> Disagreement {
     let mut smallest = found.clone();
     smallest.case.acts.truncate(found.after);

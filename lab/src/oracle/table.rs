@@ -1,4 +1,4 @@
-//! What an act is: a command of the simulator on one side, events of the model on the other.
+//! Maps each act to a simulator command and to events of the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,8 @@ const PAUSE_QDEVICE: Duration = Duration::from_millis(2300);
 pub(crate) struct SimulatorStep {
     pub(crate) command: String,
     pub(crate) events: Vec<Event>,
-    /// Whose ring must change. Where the ring id stays, nothing shows that a membership formed: only a pause helps.
+    /// The nodes whose ring must change. If the ring id stays, only a pause can wait for the new
+    /// membership.
     pub(crate) new_ring: BTreeSet<u32>,
     pub(crate) pause: Duration,
     /// How the qdevice answers from here on, where that is no event.
@@ -29,7 +30,7 @@ pub(crate) struct SimulatorState {
     pub(crate) running: BTreeSet<u32>,
     /// The simulator's partition numbers.
     seats: BTreeMap<u32, usize>,
-    /// Whom the simulated qdevice votes for. It loses a node when its membership changes.
+    /// The nodes that the simulated qdevice votes for. It drops a node whose membership changes.
     voting: BTreeSet<u32>,
 }
 
@@ -43,7 +44,7 @@ impl SimulatorState {
         }
     }
 
-    /// Who sits in the partition of this node.
+    /// The nodes in this node's partition.
     fn beside(&self, id: u32) -> BTreeSet<u32> {
         let seat = self.seats.get(&id).copied().unwrap_or_default();
         self.partitions().remove(&seat).unwrap_or_default()
@@ -104,7 +105,8 @@ impl SimulatorState {
             Act::Qdevice(on) => return self.qdevice_steps(*on),
         };
         for step in &mut steps {
-            // Whose membership forms anew loses the simulated qdevice: it polls with the old ring id, in vain.
+            // A node whose membership re-forms loses the simulated qdevice, which polls with the
+            // old ring id.
             self.voting.retain(|id| !step.new_ring.contains(id));
             step.qdevice = Some(QdeviceState::VotesFor(ids(self.voting.iter().copied())));
         }
@@ -158,7 +160,7 @@ impl SimulatorState {
             .collect()
     }
 
-    /// The simulator makes every membership form anew, also those that stay as they are.
+    /// The simulator re-forms every membership, including unchanged ones.
     fn and_reform(&self, event: Event, before: &BTreeMap<usize, BTreeSet<u32>>) -> Vec<Event> {
         let after = self.partitions();
         let same = after
@@ -169,7 +171,7 @@ impl SimulatorState {
             .collect()
     }
 
-    /// Every membership forms anew as it is.
+    /// Events that re-form every membership unchanged.
     pub(crate) fn all_form(&self) -> Vec<Event> {
         self.partitions().values().filter_map(reform).collect()
     }

@@ -26,8 +26,8 @@ pub(crate) struct VqsimAnswer {
     pub(crate) partition: usize,
 }
 
-/// What must be gone before an answer counts. A partition that got another number counts by itself, because each
-/// number counts its own rings.
+/// Earlier answers that must change before a new one counts. A renumbered partition always counts,
+/// because each number has its own ring sequence.
 #[derive(Debug, Default)]
 pub(crate) struct FormerAnswers(BTreeMap<u32, VqsimAnswer>);
 
@@ -53,7 +53,7 @@ pub(crate) struct Vqsim {
     child: Child,
     input: ChildStdin,
     lines: Receiver<String>,
-    /// It reported a configuration error instead of starting.
+    /// The configuration error, if the simulator refused to start.
     pub(crate) refused: Option<String>,
     _dir: TempDir,
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask rack gate`: the gate is asked about nodes of a real cluster, and then they are really stopped.
+//! `cargo xtask rack gate`: asks the gate about nodes of a real cluster, then stops them.
 
 use anyhow::{Result, bail};
 use quorate_tests::gate;

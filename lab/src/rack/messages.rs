@@ -1,4 +1,4 @@
-//! `cargo xtask rack messages`: what people are told of each kind of failure, on real clusters.
+//! `cargo xtask rack messages`: the alerts for each kind of failure, on real clusters.
 
 use anyhow::{Result, bail};
 use quorate_tests::messages::{Told, Trouble, drawn, play};

@@ -1,4 +1,5 @@
-//! `cargo xtask rack truth`: failures are asked about, then done to real clusters, and every node is compared.
+//! `cargo xtask rack truth`: predicts failures, injects them into real clusters, and compares every
+//! node.
 
 use anyhow::{Result, bail};
 use quorate_tests::truth;
