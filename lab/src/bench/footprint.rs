@@ -23,7 +23,7 @@ struct OtherAgent {
     node: &'static str,
     program: &'static str,
     package: &'static str,
-    /// Lines for bash: one runs it, and one asks it as its server would.
+    /// Shell commands: one starts the agent, and one queries it as its server would.
     start: &'static str,
     ask: &'static str,
 }

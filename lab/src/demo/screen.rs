@@ -38,7 +38,7 @@ impl Screen {
         }
     }
 
-    /// With `--pause 0` nobody is asked anything.
+    /// True with `--pause 0`, which disables all prompts.
     pub(super) fn is_hurried(&self) -> bool {
         self.pause.is_zero()
     }

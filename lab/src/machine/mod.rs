@@ -25,7 +25,7 @@ const RECIPE: &str = "build-machine.sh";
 const CAPTURES_DEADLINE_S: u32 = 1800;
 /// And about as long for the agent's cases.
 const AGENT_DEADLINE_S: u32 = 2600;
-/// It boots, and goes down again.
+/// Time for one boot and shutdown.
 const SHUTDOWN_DEADLINE_S: u32 = 300;
 
 pub(crate) fn run(args: &Lab) -> anyhow::Result<()> {
@@ -117,12 +117,12 @@ fn strip(binary: &Path, to: &Path) -> anyhow::Result<()> {
     shell::run(Command::new("strip").arg("-o").arg(to).arg(binary))
 }
 
-/// Boots the machine with these files, of which the first is run, and gives the exit code that it left.
+/// Boots the machine with these files and runs the first. Returns its exit code.
 fn run_machine(results: &Path, deadline_s: u32, files: &[PathBuf]) -> anyhow::Result<String> {
     run_by("run-machine.sh", results, deadline_s, files)
 }
 
-/// The same in seconds, with this machine's kernel.
+/// Like `run_machine`, but in a container on the host's kernel, which takes only seconds.
 fn run_container(results: &Path, deadline_s: u32, files: &[PathBuf]) -> anyhow::Result<String> {
     ensure!(shell::is_root(), "only root can boot a container");
     run_by("run-container.sh", results, deadline_s, files)
@@ -152,7 +152,7 @@ fn machine() -> anyhow::Result<PathBuf> {
     let cache = shell::cache_dir()?.join("lab");
     fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
     let dir = cache.join(key(&recipe));
-    // Several may want it at the same time: one builds it.
+    // The lock lets only one of several concurrent callers build the machine.
     let lock = File::create(cache.join("lock")).context("the lock of the lab machine")?;
     lock.lock().context("the lock of the lab machine")?;
     if !dir.join("root.img").is_file() {
@@ -161,14 +161,14 @@ fn machine() -> anyhow::Result<PathBuf> {
     Ok(dir)
 }
 
-/// Sixteen hexadecimal digits that change with the text. Nobody is kept from anything by it, so any hash serves.
+/// A hash of the text as 16 hex digits. Not security-relevant, so any hash will do.
 fn key(text: &[u8]) -> String {
     let mut hasher = DefaultHasher::new();
     hasher.write(text);
     format!("{:016x}", hasher.finish())
 }
 
-/// The scripts say what they do, and what went wrong, on standard error.
+/// Runs a script. Scripts log progress and errors to standard error.
 fn bash(name: &str, args: &[OsString]) -> anyhow::Result<()> {
     let status = Command::new("bash")
         .arg(script(name))
@@ -192,7 +192,7 @@ fn workspace() -> &'static Path {
     lab.parent().unwrap_or(lab)
 }
 
-/// Copies the files below `from`; what else is below `to` stays.
+/// Copies the files under `from`. Other files under `to` are left alone.
 fn copy_tree(from: &Path, to: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(to).with_context(|| format!("{} cannot be made", to.display()))?;
     let entries =
@@ -215,13 +215,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_recipe_is_another_machine() {
+    fn cache_key_depends_on_recipe() {
         assert_eq!(key(b"trixie"), key(b"trixie"));
         assert_ne!(key(b"trixie"), key(b"forky"));
     }
 
     #[test]
-    fn a_copy_keeps_what_was_there_and_takes_what_is_new() {
+    fn copy_tree_merges_into_existing_files() {
         let dirs = tempfile::tempdir().unwrap();
         let (from, to) = (dirs.path().join("from"), dirs.path().join("to"));
         for file in ["from/a/new", "to/old", "to/a/kept"] {

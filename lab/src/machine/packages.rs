@@ -1,8 +1,8 @@
-//! `cargo xtask lab packages`: the packages on a whole site, as an admin has them.
+//! `cargo xtask lab packages`: tests the packages on a whole site, as an admin would use them.
 //!
-//! The lab machine runs a container with a booted systemd for each node and one for the collector. The packages are installed in
-//! them by dpkg, one node joins and the others follow by the timer, a port is pulled, a switch killed, the next version is put over
-//! all of it, and everything is purged. The steps are in the scripts.
+//! The lab machine runs a systemd container for each node and one for the collector. The scripts
+//! install the packages with dpkg, join one node and let the timer join the others. They then pull
+//! a port, kill a switch, upgrade to the next version and purge everything.
 
 use std::fs;
 
@@ -15,12 +15,12 @@ use xtask::{deb, record};
 
 /// Eight nodes that boot, install, fail, upgrade and purge on an emulated machine of two cores.
 const DEADLINE_S: u32 = 3 * 3600;
-/// What the machine leaves: what was seen, a line for each.
+/// The machine's result file, with one line per observation.
 const SEEN: &str = "packages.txt";
 /// Asks the collector which events it has, by spool and number.
 const AUDITOR: &str = "fleet";
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-/// What the scripts are told, as lines of a shell.
+/// The file with the scripts' settings, in shell syntax.
 const SETTINGS: &str = "settings";
 
 pub(super) fn run(args: &Packages) -> anyhow::Result<()> {

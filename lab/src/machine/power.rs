@@ -1,9 +1,9 @@
-//! `cargo xtask lab power`: what the collector said that it has is there after the power is cut, at any moment.
+//! `cargo xtask lab power`: checks that acknowledged data survives a power cut at any moment.
 //!
-//! The lab machine runs a collector and simulated agents; it is killed and booted again, its state on a disk that
-//! stays. What the guest's kernel had not written yet is gone each time. At the end, every event up to the last
-//! acknowledgement must be kept, each once; and no incident that was shown before a cut is lost after it, doubled, or there
-//! under another number.
+//! The lab machine runs a collector and simulated agents. It is killed and rebooted with its state
+//! on a persistent disk, losing whatever the guest kernel had not written. At the end, every event
+//! up to the last acknowledgement must be stored exactly once. No incident shown before a cut may
+//! be lost, duplicated or renumbered.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -20,7 +20,7 @@ use super::{built, machine, script, strip};
 use xtask::command::lab::Power;
 use xtask::shell;
 
-/// An emulated machine boots in about 7 s, and makes its certificates in the first life.
+/// An emulated machine boots in about 7 s and creates its certificates on the first boot.
 const FIRST_WORD: Duration = Duration::from_secs(300);
 /// From the first acknowledgement of a life to the cut.
 const LONGEST_LIFE_MS: u64 = 8_000;

@@ -1,8 +1,8 @@
 //! `cargo xtask lab stories`: failures that need real bonds and VLANs, and how a collector reports
 //! them.
 //!
-//! The lab machine runs a whole site: a cluster of three with an agent on each node, a switch, a collector. Each failure is
-//! one incident that stands by itself, and nothing else is told beside it. The stories are in the scripts.
+//! The lab machine runs a whole site: three nodes with agents, a switch and a collector. Each
+//! failure must cause exactly one incident. The scripts define the scenarios.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
-//! Does the model lead to what corosync answered?
+//! Checks whether the model can reach corosync's answers.
 //!
-//! The nodes of a forming membership hear each other in an order that nobody knows beforehand, and once in a while
-//! it decides. So the likeliest order is tried first, for the whole story; only where it does not lead to the
-//! answers, every order is. Answers that no order leads to are a disagreement.
+//! The nodes of a forming membership receive each other's messages in an unpredictable order, which
+//! sometimes decides the result. The likeliest order is tried first, for the whole scenario. If it
+//! fails, all orders are tried. Answers that no order explains are a disagreement.
 
 use std::collections::BTreeMap;
 

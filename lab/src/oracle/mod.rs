@@ -1,7 +1,7 @@
 //! `cargo xtask oracle`: the model's quorum machine against corosync's own votequorum.
 //!
-//! Draws clusters and stories, plays each in the real corosync-vqsim and in the model, and compares what every
-//! node says after every act. A disagreement is shrunk to its smallest story and written as a scenario file.
+//! Generates random clusters and scenarios, runs each in corosync-vqsim and in the model, and
+//! compares every node after every act. A disagreement is minimized and written as a scenario file.
 
 mod draw;
 mod explain;

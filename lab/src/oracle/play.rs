@@ -14,7 +14,7 @@ use super::explain::{Explanation, PlayRecord, explain};
 use super::table::{PAUSE, SimulatorState, ids};
 use super::vqsim::{FormerAnswers, Vqsim};
 
-/// The drawn last man standing window is 100 ms.
+/// Generated cases use a last-man-standing window of 100 ms.
 const PAUSE_LAST_MAN: Duration = Duration::from_millis(600);
 
 /// corosync's nodes count for the last time when a barrier says that all have heard all. The simulator has no such
@@ -96,7 +96,7 @@ pub(crate) fn play(case: &DrawnCase) -> Result<PlayOutcome> {
     }
 }
 
-/// Plays the acts in the simulator, and writes down what every node answers.
+/// Runs the acts in the simulator and records every node's answers.
 fn record(case: &DrawnCase, vqsim: &mut Vqsim, pause: Duration) -> Result<Vec<PlayRecord>> {
     let mut table = SimulatorState::new(case);
     vqsim.command(SYNC_ALL)?;

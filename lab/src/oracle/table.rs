@@ -10,7 +10,7 @@ use super::draw::{Act, DrawnCase};
 
 /// For the messages that follow a new ring.
 pub(crate) const PAUSE: Duration = Duration::from_millis(300);
-/// The drawn qdevice timeout is 1 s, and the simulator's first poll comes that late.
+/// Generated cases use a qdevice timeout of 1 s, and the simulator's first poll comes that late.
 const PAUSE_QDEVICE: Duration = Duration::from_millis(2300);
 
 /// One command of the simulator and what it is in the model.

@@ -80,13 +80,13 @@ fn dead_switch_sends_one_alert_and_one_resolution() {
         .enumerate()
         .map(|(at, hook)| webhook(&format!("hook-{at}"), hook))
         .collect();
-    // A file with a mistake changes nothing, and says which.
+    // An invalid configuration is rejected with an error and changes nothing.
     collector
         .configure(&rack, "[[route]]\nto = [\"nobody\"]\n")
         .unwrap();
     expect_log(&collector, "\"nobody\"");
     let switch = "[[switch]]\nname = \"sw-b\"\nports = [\"*/eth1\"]\n";
-    // How fast corosync is on a busy machine is no part of this.
+    // Ignore slow corosync timing on a busy machine.
     let route = "[[route]]\nto = [\"*\"]\nrules = [\"switch-*\", \"link-*\", \"node-silent\", \"corosync-[a-km-qs-z]*\", \"corosync-link-*\"]\n";
     collector
         .configure(&rack, &format!("{switch}{receivers}{route}"))
@@ -249,19 +249,19 @@ fn break_and_mend(
         .unwrap();
     // The next start has the agents with all their ports.
     for _ in 0..kills {
-        // What it finds is an incident after three seconds.
+        // A finding becomes an incident after three seconds.
         std::thread::sleep(Duration::from_millis(random.u64(1_500..6_000)));
         collector.kill().unwrap();
         collector.run(rack).unwrap();
     }
-    // A warning is told only when it has lasted a minute, and the cables are pulled at random.
+    // A warning is sent only after a minute, and the cables are pulled at random.
     wait_until("four incidents to be told", TOLD_WITHIN, || {
         Ok((check_order(hook).len() >= 4).then_some(()))
     })
     .unwrap();
     breaking.signal(Signal::SIGTERM).unwrap();
     let mended = rack.start(collector.station(), FLEET, &words).unwrap();
-    // Near the moment at which all of it is over.
+    // Kill near the time at which the incidents close.
     std::thread::sleep(Duration::from_millis(random.u64(29_000..34_000)));
     collector.kill().unwrap();
     collector.run(rack).unwrap();

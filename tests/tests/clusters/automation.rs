@@ -96,7 +96,7 @@ fn nobody_is_told_to_reboot(stage: &Stage) {
 /// As cron runs a line of /etc/cron.d: without a terminal, in cron's environment.
 fn cron(stage: &Stage, node: &str) -> Child {
     let line = block("cron");
-    // cron makes a new line of it.
+    // cron turns `%` into a newline.
     assert!(!line.contains(['%', '\n']), "{line}");
     let words: Vec<&str> = line.splitn(7, ' ').collect();
     assert_eq!(words[5], "root");
@@ -198,7 +198,7 @@ fn nothing_is_restarted_while_somebody_else_has_the_lease(stage: &Stage) {
     assert_eq!(by_ansible.status.code(), Some(2), "{}", text(&by_ansible));
     let said = text(&by_ansible);
     assert!(said.contains("NO-GO"), "{said}");
-    // The first was refused, and nobody went on to the second.
+    // The first node was refused, and Ansible did not continue with the second.
     let recap = said.split("PLAY RECAP").nth(1).unwrap();
     assert!(
         recap.contains("pve-01") && !recap.contains("pve-02"),

@@ -84,7 +84,7 @@ impl Stage {
         told.unwrap()
     }
 
-    /// The collector's machine is lost, and another one begins with the backup.
+    /// Destroys the collector's state and starts again from the backup.
     fn lose_and_restore(&mut self) {
         self.collector.kill().unwrap();
         let (state, lost) = (self.path(STATE), self.path(LOST));
@@ -164,7 +164,7 @@ fn restored_collector_resumes_and_reports_gaps()
     let refused = again.unwrap_err().to_string();
     expect!["/var/lib/quorate/backup.tar already exists: choose another file name"]
         .assert_eq(error_of(&refused));
-    // These are acknowledged, and their agents may have let them go.
+    // These events are acknowledged, so the agents may have deleted them.
     stage.wait_for_more();
 
     stage.lose_and_restore();

@@ -94,7 +94,7 @@ impl Stage {
 }
 
 #[test]
-fn the_ca_is_replaced_and_every_node_stays_enrolled() {
+fn ca_rotation_keeps_nodes_enrolled() {
     let mut stage = Stage::set();
     stage.collector.wait_for_agents(&stage.rack, NODES).unwrap();
     let token = stage.collector.token(&stage.rack, &[]).unwrap();
@@ -136,7 +136,7 @@ fn the_ca_is_replaced_and_every_node_stays_enrolled() {
     let old_file = stage.exchange_operators_file();
     let joined = stage.agents[0].join_also(&stage.rack, &token.enrolment, &token.token);
     assert!(joined.is_ok(), "it is enrolled already, and asks nobody");
-    // Agents renew by themselves, each in its own moment, and open a stream with what they have then.
+    // Each agent renews by itself, at its own time, and reconnects with the new certificate.
     stage.wait_until_not_ready_are(&[]);
     stage.collector.wait_for_agents(&stage.rack, NODES).unwrap();
     let said = stage

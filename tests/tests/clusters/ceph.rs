@@ -76,7 +76,7 @@ fn osd_is_needed(stage: &Stage, is_needed: bool) {
     }
 }
 
-/// For a screen on the wall nobody asks Ceph every few seconds.
+/// A wall display must not query Ceph every few seconds.
 fn the_page_asks_ceph_only_for_who_opens_the_node(stage: &Stage) {
     let keys = stage
         .collector

@@ -46,7 +46,7 @@ fn check_explains_unknown_and_no_go() {
         (&verdict["action"], &verdict["targets"][0]["node"]),
         (&"reboot".into(), &"pve-03".into())
     );
-    // Two of three votes are enough: nothing forbids it, and not all is known.
+    // Two of three votes suffice. Nothing blocks, but some data is missing.
     assert_eq!(kinds(&verdict, "blocker"), Vec::<String>::new());
     assert!(kinds(&verdict, "missing").contains(&"return-unknown".to_owned()));
     assert!(

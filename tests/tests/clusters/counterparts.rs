@@ -1,5 +1,5 @@
-//! The real `quorate-collector alert-test` against the real things: Debian's Alertmanager, a mail server with TLS and a login, and a
-//! homeserver of Matrix.
+//! Runs `quorate-collector alert-test` against real services: Debian's Alertmanager, a mail server
+//! with TLS and a login, and a Matrix homeserver.
 //!
 //! Needs prometheus-alertmanager, curl and python3-venv.
 use std::fs;
@@ -142,7 +142,7 @@ fn alertmanager_fires_and_resolves() {
     assert_eq!(alert["labels"]["cluster"], "test");
     let description = alert["annotations"]["description"].as_str().unwrap();
     assert!(description.contains("ip link show eno2"), "{alert}");
-    // The same again is the same alert.
+    // A reminder does not create a second alert.
     tell("reminder");
     alertmanager.wait(&["warning"]);
     tell("over");

@@ -289,7 +289,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // What is started in a container is the child of who enters it.
+    // A program in a container is a child of the process that entered it.
     let guard = wait_until("the command to run", TIMEOUT, || {
         let entered = Pid::from_raw(process.id().cast_signed());
         let Some(guard) = children(entered)?.first().copied() else {

@@ -103,8 +103,9 @@ fn non_root_user_is_refused() {
     expect!["error: there is no /run/.config/quorate/identity.json and no /etc/quorate/identity.json, and only root can ask the agent at /run/quorate/agent.sock"].assert_eq(text(&said).trim_end());
 }
 
-/// Whether it may be enabled on this machine (its systemd, its UPS) is for the command; what that leaves is enough here. A
-/// rack's node does not tell how it boots, so that the answer is UNKNOWN, and nothing is blocked.
+/// The command checks whether the guard can be enabled on a machine (systemd, UPS); this test only
+/// needs its result. A rack node does not report its boot state, so the verdict is UNKNOWN and
+/// nothing is blocked.
 #[test]
 fn reboot_guard_requests_a_verdict() {
     let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();

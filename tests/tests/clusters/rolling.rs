@@ -92,7 +92,7 @@ fn rolling_restart_stops_at_a_missing_node() {
         let node = &nodes[place];
         let next = &nodes[(place + 1) % nodes.len()];
         let guard = guard(&stage, node, "10m");
-        // It goes on voting for a while: the others have to wait all the same.
+        // The node keeps voting for a while, but the others must still wait.
         nobody_else_may(&stage, next);
         stage.restart(node).unwrap();
         nobody_else_may(&stage, next);

@@ -136,7 +136,7 @@ fn frozen_corosync_blocks_only_one_thread() {
     let rack = Rack::new(2, 1).unwrap();
     let agent = start(&rack);
     let threads = || status(&agent, "Threads").parse::<usize>().unwrap();
-    // The threads that asked the sources for the first time end when they have had nothing to do for a while.
+    // The threads of the first reads exit after being idle for a while.
     let before = threads();
     rack.freeze_corosync(NODE).unwrap();
     let failed = wait_until("corosync to fail by its deadline", TIMEOUT, || {
@@ -145,8 +145,8 @@ fn frozen_corosync_blocks_only_one_thread() {
         Ok(why.map(str::to_owned))
     });
     assert!(failed.unwrap().contains("5 s"));
-    // Long enough for several of its looks to pass; each of them must find the one thread that hangs.
-    // The full volume (docs/testing.md) is a minute.
+    // Long enough for several polls. Each must find the same blocked thread. The full volume
+    // (docs/testing.md) is a minute.
     let seconds = wanted("QUORATE_FROZEN_S").unwrap_or(10);
     for _ in 0..seconds * 2 {
         std::thread::sleep(Duration::from_millis(500));
@@ -181,7 +181,7 @@ fn lldpd_is_read_without_root_privileges() {
     })
     .unwrap();
     let _agent = start(&rack);
-    // Its tool may only be run by a group, and its socket only be opened by another.
+    // Only one group can run `lldpcli`, and only another can open the socket.
     let said = wait_until("an answer of lldpd", TIMEOUT, || {
         let lldp = ask(&rack, "report")["lldp"].clone();
         Ok(lldp["known"].is_array().then_some(lldp))

@@ -19,7 +19,7 @@ const SPOOL: &str = "/var/lib/quorate/agent/spool";
 const SPOOL_BYTES: u64 = 1 << 20;
 /// How often the spool drops its oldest file while memory is measured.
 const OVERFLOWS: usize = 5;
-/// What the allocator may keep besides; each line that waited would be 350 bytes, and 10,000 wait.
+/// Allowance for the allocator. A queued line would take 350 bytes, and 10,000 are waiting.
 const GROWTH_KIB: u64 = 2_048;
 
 fn resident_kib(pid: Pid) -> u64 {

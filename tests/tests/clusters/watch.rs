@@ -273,7 +273,7 @@ fn frozen_corosync_times_out_without_stalling_others() {
     watch.expect_carrier("eth1", false);
     watch.expect_corosync_failed();
     std::thread::sleep(FROZEN);
-    // It has been failed for a while, and the kernel is heard as before.
+    // The corosync source has been failing for a while, and kernel events still arrive.
     watch.forget();
     rack.plug_cable(NODE, 1).unwrap();
     watch.expect_carrier("eth1", true);

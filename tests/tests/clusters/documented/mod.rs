@@ -22,7 +22,7 @@ const ELSEWHERE: [(&str, &str); 7] = [
     ("cargo test", "xtask/src/test/binaries.rs"),
     ("cargo build --release", "xtask/src/deb/programs.rs"),
     ("cargo build --profile agent", "xtask/src/deb/programs.rs"),
-    // It is what the unit starts here.
+    // The fake `systemctl` starts this command here.
     ("quorate-collector run", "tests/src/collector.rs"),
     // systemd-logind holds the lock, and a rack has none.
     (

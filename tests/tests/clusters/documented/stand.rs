@@ -58,7 +58,7 @@ const STOPPED: i32 = 124;
 
 pub(super) struct Stand {
     rack: Rack,
-    /// What the units run, by place and program.
+    /// The programs that the units run, by machine and name.
     running: BTreeMap<(String, String), Program>,
     /// Placeholders in the documents, and their values here.
     filled_in: Vec<(String, String)>,
@@ -327,7 +327,7 @@ impl Stand {
     fn start(&self, place: &str, unit: &str) -> Result<Program> {
         let program = self.rack.start(place, &format!("{BIN}/{unit}"), &["run"])?;
         let is_ready = |line: &quorate_tests::Line| {
-            // Nobody types faster than the first collector opens its second port.
+            // Wait for the first collector's second port. A person would not type that fast.
             let listens = if self.running.is_empty() {
                 ENROLMENT_OPEN_ON
             } else {
@@ -346,7 +346,7 @@ impl Stand {
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
-    /// What the timer does on every node that is not enrolled, and the agent's unit after that.
+    /// Does what the timer and then the agent's unit do on every node that is not enrolled.
     pub(super) fn others_join(&mut self) -> Result<()> {
         let nodes: Vec<String> = self.rack.nodes().map(str::to_owned).collect();
         for node in nodes {
@@ -453,7 +453,8 @@ fn follows(command: &str) -> bool {
     FOLLOWS.iter().any(|begin| command.starts_with(begin))
 }
 
-/// What the joining node has announced is on the other nodes a moment later. One that has no such directory is not enrolled.
+/// Copies the joining node's announcement to the other nodes. A node without that directory is not
+/// enrolled.
 fn carry(own: &Path, all: &[PathBuf]) {
     if let Ok(request) = fs::read(own) {
         for path in all.iter().filter(|path| *path != own) {

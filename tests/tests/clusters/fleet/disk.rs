@@ -178,7 +178,7 @@ fn collector_starts_on_failed_disk_and_recovers() {
         Ok((stage.kept().len() == AGENTS).then_some(()))
     })
     .unwrap();
-    // Ended in order it leaves no log behind, without which SQLite opens nothing that it cannot write.
+    // A clean shutdown removes the WAL, without which SQLite cannot open a read-only database.
     stage.collector.end().unwrap();
     disk.fail(&stage.rack).unwrap();
     stage.collector.run(&stage.rack).unwrap();

@@ -128,9 +128,9 @@ fn agent_unit_has_no_setting_that_hides_data() {
     assert!(!waits_for.join(" ").contains("online"), "{waits_for:?}");
 }
 
-/// The others see there who joins; an agent renews the invitation.
+/// Joining nodes announce themselves in `/etc/pve`, and an agent renews the invitation there.
 #[test]
-fn join_and_invite_units_can_write_etc_pve() {
+fn agent_and_join_units_can_write_etc_pve() {
     for name in ["quorate-agent.service", "quorate-agent-join.service"] {
         assert_eq!(settings(name)["ReadWritePaths"], ["-/etc/pve"], "{name}");
     }
@@ -188,7 +188,7 @@ fn the_agent_is_in_the_group_of_lldpd_only_where_there_is_one() {
         let text = decide(root.path()).unwrap();
         assert!(text.ends_with("[Service]\nSupplementaryGroups=_lldpd\n"));
     }
-    // It goes with lldpd; what an admin wrote stays.
+    // The generated file is removed with lldpd. A file written by an admin stays.
     fs::remove_file(root.path().join("usr/sbin/lldpcli")).unwrap();
     assert_eq!(decide(root.path()), None);
     let dir = root
@@ -200,7 +200,7 @@ fn the_agent_is_in_the_group_of_lldpd_only_where_there_is_one() {
     assert_eq!(decide(root.path()).unwrap(), "# mine\n");
 }
 
-/// What the agent's unit is given for the `/etc/pve` of this root.
+/// The addition to the agent's unit for the `/etc/pve` under this root.
 fn addition_for_pve(root: &Path) -> Option<String> {
     let done = Command::new("sh")
         .arg(self::root().join("packaging/pve-dropin.sh"))
@@ -213,7 +213,7 @@ fn addition_for_pve(root: &Path) -> Option<String> {
     fs::read_to_string(root.join(file)).ok()
 }
 
-/// That systemd then starts it is seen in the lab machine, with a file system that is dead.
+/// The lab machine tests that systemd then starts the agent with a dead file system.
 #[test]
 fn agent_unit_omits_inaccessible_etc_pve() {
     let agent = settings("quorate-agent.service");
@@ -227,7 +227,7 @@ fn agent_unit_omits_inaccessible_etc_pve() {
     assert_eq!(addition_for_pve(root), None);
     let pve = root.join("etc/pve");
     fs::create_dir_all(root.join("etc")).unwrap();
-    // A link to itself is there and cannot be looked at, either.
+    // A symlink loop also exists but cannot be accessed.
     std::os::unix::fs::symlink("pve", &pve).unwrap();
     for _ in 0..2 {
         let text = addition_for_pve(root).unwrap();

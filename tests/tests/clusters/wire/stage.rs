@@ -22,7 +22,7 @@ pub(crate) const SPEAKER: &str = "pmxcfs";
 const LONGEST_PAUSE_MS: u64 = 1_500;
 /// The rule that names a node whose cable to a network is pulled.
 const PULLED: &str = "corosync-link-down";
-/// What flapped is over only after ten calm minutes.
+/// A flapping incident closes only after ten calm minutes.
 const CALM: Duration = Duration::from_secs(700);
 /// Families whose facts hold still once the cluster does. Their measures never do: `facts::measure` names them, and nothing
 /// else is left out.
