@@ -136,8 +136,7 @@ fn check_rows(events: &[v1::StoredEvent]) -> u64 {
 }
 
 #[test]
-fn restored_collector_resumes_and_reports_gaps()
- {
+fn restored_collector_resumes_and_reports_gaps() {
     let mut stage = Stage::set();
     stage.rack.wait_for_cluster().unwrap();
     stage.wait_for_more();

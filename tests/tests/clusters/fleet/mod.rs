@@ -74,8 +74,7 @@ fn an_agent_that_speaks_as_another_node_is_refused() {
 }
 
 #[test]
-fn agents_outside_the_version_window_are_refused()
-{
+fn agents_outside_the_version_window_are_refused() {
     let stage = Stage::set();
     stage.enrol(1);
     let own = env!("CARGO_PKG_VERSION").split('.');
