@@ -203,8 +203,7 @@ impl Host {
         self.patiently(path, move || file::edit(&full, edit))
     }
 
-    /// Returns the end of a file of any size, and whether the start was cut off. The text can begin
-    /// in the middle of a line.
+    /// Returns the end of a file of any size, and whether it was cut, possibly within a line.
     pub(crate) fn read_end(
         &self,
         path: &str,
@@ -294,8 +293,7 @@ impl Host {
         Ok(answers)
     }
 
-    /// Runs `ceph` on a live node with already validated arguments. Returns `None` if it is not
-    /// installed.
+    /// Runs `ceph` on a live node with validated arguments. Returns `None` if it is not installed.
     pub(crate) fn ask_ceph(&self, args: &[String]) -> Result<Option<CephOutput>, HostError> {
         /// The only program whose arguments are not fixed.
         const CEPH: &str = "usr/bin/ceph";

@@ -141,8 +141,7 @@ impl Events {
         decision.into_iter().flat_map(|decision| &decision.events)
     }
 
-    /// Records that the initial read of the ledger failed. Nothing is written until a read
-    /// succeeds.
+    /// Records that the first read of the ledger failed. Nothing is written until one succeeds.
     pub(super) fn unread(&mut self, why: &str) {
         self.trouble = Some(why.to_owned());
         self.is_unread = true;
@@ -318,8 +317,7 @@ impl Events {
                 }
             }
         }
-        // The steps and their events share a decision, so they are persisted together or not at
-        // all.
+        // The steps and their events share a decision, so they are persisted atomically.
         self.steps.tell_late(&late, now);
         let decided = DecidedSteps {
             transitions: self.steps.take(),
