@@ -222,11 +222,7 @@ fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
         Ok(has_begun().then_some(()))
     });
     begun.unwrap();
-    let ended = wait_until("maintenance to end", TIMEOUT, || {
-        submit(browser, "end-form", &[("not_rebooted", "yes")]);
-        Ok((browser.value("!document.getElementById('end-form')")? == true).then_some(()))
-    });
-    ended.unwrap();
+    end_maintenance(stage, browser);
     // The end form appears by a live update if somebody else begins, and must work too.
     let begin = [
         "maintenance",
@@ -240,18 +236,22 @@ fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
     ];
     let begun = ask(stage, &begin);
     assert_eq!(crate::json(&begun)["outcome"]["status"], "done");
-    wait_for(
-        browser,
-        "the end form",
-        "!!document.getElementById('end-form')",
-    );
-    wait_until("the second maintenance to end", TIMEOUT, || {
-        submit(browser, "end-form", &[("not_rebooted", "yes")]);
-        Ok((browser.value("!!document.getElementById('begin-form')")? == true).then_some(()))
-    })
-    .unwrap();
-    // Of the forged form.
+    end_maintenance(stage, browser);
+    // The browser complained about the forged form.
     browser.complaints().unwrap();
+}
+
+/// A page can show the previous state until its next live update, so this waits for each form.
+fn end_maintenance(stage: &Stage, browser: &Browser) {
+    let wait_for_form = |id| wait_for(browser, id, &format!("!!document.getElementById('{id}')"));
+    let ended = wait_until("maintenance to end", TIMEOUT, || {
+        wait_for_form("end-form");
+        submit(browser, "end-form", &[("not_rebooted", "yes")]);
+        let list = crate::json(&ask(stage, &["maintenance", "list", "--json"]));
+        Ok((list["leases"][0]["state"] == "ended").then_some(()))
+    });
+    ended.unwrap();
+    wait_for_form("begin-form");
 }
 
 fn a_cut_cable_is_shown_and_acknowledged(stage: &mut Stage, browser: &Browser) {
