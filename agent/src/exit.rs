@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use settings::systemd::{Level, for_journal};
+use systemd_service::{Level, for_journal};
 
 /// The exit code when there is no answer. Matches UNKNOWN of monitoring plugins.
 pub(crate) const NO_ANSWER: u8 = 3;

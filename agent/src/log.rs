@@ -4,7 +4,7 @@
 
 use std::fmt::{Debug, Write as _};
 
-use settings::systemd;
+use systemd_service as systemd;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};

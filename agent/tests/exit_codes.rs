@@ -13,7 +13,7 @@ use std::process::{Command, Output, Stdio};
 use expect_test::{Expect, expect};
 
 const ACTIVE_BACKUP: &str =
-    include_str!("../../facts/fixtures/bonding/lab-6.12-active-backup-healthy.txt");
+    include_str!("../../crates/facts/fixtures/bonding/lab-6.12-active-backup-healthy.txt");
 
 fn agent(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-agent"));

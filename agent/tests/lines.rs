@@ -7,7 +7,10 @@
 use std::path::Path;
 use std::process::Command;
 
-const TREES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../facts/fixtures/trees");
+const TREES: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../crates/facts/fixtures/trees"
+);
 
 #[track_caller]
 fn check(tree: &str, lines: &[&str]) {

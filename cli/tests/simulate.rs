@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use expect_test::{Expect, expect};
 
-const EIGHT: &str = "../facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf";
+const EIGHT: &str = "../crates/facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf";
 
 fn quorate(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_quorate"))

@@ -26,9 +26,9 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 use tower::ServiceExt as _;
 
-use crate::access::peer::Stranger;
-use crate::access::refusal::RefusalReason;
-use crate::tls::handshakes::source;
+use crate::authorization::peer::Stranger;
+use crate::authorization::refusal::RefusalReason;
+use crate::tls_listener::handshakes::source;
 
 /// The budget for all connections of one listener.
 const MAX_BYTES: usize = 64 << 20;

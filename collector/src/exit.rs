@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{self, Write as _};
 
 use serde::Serialize;
-use settings::systemd::{Level, for_journal};
+use systemd_service::{Level, for_journal};
 
 /// The exit code for a failure or no answer. Monitoring plugins use it for UNKNOWN.
 pub(crate) const NO_ANSWER: u8 = 3;

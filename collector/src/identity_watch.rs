@@ -14,12 +14,12 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::access::refusal::{RefusalReason, Refusals};
+use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::identity::audit::AuditEntry;
 use crate::identity::ca::SERVER_LIFETIME;
 use crate::identity::{Identities, IdentityError};
-use crate::tls::OwnCertificate;
-use crate::tls::connections::Connections;
+use crate::tls_listener::OwnCertificate;
+use crate::tls_listener::connections::Connections;
 
 /// Part of a log line that tests wait for.
 pub const CONNECTION_CLOSED: &str = "its connection was closed";

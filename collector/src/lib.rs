@@ -1,28 +1,28 @@
 //! `quorate-collector`: compares the reports of all nodes in each of its clusters.
 
-pub mod access;
 pub mod addresses;
 pub mod authority;
+pub mod authorization;
 mod backlog;
 pub mod backup;
 pub mod clusters;
 mod command;
 mod config;
-pub mod database;
 pub mod declarations;
 mod exit;
+mod failover;
+pub mod grpc;
 mod health;
-mod http;
 pub mod identity;
 mod identity_watch;
 pub mod keeper;
 pub mod ledger;
-mod members;
+mod monitoring;
 mod notify;
 mod process;
 pub mod serve;
-pub mod services;
-pub mod tls;
+pub mod sql_backend;
+pub mod tls_listener;
 pub mod verdicts;
 mod web;
 

@@ -12,16 +12,16 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::service::Routes;
 
-use crate::access::auth_layer::AuthLayer;
-use crate::access::refusal::Refusals;
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
+use crate::authorization::auth_layer::AuthLayer;
+use crate::authorization::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
+use crate::grpc::enrol::Enrol;
 use crate::identity::{Identities, IdentityError};
 use crate::identity_watch::IdentityWatch;
-use crate::services::enrol::Enrol;
-use crate::tls::connections::Connections;
-use crate::tls::listener::{self, EnrolmentAdmission, PeerAdmission};
-use crate::tls::{OwnCertificate, for_strangers, server, with_certificates};
+use crate::tls_listener::connections::Connections;
+use crate::tls_listener::listener::{self, EnrolmentAdmission, PeerAdmission};
+use crate::tls_listener::{OwnCertificate, for_strangers, server, with_certificates};
 
 // Log lines that tests wait for.
 pub const LISTENING_ON: &str = "listening for agents and people on";
@@ -160,7 +160,7 @@ impl Collector {
     }
 
     /// Serves requests until `until` completes. `routes` are the services for agents and people.
-    /// Each caller's permissions are checked before a service is called ([`crate::access::role`]).
+    /// Each caller's permissions are checked before a service is called ([`crate::authorization::role`]).
     pub async fn serve(
         self,
         routes: Routes,

@@ -41,7 +41,7 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
         .filter(|target| !target.is_empty() && !target.contains("://"))
 }
 
-/// Returns the words in backticks that name a source file or a page: `quorum/src/voter.rs`,
+/// Returns the words in backticks that name a source file or a page: `crates/quorum/src/voter.rs`,
 /// `docs/agent.md`.
 fn named_files(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2).filter(|word| {

@@ -33,7 +33,7 @@ pub struct Fuzz {
     /// Builds them without optimisation: sooner done, and overflows are found, but far fewer bytes are thrown
     #[arg(long)]
     debug: bool,
-    /// Only this one, by its name in fuzz/src/main.rs
+    /// Only this one, by its name in tests/fuzz/src/main.rs
     #[arg(long)]
     parser: Option<String>,
 }
@@ -46,13 +46,13 @@ pub(crate) fn run(args: &Fuzz) -> Result<()> {
     } else {
         ("release", "release")
     };
-    let program = Path::new("fuzz/target")
+    let program = Path::new("tests/fuzz/target")
         .join(host.trim())
         .join(dir)
         .join("quorate-fuzz");
     let mut build = Command::new("cargo");
     build.args(["build", "--locked", "--profile", profile]);
-    build.args(["--manifest-path", "fuzz/Cargo.toml"]);
+    build.args(["--manifest-path", "tests/fuzz/Cargo.toml"]);
     // With an explicit target, the flags do not apply to build scripts.
     build
         .args(["--target", host.trim()])
@@ -79,7 +79,10 @@ pub(crate) fn run(args: &Fuzz) -> Result<()> {
     });
     let done = done.into_inner().context("a fuzzer's thread panicked")?;
     let done = done.into_iter().collect::<Result<Vec<Fuzzed>>>()?;
-    ensure!(!done.is_empty(), "fuzz/src/main.rs has no such parser");
+    ensure!(
+        !done.is_empty(),
+        "tests/fuzz/src/main.rs has no such parser"
+    );
     println!(
         "{} seconds for each of {} parsers: {} runs, at most {} MB, nothing found",
         args.seconds,
@@ -96,8 +99,8 @@ struct Fuzzed {
 }
 
 fn feed(program: &Path, parser: &str, args: &Fuzz) -> Result<Fuzzed> {
-    let corpus = PathBuf::from("fuzz/corpus").join(parser);
-    let findings = PathBuf::from("fuzz/artifacts").join(parser);
+    let corpus = PathBuf::from("tests/fuzz/corpus").join(parser);
+    let findings = PathBuf::from("tests/fuzz/artifacts").join(parser);
     std::fs::create_dir_all(&corpus)?;
     std::fs::create_dir_all(&findings)?;
     let mut fuzzer = Command::new(program);
@@ -112,7 +115,7 @@ fn feed(program: &Path, parser: &str, args: &Fuzz) -> Result<Fuzzed> {
         .arg(format!("-artifact_prefix={}/", findings.display()))
         .arg(&corpus);
     // Seed the corpus with real texts. libFuzzer writes only to the first directory.
-    let fixtures = PathBuf::from("facts/fixtures").join(parser);
+    let fixtures = PathBuf::from("crates/facts/fixtures").join(parser);
     if fixtures.is_dir() {
         fuzzer.arg(fixtures);
     }

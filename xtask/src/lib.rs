@@ -5,8 +5,8 @@
     reason = "it talks to a developer at a terminal"
 )]
 
-mod circles;
 pub mod command;
+mod cycles;
 
 mod programs;
 pub mod record;

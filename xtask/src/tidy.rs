@@ -7,26 +7,30 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-use crate::{circles, shell, type_names};
+use crate::{cycles, shell, type_names};
 
 /// A crate can depend only on crates in earlier lines.
 const LAYERS: &[&[&str]] = &[
     &["quorate-quorum"],
     &["quorate-facts"],
-    &["quorate-model", "quorate-settings"],
+    &[
+        "quorate-model",
+        "quorate-config-file",
+        "quorate-systemd-service",
+    ],
     &["quorate-proto"],
-    &["quorate-page"],
+    &["quorate-web-ui"],
     &["quorate-agent", "quorate-collector", "quorate"],
-    &["quorate-manual", "quorate-tests"],
+    &["quorate-manpages", "quorate-tests"],
     &["quorate-lab"],
 ];
 /// These crates do not depend on the product, so that they build in seconds.
 const TOOLS: &[&str] = &["xtask", "quorate-generate"];
 /// The decision crates and their directories. They must do no I/O.
 const BRAIN: &[(&str, &str)] = &[
-    ("quorate-quorum", "quorum/src"),
-    ("quorate-facts", "facts/src"),
-    ("quorate-model", "model/src"),
+    ("quorate-quorum", "crates/quorum/src"),
+    ("quorate-facts", "crates/facts/src"),
+    ("quorate-model", "crates/model/src"),
 ];
 /// The only dependencies allowed for the decision crates, besides each other.
 const BRAIN_DEPENDENCIES: &[&str] = &[
@@ -70,7 +74,7 @@ pub(crate) fn check() -> Result<()> {
     });
     let own = Vec::from_iter(own);
     type_names::check(&own)?;
-    circles::check(&own)
+    cycles::check(&own)
 }
 
 fn check_layers() -> Result<()> {

@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn reports_duplicate_name_with_both_paths() {
         let one = Path::new("agent/src/one.rs");
-        let other = Path::new("model/src/other.rs");
+        let other = Path::new("crates/model/src/other.rs");
         let files = [
             (one, "pub(crate) struct Answer<T> {\n}\nstruct Args;\n"),
             (

@@ -8,16 +8,16 @@ mod value;
 
 use std::path::{Path, PathBuf};
 
+use config_file::value::{absolute, absolute_or_none};
+use config_file::{KeyConflict, SettingsError};
 use facts::report::Family;
-use settings::value::{absolute, absolute_or_none};
-use settings::{KeyConflict, SettingsError};
 
 use crate::journal::JournalSettings;
 use value::{families, socket, spool_mib, word_or_none};
 
 const DEFAULT_FILE: &str = "/etc/quorate/agent.toml";
 
-settings::keys! {
+config_file::keys! {
     check excluded;
     "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/agent"), absolute;
     "socket" => socket: PathBuf = PathBuf::from("/run/quorate/agent.sock"), socket;
@@ -53,7 +53,7 @@ impl Config {
 
     /// Reads the file given with `--config`, which must exist, or else the optional default file.
     pub(crate) fn read(named: Option<&Path>) -> Result<Self, SettingsError> {
-        settings::read(DEFAULT_FILE, named)
+        config_file::read(DEFAULT_FILE, named)
     }
 }
 

@@ -1,13 +1,13 @@
+use config_file::Settings as _;
 use expect_test::{Expect, expect};
 use facts::text::error_chain;
-use settings::Settings as _;
 
 use super::*;
 
 const EXAMPLE: &str = include_str!("../../../packaging/agent.toml");
 
 fn parse(text: &str) -> Result<Config, SettingsError> {
-    settings::parse(Path::new("agent.toml"), text)
+    config_file::parse(Path::new("agent.toml"), text)
 }
 
 /// Checks the complete error message for `text`.
@@ -27,7 +27,7 @@ fn check_names(text: &str, expect: &str) {
 fn example_lists_every_key_with_its_default() {
     let mut known = Config::KEYS.to_vec();
     known.sort_unstable();
-    assert_eq!(settings::in_text(EXAMPLE), known);
+    assert_eq!(config_file::in_text(EXAMPLE), known);
     assert_eq!(parse(EXAMPLE).unwrap(), Config::default());
     assert!(EXAMPLE.starts_with(&format!("# {DEFAULT_FILE}: ")));
 }

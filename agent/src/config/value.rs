@@ -6,9 +6,9 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
+use config_file::value::{absolute, refused, text, texts, whole_number};
+use config_file::{Taken, Value};
 use facts::report::Family;
-use settings::value::{absolute, refused, text, texts, whole_number};
-use settings::{Taken, Value};
 
 /// Size of `sun_path` in unix(7), without the terminating NUL.
 const MAX_SOCKET_BYTES: usize = 107;
@@ -60,7 +60,7 @@ fn no_such_source(name: &str) -> String {
     let keys: Vec<&str> = Family::ALL.iter().map(|family| family.key()).collect();
     format!(
         "has the unknown source {name:?}; did you mean \"{}\"? Known sources: {}",
-        settings::nearest(&keys, name),
+        config_file::nearest(&keys, name),
         keys.join(", ")
     )
 }

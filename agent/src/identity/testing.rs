@@ -296,7 +296,8 @@ pub(crate) fn node_of(cluster: &str, root: &Path, name: &str) {
     let unit = rcgen::DnType::OrganizationalUnitName;
     params.distinguished_name.push(unit, cluster);
     let ca = params.self_signed(&key).unwrap().pem();
-    let conf = include_str!("../../../facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf");
+    let conf =
+        include_str!("../../../crates/facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf");
     for (path, text) in [
         ("etc/pve/pve-root-ca.pem", ca.as_str()),
         ("etc/pve/corosync.conf", conf),

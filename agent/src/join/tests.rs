@@ -199,7 +199,8 @@ fn an_invitation_of_another_cluster_is_refused() {
 #[test]
 fn join_without_proxmox_prints_the_cluster_id() {
     let dir = tempfile::tempdir().unwrap();
-    let conf = include_str!("../../../facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf");
+    let conf =
+        include_str!("../../../crates/facts/fixtures/corosync_conf/pve-8-nodes-2-links.conf");
     let path = dir.path().join("etc/corosync/corosync.conf");
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, conf).unwrap();

@@ -124,7 +124,8 @@ const YES: &str = "{\"ok_to_stop\":true,\"osds\":[3],\"num_ok_pgs\":15,\"num_not
 /// An OSD and an MDS of the same name.
 const NODE_LS: &str =
     "{\"mon\":{},\"osd\":{\"pve-02\":[3,4]},\"mds\":{\"pve-02\":[\"3\"]},\"mgr\":{}}\n";
-const QUORUM: &str = include_str!("../../../facts/fixtures/ceph/written-quincy-quorum_status.json");
+const QUORUM: &str =
+    include_str!("../../../crates/facts/fixtures/ceph/written-quincy-quorum_status.json");
 
 /// A node whose `ceph` is a shell script.
 struct Node {
@@ -325,7 +326,7 @@ fn monitor_is_looked_up_before_ok_to_stop() {
 fn unknown_osd_or_mds_is_rejected() {
     // The answer of ceph 16.2.15 for an OSD that does not exist.
     let yes = include_str!(
-        "../../../facts/fixtures/ceph/captured-pacific-16.2.15-osd-ok-to-stop-unknown.json"
+        "../../../crates/facts/fixtures/ceph/captured-pacific-16.2.15-osd-ok-to-stop-unknown.json"
     );
     for (what, id) in [(DaemonKind::Osd, "99"), (DaemonKind::Mds, "nobody")] {
         let node = Node::with(&says(yes, "", 0));

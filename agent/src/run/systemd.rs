@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use facts::report::Family;
-use settings::systemd::Systemd;
+use systemd_service::Systemd;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::hub::Hub;

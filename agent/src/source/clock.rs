@@ -47,7 +47,7 @@ fn by_systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<Clock> {
 mod tests {
     use super::*;
 
-    const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../facts/fixtures");
+    const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/facts/fixtures");
 
     #[track_caller]
     fn captured(files: &[(&str, &str)]) -> Reading<Clock> {

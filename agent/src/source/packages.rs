@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     const EVERY_STATE: &str =
-        include_str!("../../../facts/fixtures/dpkg_status/dpkg-1.21-every-state");
+        include_str!("../../../crates/facts/fixtures/dpkg_status/dpkg-1.21-every-state");
 
     #[track_caller]
     fn captured(files: &[(&str, &str)]) -> Packages {

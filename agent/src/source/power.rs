@@ -159,7 +159,7 @@ fn steady(said: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
 mod tests {
     use super::*;
 
-    const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../facts/fixtures");
+    const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/facts/fixtures");
 
     #[track_caller]
     fn captured(files: &[(&str, &str)]) -> Reading<Power> {

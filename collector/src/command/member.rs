@@ -8,11 +8,11 @@ use jiff::Timestamp;
 
 use super::ConfigArg;
 use crate::backup;
-use crate::database::sql::SqlAccess;
 use crate::exit::print;
+use crate::failover::tables;
 use crate::identity::member::CollectorMember;
 use crate::identity::{CA_DIR, Identities};
-use crate::members::tables;
+use crate::sql_backend::sql::SqlAccess;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum MemberCommand {

@@ -19,8 +19,8 @@ pub(crate) mod token;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use config_file::SettingsError;
 use facts::text::error_chain;
-use settings::SettingsError;
 
 use crate::config::Config;
 use crate::exit::note;

@@ -7,14 +7,14 @@ use jiff::Timestamp;
 
 use super::ConfigArg;
 use crate::config::Config;
-use crate::database::postgres::Postgres;
-use crate::database::sql::SqlAccess;
 use crate::exit::{note, print};
+use crate::failover::tables;
 use crate::identity::Identities;
 use crate::identity::member::CollectorMember;
 use crate::ledger::{LEDGER, postgres_schema, sqlite_schema};
-use crate::members::tables;
 use crate::process::machine::host_name;
+use crate::sql_backend::postgres::Postgres;
+use crate::sql_backend::sql::SqlAccess;
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use config_file::value::{refused, text, texts, whole_number};
+use config_file::{KeyConflict, Taken, Value};
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
 use model::alert::{Grouping, Policy, Route, Times};
 use model::finding::Severity;
 use model::pattern::Pattern;
 use model::rule;
-use settings::value::{refused, text, texts, whole_number};
-use settings::{KeyConflict, Taken, Value};
 
 use super::Config;
 use crate::notify::{DeliveryConfig, Heartbeat, SecretError};
@@ -29,7 +29,7 @@ const DAYS: [(&str, Weekday); 7] = [
 ];
 const DAY_S_HOURS: &str = "00:00-24:00";
 
-settings::keys! {
+config_file::keys! {
     struct RouteRow;
     check route_is_whole;
     /// Receivers.

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use settings::value::refused;
-use settings::{Taken, Value};
+use config_file::value::refused;
+use config_file::{Taken, Value};
 
 use super::value::socket_address;
 

@@ -13,9 +13,9 @@ mod web;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use config_file::value::{absolute, absolute_or_none};
+use config_file::{KeyConflict, SettingsError};
 use facts::identity::Role;
-use settings::value::{absolute, absolute_or_none};
-use settings::{KeyConflict, SettingsError};
 
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
 use crate::identity::Identities;
@@ -33,7 +33,7 @@ pub(crate) const ENROLMENT_PORT: u16 = 7461;
 const WEB_PORT: u16 = 7462;
 const HTTP_PORT: u16 = 7463;
 
-settings::keys! {
+config_file::keys! {
     check contradictions;
     "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/collector"), absolute;
     "listen" => listen: SocketAddr = everywhere(FLEET_PORT), socket_address;
@@ -117,7 +117,7 @@ impl Config {
 
     /// Reads the file given by `--config`, which must exist, or else the optional default file.
     pub(crate) fn read(named: Option<&Path>) -> Result<Self, SettingsError> {
-        let mut config: Self = settings::read(DEFAULT_FILE, named)?;
+        let mut config: Self = config_file::read(DEFAULT_FILE, named)?;
         config.receivers.or_root();
         Ok(config)
     }

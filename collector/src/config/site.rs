@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use config_file::value::{refused, text, texts, whole_number};
+use config_file::{KeyConflict, Settings, Taken, Value};
 use facts::name::IfaceName;
 use model::scene::{Override, Thresholds};
 use model::topology::{DeclaredSwitch, Dependency, PortPattern, ServicePlace, SharedService, Site};
-use settings::value::{refused, text, texts, whole_number};
-use settings::{KeyConflict, Settings, Taken, Value};
 
 use super::Config;
 use super::value::node;
@@ -18,14 +18,14 @@ const MAX_NAME_CHARS: usize = 100;
 /// No larger threshold is useful.
 const MAX_THRESHOLD: u32 = 1_000_000_000;
 
-settings::keys! {
+config_file::keys! {
     struct SwitchRow;
     check switch_is_whole;
     "name" => name: String = String::new(), switch_name;
     "ports" => ports: Vec<PortPattern> = Vec::new(), ports;
 }
 
-settings::keys! {
+config_file::keys! {
     struct DependencyRow;
     check dependency_is_whole;
     "service" => service: Option<SharedService> = None, service;

@@ -1,14 +1,14 @@
+use config_file::Settings as _;
 use expect_test::{Expect, expect};
 use facts::name::{IfaceName, NodeName};
 use model::topology::{PortPattern, ServicePlace, SharedService};
-use settings::Settings as _;
 
 use super::*;
 
 const EXAMPLE: &str = include_str!("../../../packaging/collector.toml");
 
 fn parse(text: &str) -> Result<Config, SettingsError> {
-    settings::parse(Path::new("collector.toml"), text)
+    config_file::parse(Path::new("collector.toml"), text)
 }
 
 /// Checks the full error for an invalid configuration.
@@ -35,7 +35,7 @@ fn uncommented() -> String {
 
 #[test]
 fn example_has_every_key_with_its_default() {
-    let keys = |is_shown: fn(&settings::TableKeys) -> bool| {
+    let keys = |is_shown: fn(&config_file::TableKeys) -> bool| {
         let tables = Config::TABLES.iter().filter(move |table| is_shown(table));
         let inner =
             tables.flat_map(|table| table.keys.iter().map(|key| format!("{}.{key}", table.name)));
@@ -51,8 +51,8 @@ fn example_has_every_key_with_its_default() {
         keys.sort_unstable();
         keys
     };
-    assert_eq!(settings::in_text(EXAMPLE), keys(|table| !table.is_list));
-    assert_eq!(settings::in_text(&uncommented()), keys(|_| true));
+    assert_eq!(config_file::in_text(EXAMPLE), keys(|table| !table.is_list));
+    assert_eq!(config_file::in_text(&uncommented()), keys(|_| true));
     assert_eq!(parse(EXAMPLE).unwrap(), Config::default());
     assert!(EXAMPLE.starts_with(&format!("# {DEFAULT_FILE}: ")));
 }

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
+use config_file::value::{refused, text, texts};
+use config_file::{Taken, Value};
 use facts::name::NodeName;
-use settings::value::{refused, text, texts};
-use settings::{Taken, Value};
 
 use crate::addresses::HostAddress;
 

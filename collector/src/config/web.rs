@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use config_file::value::{refused, text, texts};
+use config_file::{KeyConflict, Taken, Value};
 use facts::identity::Role;
-use settings::value::{refused, text, texts};
-use settings::{KeyConflict, Taken, Value};
 
 use super::Config;
 use super::value::socket_address;

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::certificate::time;
 use super::{DatabaseContext, Identities, IdentityError};
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 
 /// The number of entries retained: years of history for a large site, about 20 MB.
 const MAX_ENTRIES: i64 = 50_000;
@@ -26,25 +26,7 @@ const MAX_CHARS: usize = 2_000;
 
 /// The schema. `audit_ends` holds both ends of the chain: the entry before the oldest one, and the
 /// newest one. The collector's log has the entries up to `logged`.
-pub(super) const TABLES: &str = "
-CREATE TABLE audit (
-    number INTEGER PRIMARY KEY,
-    at_unix_s INTEGER NOT NULL,
-    who TEXT NOT NULL,
-    origin TEXT,
-    did TEXT NOT NULL,
-    hash TEXT NOT NULL
-) STRICT;
-CREATE TABLE audit_ends (
-    one INTEGER PRIMARY KEY CHECK (one = 1),
-    before INTEGER NOT NULL,
-    before_hash TEXT NOT NULL,
-    newest INTEGER NOT NULL,
-    newest_hash TEXT NOT NULL,
-    logged INTEGER NOT NULL
-) STRICT;
-INSERT INTO audit_ends VALUES (1, 0, '', 0, '', 0);
-";
+pub(super) const TABLES: &str = include_str!("../../schema/identity/4_audit.sql");
 
 /// The user who runs the command. Must be initialised before root switches to another user.
 static TERMINAL_USER: LazyLock<String> = LazyLock::new(|| {

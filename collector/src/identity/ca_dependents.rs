@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::node::{NodeStanding, standing_of};
 use super::rotation::KnownCa;
 use super::{DatabaseContext, Identities, IdentityError};
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 
 /// A node or person with a valid certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]

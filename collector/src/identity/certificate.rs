@@ -17,7 +17,7 @@ use super::node::{NodeStanding, standing_of};
 use super::quota::{TooOften, check_certificates, forget_certificates};
 use super::rotation::{signer, signer_of_people};
 use super::{DatabaseContext, Identities, IdentityError};
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 
 /// Nodes renew after two thirds of this lifetime.
 pub const NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);

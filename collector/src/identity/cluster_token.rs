@@ -14,7 +14,7 @@ use super::nodelist::is_listed;
 use super::quota::check_tokens;
 use super::token::{NewToken, TokenError, TokenKind, forget_old, keep};
 use super::{DatabaseContext, Identities};
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 
 /// Nodes of a quorate cluster request a new token long before this expires.
 const CLUSTER_FILE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);

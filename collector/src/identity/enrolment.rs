@@ -62,7 +62,7 @@ impl Applicant {
 
 /// The reason why an enrolment is refused.
 ///
-/// These messages are for the log. [`crate::services::enrol`] decides what the client is told.
+/// These messages are for the log. [`crate::grpc::enrol`] decides what the client is told.
 #[derive(Debug, thiserror::Error)]
 pub enum NotEnrolled {
     #[error("its token was made by another collector, or its CA's fingerprint was changed")]

@@ -11,8 +11,8 @@ use super::audit::AuditActor;
 use super::replica::{self, KEY_FILE, URL_FILE};
 use super::{CA_DIR, Identities, IdentityError, ca, random};
 use crate::addresses::AgentAddresses;
-use crate::database::postgres::Postgres;
-use crate::database::sql::{Sql, SqlResult, SqlRow};
+use crate::sql_backend::postgres::Postgres;
+use crate::sql_backend::sql::{Sql, SqlResult, SqlRow};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectorMember {

@@ -37,9 +37,9 @@ use jiff::Timestamp;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior, params};
 
-use crate::access::rate_limit::RateLimit;
-use crate::database::sql::DatabaseError;
-use crate::database::sqlite::keep_query_plans;
+use crate::authorization::rate_limit::RateLimit;
+use crate::sql_backend::sql::DatabaseError;
+use crate::sql_backend::sqlite::keep_query_plans;
 use audit::AuditActor;
 use ca::{Ca, CaError};
 use rotation::CaStanding;

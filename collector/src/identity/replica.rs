@@ -12,8 +12,8 @@ use rusqlite::{Connection, params};
 
 use super::ca::CaError;
 use super::{CA_DIR, IdentityError, row_changes};
-use crate::database::postgres::Postgres;
-use crate::database::sql::{Sql, SqlAccess, SqlResult, SqlRow};
+use crate::sql_backend::postgres::Postgres;
+use crate::sql_backend::sql::{Sql, SqlAccess, SqlResult, SqlRow};
 
 /// Stored in the CA's directory.
 pub(super) const KEY_FILE: &str = "store.key";

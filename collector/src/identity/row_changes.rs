@@ -2,7 +2,7 @@
 
 use rusqlite::Connection;
 
-use crate::database::sql::{Sql as _, SqlResult};
+use crate::sql_backend::sql::{Sql as _, SqlResult};
 
 /// Selects the replicated columns. Addresses, the position in the change list and the log position
 /// are local to each member.

@@ -5,7 +5,7 @@ use facts::name::NodeName;
 
 use super::token::{NewToken, TokenStanding};
 use super::*;
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 
 mod rotation;
 

@@ -11,7 +11,7 @@ use super::AppendOutcome;
 use super::decision::{Decision, LedgerState, Revision, TakenEvent};
 use super::read::{lock_head, spools};
 use super::retention::EventShare;
-use crate::database::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
+use crate::sql_backend::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
 
 pub(super) fn append(
     sql: &dyn Sql,

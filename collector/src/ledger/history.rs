@@ -8,7 +8,7 @@ use rusqlite::params;
 use super::decision::KeptStep;
 use super::read::head;
 use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
-use crate::database::sql::{Sql, SqlResult, SqlRow, number};
+use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
 
 /// Selects each step together with the first step of its incident.
 const STEPS: &str = "

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 
-use crate::database::sql::DatabaseError;
+use crate::sql_backend::sql::DatabaseError;
 use decision::{Decision, KeptEvent, KeptStep, LedgerRecord, LedgerState, Revision};
 
 /// The name of the file in the state directory that holds all ledgers.

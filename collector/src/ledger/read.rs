@@ -13,7 +13,7 @@ use super::decision::{
     DecisionId, KeptEvent, LedgerRecord, LedgerState, Revision, SpoolId, SpoolRow, TakenEvent,
 };
 use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, MAX_STEPS_READ, Snapshot};
-use crate::database::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
+use crate::sql_backend::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
 
 #[derive(Debug, Default)]
 pub(super) struct Head {

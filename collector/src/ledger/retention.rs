@@ -9,7 +9,7 @@ use facts::name::NodeName;
 use rusqlite::{ToSql, params};
 
 use super::read::lock_head;
-use crate::database::sql::{Sql, SqlResult, number};
+use crate::sql_backend::sql::{Sql, SqlResult, number};
 
 /// How many of the newest decision records are retained.
 const KEPT_DECISIONS: u64 = 100_000;

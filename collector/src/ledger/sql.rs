@@ -21,10 +21,10 @@ use super::retention::{Retention, believed, is_too_large, retain, shrink};
 use super::sqlite_schema as schema;
 use super::writer::{Writer, WriterProgress};
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
-use crate::database::engine::DatabaseEngine;
-use crate::database::postgres::Postgres;
-use crate::database::sql::{Sql, SqlAccess, SqlResult, number};
-use crate::database::sqlite::SqliteFile;
+use crate::sql_backend::engine::DatabaseEngine;
+use crate::sql_backend::postgres::Postgres;
+use crate::sql_backend::sql::{Sql, SqlAccess, SqlResult, number};
+use crate::sql_backend::sqlite::SqliteFile;
 
 /// The capacity of the writer's queue. Each cluster has at most one append in it.
 const MAX_WAITING: usize = 256;

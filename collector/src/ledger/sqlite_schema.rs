@@ -6,119 +6,18 @@ use std::path::{Path, PathBuf};
 use rusqlite::{Connection, ErrorCode};
 
 use super::LedgerError;
-use crate::database::sqlite::keep_query_plans;
+use crate::sql_backend::sqlite::keep_query_plans;
 
 /// The migrations. Each raises the schema version by one. Never change a released migration.
 pub(super) const STEPS: &[&str] = &[
-    "
-    CREATE TABLE head (
-        cluster TEXT PRIMARY KEY,
-        revision INTEGER NOT NULL,
-        epoch INTEGER NOT NULL,
-        last_place INTEGER NOT NULL
-    ) STRICT, WITHOUT ROWID;
-    CREATE TABLE decision (
-        cluster TEXT NOT NULL,
-        revision INTEGER NOT NULL,
-        epoch INTEGER NOT NULL,
-        writer INTEGER NOT NULL,
-        number INTEGER NOT NULL,
-        PRIMARY KEY (cluster, revision)
-    ) STRICT, WITHOUT ROWID;
-    -- What the decisions add up to; written in the same transaction as they are.
-    CREATE TABLE spool (
-        cluster TEXT NOT NULL,
-        node TEXT NOT NULL,
-        spool BLOB NOT NULL,
-        up_to INTEGER NOT NULL,
-        events INTEGER NOT NULL,
-        PRIMARY KEY (cluster, node, spool)
-    ) STRICT, WITHOUT ROWID;
-    CREATE TABLE event (
-        cluster TEXT NOT NULL,
-        place INTEGER NOT NULL,
-        node TEXT NOT NULL,
-        spool BLOB NOT NULL,
-        number INTEGER NOT NULL,
-        last INTEGER NOT NULL,
-        kept_unix_ms INTEGER NOT NULL,
-        body BLOB NOT NULL,
-        PRIMARY KEY (cluster, place)
-    ) STRICT, WITHOUT ROWID;
-    CREATE UNIQUE INDEX event_key ON event (cluster, node, spool, number);
-",
-    "
-    -- Numbers of incidents are not given again, also when none is left of them.
-    ALTER TABLE head ADD COLUMN last_incident INTEGER NOT NULL DEFAULT 0;
-    CREATE TABLE transition (
-        cluster TEXT NOT NULL,
-        place INTEGER NOT NULL,
-        incident INTEGER NOT NULL,
-        at_unix_ms INTEGER NOT NULL,
-        closes INTEGER NOT NULL,
-        body TEXT NOT NULL,
-        PRIMARY KEY (cluster, place)
-    ) STRICT, WITHOUT ROWID;
-    CREATE INDEX transition_incident ON transition (cluster, incident, place);
-",
-    "
-    -- The steps of leases: few, and all are kept.
-    CREATE TABLE lease_step (
-        cluster TEXT NOT NULL,
-        place INTEGER NOT NULL,
-        body TEXT NOT NULL,
-        PRIMARY KEY (cluster, place)
-    ) STRICT, WITHOUT ROWID;
-",
-    "
-    -- Beside steps of leases, lease_step holds what operators accept: a program that knows no such steps cannot read on.
-",
-    "
-    -- What is owed to chats and what arrived, silences and acknowledgements. `message` is the message that is owed, arrived or was
-    -- given up, and 0 of what people said; `head` is the incident that it tells of, where it is owed.
-    CREATE TABLE alert_step (
-        cluster TEXT NOT NULL,
-        place INTEGER NOT NULL,
-        at_unix_ms INTEGER NOT NULL,
-        message INTEGER NOT NULL,
-        head INTEGER NOT NULL,
-        body TEXT NOT NULL,
-        PRIMARY KEY (cluster, place)
-    ) STRICT, WITHOUT ROWID;
-",
-    "
-    -- alert_step holds weekly messages, too: a program that knows none cannot read on.
-",
-    "
-    -- Of a node only the spools are kept that told something last. One that was forgotten and comes back tells again, and its events
-    -- stand here twice.
-    DROP INDEX event_key;
-    ALTER TABLE spool ADD COLUMN last_place INTEGER NOT NULL DEFAULT 0;
-    -- What the events of a cluster take, each with 100 bytes for its row.
-    ALTER TABLE head ADD COLUMN event_bytes INTEGER NOT NULL DEFAULT 0;
-    UPDATE head SET event_bytes =
-        (SELECT COALESCE(SUM(LENGTH(body) + 100), 0) FROM event WHERE event.cluster = head.cluster);
-    -- Up to which time it was looked for what is too old.
-    CREATE TABLE retention (
-        one INTEGER PRIMARY KEY CHECK (one = 1),
-        looked_unix_ms INTEGER NOT NULL
-    ) STRICT;
-",
-    "
-    -- What the events of a node take, each with 100 bytes for its row, so that a node pushes out its own first.
-    CREATE TABLE event_share (
-        cluster TEXT NOT NULL,
-        node TEXT NOT NULL,
-        events INTEGER NOT NULL,
-        bytes INTEGER NOT NULL,
-        -- None of its events stands before this place.
-        first_place INTEGER NOT NULL,
-        PRIMARY KEY (cluster, node)
-    ) STRICT, WITHOUT ROWID;
-    INSERT INTO event_share
-        SELECT cluster, node, COUNT(*), SUM(LENGTH(body) + 100), MIN(place) FROM event GROUP BY cluster, node;
-    ALTER TABLE head DROP COLUMN event_bytes;
-",
+    include_str!("../../schema/ledger/1_events.sql"),
+    include_str!("../../schema/ledger/2_incidents.sql"),
+    include_str!("../../schema/ledger/3_leases.sql"),
+    include_str!("../../schema/ledger/4_acceptances.sql"),
+    include_str!("../../schema/ledger/5_alerts.sql"),
+    include_str!("../../schema/ledger/6_weekly_messages.sql"),
+    include_str!("../../schema/ledger/7_retention.sql"),
+    include_str!("../../schema/ledger/8_event_shares.sql"),
 ];
 
 /// Opens the file for writing and migrates it to the newest schema version.
@@ -132,7 +31,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     };
     let connection = Connection::open(path).map_err(failed)?;
     connection
-        .busy_timeout(crate::database::sqlite::LOCK_TIMEOUT)
+        .busy_timeout(crate::sql_backend::sqlite::LOCK_TIMEOUT)
         .map_err(failed)?;
     let found = form(&connection).map_err(failed)?;
     let known = i64::try_from(STEPS.len()).unwrap_or(i64::MAX);

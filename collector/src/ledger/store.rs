@@ -17,7 +17,7 @@ use super::retention::Retention;
 use super::sql::SqlLedger;
 use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
-use crate::database::postgres::Postgres;
+use crate::sql_backend::postgres::Postgres;
 
 /// The interval between attempts to open the file.
 const AGAIN: Duration = Duration::from_secs(5);

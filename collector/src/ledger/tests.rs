@@ -24,8 +24,8 @@ use super::decision::{Decision, DecisionId, Revision, SpoolId, TakenEvent};
 use super::sql::SqlLedger;
 use super::testing::{Faults, Memory};
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError};
-use crate::database::postgres::Postgres;
-use crate::database::sql::SqlAccess;
+use crate::sql_backend::postgres::Postgres;
+use crate::sql_backend::sql::SqlAccess;
 
 const SPOOL: SpoolId = SpoolId([7; 16]);
 

@@ -12,11 +12,11 @@
 
 use std::time::Duration;
 
+use config_file::KeyConflict;
 use jiff::Timestamp;
 use model::alert::{Message, MessageKind};
 use model::finding::Severity;
 use serde_json::{Value as Json, json};
-use settings::KeyConflict;
 
 use super::parts::{PLAIN_BYTES, bearer, fitted, http, lines, link, plain_lines, set};
 use super::row::{missing, name, web_address, word};
@@ -31,7 +31,7 @@ const ENDING_MS: i64 = 600_000;
 const LABEL_BYTES: usize = 512;
 const ANNOTATION_BYTES: usize = 8_000;
 
-settings::keys! {
+config_file::keys! {
     struct AlertmanagerRow;
     check is_whole;
     "name" => name: String = String::new(), name;

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use config_file::value::{absolute_or_none, refused, texts};
+use config_file::{Taken, Value};
 use model::alert::MessageKind;
-use settings::value::{absolute_or_none, refused, texts};
-use settings::{Taken, Value};
 
 use super::message_json::message_json;
 use super::parts::{PLAIN_BYTES, fitted};
@@ -22,7 +22,7 @@ const MAX_ARGUMENTS: usize = 64;
 /// An environment variable is limited to 128 KiB. Headlines need much less.
 const VARIABLE_BYTES: usize = 4_000;
 
-settings::keys! {
+config_file::keys! {
     struct CommandRow;
     check is_whole;
     "name" => name: String = String::new(), name;
@@ -32,7 +32,7 @@ settings::keys! {
     "changes" => changes: bool = false, yes_or_no;
 }
 
-fn is_whole(row: &CommandRow) -> Vec<settings::KeyConflict> {
+fn is_whole(row: &CommandRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("program", row.program.is_some()),

@@ -19,7 +19,7 @@ use super::worker::Worker;
 use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::OwingClusters;
 
-use crate::services::receivers::Receivers;
+use crate::grpc::receivers::Receivers;
 
 /// The receivers and the policy.
 #[derive(Debug)]

@@ -30,14 +30,14 @@ const UNKNOWN_MESSAGE: u64 = 10_008;
 /// of the URL, not of the message.
 const THREADS: [u64; 2] = [50_083, 220_001];
 
-settings::keys! {
+config_file::keys! {
     struct DiscordRow;
     check is_whole;
     "name" => name: String = String::new(), name;
     "url" => url: Secret = Secret::Unset, secret;
 }
 
-fn is_whole(row: &DiscordRow) -> Vec<settings::KeyConflict> {
+fn is_whole(row: &DiscordRow) -> Vec<config_file::KeyConflict> {
     missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
 }
 

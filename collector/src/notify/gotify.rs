@@ -18,7 +18,7 @@ const TITLE_BYTES: usize = 250;
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 8_000;
 
-settings::keys! {
+config_file::keys! {
     struct GotifyRow;
     check is_whole;
     "name" => name: String = String::new(), name;
@@ -26,7 +26,7 @@ settings::keys! {
     "token" => token: Secret = Secret::Unset, secret;
 }
 
-fn is_whole(row: &GotifyRow) -> Vec<settings::KeyConflict> {
+fn is_whole(row: &GotifyRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),

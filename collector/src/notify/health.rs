@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::services::receivers::ReceiverHealth;
+use crate::grpc::receivers::ReceiverHealth;
 
 /// The health of all receivers, shared by the workers and the code that displays it.
 #[derive(Debug, Default)]

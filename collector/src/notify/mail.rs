@@ -7,10 +7,10 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use config_file::value::{refused, text, texts};
+use config_file::{KeyConflict, Taken, Value};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message as Letter, MultiPart, SinglePart};
-use settings::value::{refused, text, texts};
-use settings::{KeyConflict, Taken, Value};
 
 use model::alert::MessageLine;
 
@@ -32,7 +32,7 @@ const HEADLINE_BYTES: usize = 4_000;
 const LINES_BYTES: usize = 32_000;
 const MAX_TO: usize = 50;
 
-settings::keys! {
+config_file::keys! {
     struct MailRow;
     check is_whole;
     "name" => name: String = String::new(), name;
@@ -72,7 +72,7 @@ fn is_whole(row: &MailRow) -> Vec<KeyConflict> {
 }
 
 fn port(value: &Value<'_>) -> Taken<u16> {
-    let port = settings::value::whole_number(value, "a port", &(0..=u32::from(u16::MAX)))?;
+    let port = config_file::value::whole_number(value, "a port", &(0..=u32::from(u16::MAX)))?;
     u16::try_from(port).map_err(|_| refused("a port", port))
 }
 

@@ -23,7 +23,7 @@ use super::{
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 4_000;
 
-settings::keys! {
+config_file::keys! {
     struct MatrixRow;
     check is_whole;
     "name" => name: String = String::new(), name;
@@ -33,7 +33,7 @@ settings::keys! {
     "room_id" => room_id: String = String::new(), word;
 }
 
-fn is_whole(row: &MatrixRow) -> Vec<settings::KeyConflict> {
+fn is_whole(row: &MatrixRow) -> Vec<config_file::KeyConflict> {
     let mut found = missing(&[
         ("name", !row.name.is_empty()),
         ("homeserver", !row.homeserver.is_empty()),
@@ -42,7 +42,7 @@ fn is_whole(row: &MatrixRow) -> Vec<settings::KeyConflict> {
     ]);
     if !row.room_id.is_empty() && !row.room_id.starts_with('!') {
         let why = "must be a room id, which begins with !, not an alias";
-        found.push(settings::KeyConflict::new("room_id", why));
+        found.push(config_file::KeyConflict::new("room_id", why));
     }
     found
 }

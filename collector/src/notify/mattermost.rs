@@ -5,9 +5,9 @@
 //! Markdown, where `@channel` notifies everybody: see [`MARKDOWN`]. With collapsed threads a reply
 //! does not appear in the channel, so important updates are separate posts.
 
+use config_file::KeyConflict;
 use model::alert::MessageLine;
 use serde_json::{Value as Json, json};
-use settings::KeyConflict;
 
 use super::parts::{
     MARKDOWN, NOBODY_CALLED, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines,
@@ -23,7 +23,7 @@ const TITLE_CHARS: usize = 300;
 const HEADLINE_CHARS: usize = 2_000;
 const LINES_CHARS: usize = 8_000;
 
-settings::keys! {
+config_file::keys! {
     struct MattermostRow;
     check is_whole;
     "name" => name: String = String::new(), name;

@@ -53,7 +53,7 @@ mod webhook;
 /// Generates the `[[receiver.NAME]]` tables of the configuration, one for each chat.
 macro_rules! chats {
     ($($name:literal in $file:ident: $row:ident;)+) => {
-        settings::keys! {
+        config_file::keys! {
             struct ReceiverTables;
             list
             $($name => $file: $file::$row;)+

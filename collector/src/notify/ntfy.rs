@@ -5,8 +5,8 @@
 //! body can be twice that size. Text is plain unless Markdown is requested. Editing (ntfy 2.16) is
 //! not used, because an older server silently posts a new message instead.
 
+use config_file::KeyConflict;
 use serde_json::{Value as Json, json};
-use settings::KeyConflict;
 
 use super::parts::{
     PLAIN_BYTES, Tone, bearer, fitted, http, is_news, lines, link, plain_lines, set, title,
@@ -20,7 +20,7 @@ const TITLE_BYTES: usize = 250;
 const HEADLINE_BYTES: usize = 1_000;
 const LINES_BYTES: usize = 1_500;
 
-settings::keys! {
+config_file::keys! {
     struct NtfyRow;
     check is_whole;
     "name" => name: String = String::new(), name;

@@ -22,7 +22,7 @@ const KEY_BYTES: usize = 255;
 const DETAILS_BYTES: usize = 32_000;
 const WORD_BYTES: usize = 512;
 
-settings::keys! {
+config_file::keys! {
     struct PagerDutyRow;
     check is_whole;
     "name" => name: String = String::new(), name;
@@ -31,7 +31,7 @@ settings::keys! {
     "api" => api: String = "https://events.pagerduty.com".to_owned(), web_address;
 }
 
-fn is_whole(row: &PagerDutyRow) -> Vec<settings::KeyConflict> {
+fn is_whole(row: &PagerDutyRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("routing_key", row.routing_key.is_set()),

@@ -9,7 +9,7 @@ use super::{Chat, MailSecurity, Receiver, SecretError};
 /// The address of the local mail server.
 pub(super) const LOCAL: (&str, u16) = ("127.0.0.1", 25);
 
-settings::keys! {
+config_file::keys! {
     struct ProxmoxRow;
     "name" => name: String = "root".to_owned(), name;
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::TcpStream;
 
-use settings::KeyConflict;
+use config_file::KeyConflict;
 
 use super::proxmox::{LOCAL, ProxmoxRow};
 use super::{Chat, Receiver, ReceiverTables, SecretError};

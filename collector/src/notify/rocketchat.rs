@@ -6,8 +6,8 @@
 //! thus no colour. A backslash escapes only a few characters; links and mentions are disabled with
 //! a zero-width space.
 
+use config_file::KeyConflict;
 use serde_json::{Value as Json, json};
-use settings::KeyConflict;
 
 use model::alert::MessageLine;
 
@@ -42,7 +42,7 @@ const MARKED: Format = Format {
     size: utf16,
 };
 
-settings::keys! {
+config_file::keys! {
     struct RocketChatRow;
     check is_whole;
     "name" => name: String = String::new(), name;

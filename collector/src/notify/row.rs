@@ -1,7 +1,7 @@
 //! Parsers and checks that the configuration rows of several receivers share.
 
-use settings::value::{refused, text};
-use settings::{KeyConflict, Taken, Value};
+use config_file::value::{refused, text};
+use config_file::{KeyConflict, Taken, Value};
 
 use super::{Secret, SecretError, SecretText};
 

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use settings::value::{refused, text};
-use settings::{Taken, Value};
+use config_file::value::{refused, text};
+use config_file::{Taken, Value};
 
 /// The size limit of a secret. Real keys and URLs are shorter.
 const MAX_BYTES: usize = 4_096;

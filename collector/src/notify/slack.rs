@@ -10,9 +10,9 @@
 
 use std::time::Duration;
 
+use config_file::KeyConflict;
 use model::alert::MessageLine;
 use serde_json::{Value as Json, json};
-use settings::KeyConflict;
 
 use super::parts::{
     Format, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines, http, is_news,
@@ -44,7 +44,7 @@ const PLAIN_TEXT: Format = Format {
     size: utf16,
 };
 
-settings::keys! {
+config_file::keys! {
     struct SlackRow;
     check is_whole;
     "name" => name: String = String::new(), name;

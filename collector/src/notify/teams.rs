@@ -21,14 +21,14 @@ use super::{
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 8_000;
 
-settings::keys! {
+config_file::keys! {
     struct TeamsRow;
     check is_whole;
     "name" => name: String = String::new(), name;
     "url" => url: Secret = Secret::Unset, secret;
 }
 
-fn is_whole(row: &TeamsRow) -> Vec<settings::KeyConflict> {
+fn is_whole(row: &TeamsRow) -> Vec<config_file::KeyConflict> {
     missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
 }
 

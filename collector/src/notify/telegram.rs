@@ -22,7 +22,7 @@ const HEADLINE_CHARS: usize = 1_000;
 /// Lines, headline and markup together must stay within 4,096 characters.
 const LINES_CHARS: usize = 3_000;
 
-settings::keys! {
+config_file::keys! {
     struct TelegramRow;
     check is_whole;
     "name" => name: String = String::new(), name;
@@ -35,12 +35,12 @@ settings::keys! {
 }
 
 /// Parses a topic id. 0 means unset, so that the example configuration can list the key.
-fn topic(value: &settings::Value<'_>) -> settings::Taken<Option<u32>> {
-    let number = settings::value::whole_number(value, "the topic", &(0..=u32::MAX))?;
+fn topic(value: &config_file::Value<'_>) -> config_file::Taken<Option<u32>> {
+    let number = config_file::value::whole_number(value, "the topic", &(0..=u32::MAX))?;
     Ok((number > 0).then_some(number))
 }
 
-fn is_whole(row: &TelegramRow) -> Vec<settings::KeyConflict> {
+fn is_whole(row: &TelegramRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("token", row.token.is_set()),

@@ -15,11 +15,11 @@ pub(super) struct Try<R> {
     _row: std::marker::PhantomData<R>,
 }
 
-impl<R: Receiver + settings::Settings> Try<R> {
+impl<R: Receiver + config_file::Settings> Try<R> {
     #[track_caller]
     pub(super) fn new(row: &str) -> Self {
         let row = format!("name = 'ops'\n{row}");
-        let row: R = settings::parse(std::path::Path::new("row.toml"), &row).unwrap();
+        let row: R = config_file::parse(std::path::Path::new("row.toml"), &row).unwrap();
         Self {
             chat: row.open().unwrap(),
             _row: std::marker::PhantomData,

@@ -4,12 +4,12 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use config_file::Settings;
 use expect_test::{expect, expect_file};
 use model::alert::{Message, MessageKind};
 use model::finding::Severity;
 use model::text::{Attribution, PersonAction, Text};
 use serde_json::Value as Json;
-use settings::Settings;
 
 use super::sample::{BEGAN_UNIX_MS, SAMPLES};
 use super::testing::{message, sending};
@@ -121,7 +121,7 @@ fn open(name: &str) -> Box<dyn Chat> {
     let (_, row, _) = ROWS.iter().find(|(known, ..)| *known == name).unwrap();
     let kind = name.split('-').next().unwrap();
     let rows = format!("[[{kind}]]\nname = 'ops'\n{row}");
-    let rows: ReceiverTables = settings::parse(Path::new("rows.toml"), &rows).unwrap();
+    let rows: ReceiverTables = config_file::parse(Path::new("rows.toml"), &rows).unwrap();
     rows.named()[0].open().unwrap().chat
 }
 

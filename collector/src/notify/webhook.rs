@@ -6,11 +6,11 @@
 
 use std::path::PathBuf;
 
+use config_file::value::{absolute_or_none, refused, text};
+use config_file::{KeyConflict, Taken, Value};
 use model::alert::MessageKind;
 use proto::hex::to_hex;
 use ring::hmac;
-use settings::value::{absolute_or_none, refused, text};
-use settings::{KeyConflict, Taken, Value};
 
 use super::message_json::message_json;
 use super::row::{SecretUrl, missing, name, yes_or_no};
@@ -23,7 +23,7 @@ use super::{
 const MIN_KEY_BYTES: usize = 16;
 const JSON: &str = "application/json; charset=utf-8";
 
-settings::keys! {
+config_file::keys! {
     struct WebhookRow;
     check is_whole;
     "name" => name: String = String::new(), name;

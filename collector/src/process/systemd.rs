@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use facts::identity::ClusterId;
 use model::fleet::Hearing;
-use settings::systemd::Systemd;
+use systemd_service::Systemd;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};

@@ -18,24 +18,7 @@ use super::{GivenVerdict, VerdictLine, VerdictsError};
 
 /// The schema version. A file with a newer version is left untouched.
 const FORM: i64 = 1;
-const TABLES: &str = "
-    CREATE TABLE piece (
-        id INTEGER PRIMARY KEY,
-        hash BLOB NOT NULL UNIQUE,
-        used_unix_ms INTEGER NOT NULL,
-        body TEXT NOT NULL
-    ) STRICT;
-    CREATE TABLE verdict (
-        cluster TEXT NOT NULL,
-        id TEXT NOT NULL,
-        at_unix_ms INTEGER NOT NULL,
-        asker TEXT NOT NULL,
-        sentence TEXT NOT NULL,
-        body TEXT NOT NULL,
-        PRIMARY KEY (cluster, id)
-    ) STRICT, WITHOUT ROWID;
-    CREATE INDEX verdict_at ON verdict (at_unix_ms);
-";
+const TABLES: &str = include_str!("../../schema/verdicts.sql");
 const HOUR_MS: i64 = 3_600_000;
 /// The retention period of verdicts. They are deleted earlier if the file grows too large.
 const MAX_AGE_MS: i64 = 30 * 24 * HOUR_MS;

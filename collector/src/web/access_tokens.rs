@@ -26,15 +26,7 @@ const MOST_OF_ONE: u32 = 32;
 pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(15 * 60);
 pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
 
-const TABLES: &str = "
-CREATE TABLE IF NOT EXISTS pass (
-    secret_hash BLOB PRIMARY KEY,
-    kind TEXT NOT NULL,
-    holder TEXT NOT NULL,
-    made_unix_s INTEGER NOT NULL,
-    not_after_unix_s INTEGER
-) STRICT;
-";
+const TABLES: &str = include_str!("../../schema/page.sql");
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AccessTokenError {

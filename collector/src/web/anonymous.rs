@@ -2,8 +2,8 @@
 //!
 //! Texts contain no names of people (`model::text`), so it is enough to drop fields.
 
-use page::now::{TakeDown, TakeDownAnswer};
 use proto::v1::{ClusterStatus, Lease};
+use web_ui::now::{TakeDown, TakeDownAnswer};
 
 pub(super) fn hide_people(
     leases: &mut [Lease],
@@ -42,11 +42,11 @@ mod tests {
     use model::gate::{Action, Answer, Basis, Request};
     use model::lease::{Grant, LeaseStep, LeaseTransition, Leases, OverriddenVerdict};
     use model::scene::Scene;
-    use page::links::Links;
-    use page::now::{NowPage, TakeDownTarget};
-    use page::region::{Page, PageContext};
-    use page::wall::WallPage;
     use proto::v1;
+    use web_ui::links::Links;
+    use web_ui::now::{NowPage, TakeDownTarget};
+    use web_ui::region::{Page, PageContext};
+    use web_ui::wall::WallPage;
 
     use super::*;
 
@@ -64,7 +64,7 @@ mod tests {
     /// Builds a request to reboot pve-01 in a healthy cluster, after a forced maintenance of pve-02
     /// went through `steps`.
     fn basis(steps: &[LeaseStep]) -> Basis {
-        let saved = include_str!("../../../model/testdata/verdicts/healthy.json");
+        let saved = include_str!("../../../crates/model/testdata/verdicts/healthy.json");
         let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
         let mut basis = Basis::from_json(saved["basis"].take()).unwrap();
         let granted = LeaseStep::Granted(Box::new(Grant {

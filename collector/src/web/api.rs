@@ -20,7 +20,7 @@ use super::server::WebServer;
 use super::target::values;
 use super::validator::validator;
 use super::visitor::bearer;
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 
 pub(super) async fn show(
     State(server): State<Arc<WebServer>>,
@@ -111,7 +111,7 @@ async fn object(
         }
         "risks" => json::to_line(maker.risks()?),
         "what-if" => {
-            let failures = page::failure::from_words(&values(query, "down"));
+            let failures = web_ui::failure::from_words(&values(query, "down"));
             let request = v1::WhatIfRequest { cluster, failures };
             json::to_line(maker.services.query().what_if(request).await?.get_ref())
         }

@@ -12,8 +12,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
 use super::server::WebServer;
-use crate::access::peer::Stranger;
-use crate::access::refusal::RefusalReason;
+use crate::authorization::peer::Stranger;
+use crate::authorization::refusal::RefusalReason;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 

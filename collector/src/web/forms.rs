@@ -7,12 +7,12 @@ use axum::Form;
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use jiff::{SignedDuration, Timestamp};
-use page::form_target::FormTarget;
-use page::maintenance::BeginForm;
-use page::now::TakeDownTarget;
 use proto::v1;
 use serde::Deserialize;
 use tonic::Status;
+use web_ui::form_target::FormTarget;
+use web_ui::maintenance::BeginForm;
+use web_ui::now::TakeDownTarget;
 
 use super::maker::PageMaker;
 use super::server::WebServer;

@@ -18,12 +18,12 @@ use tokio::time::sleep;
 use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::transport::server::Connected as _;
 
-use crate::access::refusal::{RefusalReason, Refusals};
+use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::backlog::Backlog;
 use crate::serve::ServeError;
-use crate::tls::connections::Connections;
-use crate::tls::handshakes::source;
-use crate::tls::listener::{self, EnrolmentAdmission, PAUSE, is_of_one_connection};
+use crate::tls_listener::connections::Connections;
+use crate::tls_listener::handshakes::source;
+use crate::tls_listener::listener::{self, EnrolmentAdmission, PAUSE, is_of_one_connection};
 
 /// The connection limits, in total and per address. All clients of a proxy share one address.
 const MOST_CONNECTIONS: usize = 2_048;

@@ -1,7 +1,7 @@
 //! Live updates of open pages.
 //!
 //! A page is rendered once for all readers with the same rights, and its changes are sent as
-//! server-sent events ([`page::live`]). The keep-alive event also comes from the rendering, so it
+//! server-sent events ([`web_ui::live`]). The keep-alive event also comes from the rendering, so it
 //! stops if rendering stalls.
 
 use std::convert::Infallible;
@@ -15,15 +15,15 @@ use axum::http::{HeaderName, StatusCode};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse as _, Response};
 use jiff::Timestamp;
-use page::links::Links;
-use page::live::{ALIVE, ALIVE_EVERY_MS, REGION};
-use page::region::Layout;
-use page::{Page, Region};
 use proto::v1::Cluster;
 use serde::Deserialize;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
+use web_ui::links::Links;
+use web_ui::live::{ALIVE, ALIVE_EVERY_MS, REGION};
+use web_ui::region::Layout;
+use web_ui::{Page, Region};
 
 use super::pages::PageMemory;
 use super::reader::shared_reader;

@@ -12,18 +12,18 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use facts::text::error_chain;
 use jiff::Timestamp;
-use page::frame::Frame;
-use page::links::Links;
-use page::notice::LoginPage;
-use page::region::PageContext;
+use web_ui::frame::Frame;
+use web_ui::links::Links;
+use web_ui::notice::LoginPage;
+use web_ui::region::PageContext;
 
 use super::access_tokens::{AccessTokenError, AccessTokenKind, SESSION_LIFETIME};
 use super::oidc::Provider;
 use super::server::WebServer;
 use super::visitor::Origin;
-use crate::access::peer::Peer;
-use crate::access::refusal::RefusalReason;
-use crate::tls::handshakes::source;
+use crate::authorization::peer::Peer;
+use crate::authorization::refusal::RefusalReason;
+use crate::tls_listener::handshakes::source;
 
 /// Returns the login page, which unauthenticated visitors get in place of any other page.
 pub(super) fn not_logged_in(server: &WebServer) -> Response {

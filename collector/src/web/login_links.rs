@@ -13,8 +13,8 @@ use tonic::{Request, Response, Status};
 use super::access_tokens::{AccessTokenError, AccessTokenKind, AccessTokens, LINK_LIFETIME};
 use super::certificate::PageCertificateError;
 use super::settings::PageSettings;
-use crate::access::role::asker;
-use crate::services::query::run_blocking;
+use crate::authorization::role::asker;
+use crate::grpc::query::run_blocking;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LinkError {

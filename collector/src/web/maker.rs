@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::identity::Role;
-use page::links::Links;
 use proto::v1;
 use tonic::Status;
+use web_ui::links::Links;
 
 use super::clusters;
 use super::outlook::VerdictOutlook;
 use super::page_version::PageSources;
 use super::server::WebServer;
 use super::services::PersonalServices;
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 use crate::declarations::Declarations;
 
 /// How long to wait for the first outlook. A short delay is better than a page without verdicts.

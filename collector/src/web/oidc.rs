@@ -29,12 +29,12 @@ use super::access_tokens::SESSION_LIFETIME;
 use super::login::login_failed;
 use super::server::WebServer;
 use super::visitor::{Origin, cookie};
-use crate::access::peer::Peer;
-use crate::access::refusal::RefusalReason;
+use crate::authorization::peer::Peer;
+use crate::authorization::refusal::RefusalReason;
+use crate::grpc::query::run_blocking;
 use crate::identity::audit::AuditActor;
 use crate::identity::random;
 use crate::notify::SecretText;
-use crate::services::query::run_blocking;
 use provider::{LoginAttempt, OidcError};
 
 pub(super) use provider::Provider;

@@ -4,7 +4,7 @@
 //! The outlook is shared by all readers and computed only while there are any. It is recomputed
 //! after a change and before [`VALID_MS`] has passed.
 //!
-//! It uses the gate's own functions, as [`Gate.Check`](crate::services::gate) does for watching
+//! It uses the gate's own functions, as [`Gate.Check`](crate::grpc::gate) does for watching
 //! clients: no verdict is stored, and Ceph is not queried. A verdict that depends on Ceph is never
 //! GO until a person asks for it.
 
@@ -16,27 +16,27 @@ use model::gate::{
     Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict, Weight,
 };
 use model::whatif::{Part, WhatIf};
-use page::cabling::Cabling;
-use page::corosync::NodeSetting;
-use page::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
+use web_ui::cabling::Cabling;
+use web_ui::corosync::NodeSetting;
+use web_ui::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use super::page_version::PageVersion;
 use super::shared::{SharedReceiver, SharedSender, SharedValues};
 use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
+use crate::grpc::gate::GateService;
+use crate::grpc::judged_verdict::basis;
+use crate::grpc::node_questions;
+use crate::grpc::query::run_blocking;
+use crate::grpc::what_if::risks;
 use crate::identity::node::KnownCluster;
 use crate::keeper::Now;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::view::ClusterView;
-use crate::services::gate::GateService;
-use crate::services::judged_verdict::basis;
-use crate::services::node_questions;
-use crate::services::query::run_blocking;
-use crate::services::what_if::risks;
 
 /// The interval for recomputing the outlook if nothing changes.
 const PACE: Duration = Duration::from_secs(10);

@@ -13,10 +13,10 @@ use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use facts::identity::Identity;
 use facts::name::NodeName;
 use jiff::Timestamp;
-use page::frame::Frame;
-use page::live::SILENT_MS;
-use page::region::PageContext;
 use tokio::time::timeout;
+use web_ui::frame::Frame;
+use web_ui::live::SILENT_MS;
+use web_ui::region::PageContext;
 
 use super::access_tokens::AccessTokenKind;
 use super::clusters::first_cluster;
@@ -25,9 +25,9 @@ use super::server::WebServer;
 use super::target::{PagePlace, Target};
 use super::validator::validator;
 use super::visitor::{NO_CA, Visitor};
-use crate::access::peer::Peer;
-use crate::access::quota::QuotaPermit;
-use crate::access::refusal::RefusalReason;
+use crate::authorization::peer::Peer;
+use crate::authorization::quota::QuotaPermit;
+use crate::authorization::refusal::RefusalReason;
 
 /// The user name for shared renderings, in the log and in the services' quotas.
 const SHARED: &str = "page";

@@ -15,9 +15,9 @@ use super::outlook::Outlooks;
 use super::services::LocalServices;
 use super::settings::PageSettings;
 use super::shared::SharedValues;
-use crate::access::quota::{Quota, Row};
-use crate::access::rate_limit::RateLimit;
-use crate::access::refusal::Refusals;
+use crate::authorization::quota::{Quota, Row};
+use crate::authorization::rate_limit::RateLimit;
+use crate::authorization::refusal::Refusals;
 use crate::identity::Identities;
 use crate::serve::Collector;
 
@@ -63,7 +63,7 @@ impl WebServer {
         services: LocalServices,
         outlooks: Outlooks,
     ) -> Self {
-        let assets = page::assets::all().map(|asset| {
+        let assets = web_ui::assets::all().map(|asset| {
             let body = Precompressed::new(asset.content_type, asset.bytes);
             (asset.name.as_str(), body)
         });

@@ -1,8 +1,8 @@
 //! Parses a URL into the page that it refers to. An open page sends the same URL to subscribe to
 //! its updates.
 
-use page::form_target::FormTarget;
 use percent_encoding::percent_decode_str;
+use web_ui::form_target::FormTarget;
 
 /// The page and cluster that a URL refers to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -19,7 +19,7 @@ use proto::token::fingerprint;
 
 use super::access_tokens::AccessTokenKind;
 use super::server::WebServer;
-use crate::access::peer::{Peer, Stranger};
+use crate::authorization::peer::{Peer, Stranger};
 use crate::identity::certificate::StoredCertificate;
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");

@@ -5,7 +5,7 @@
 use std::fs;
 
 use expect_test::expect;
-use quorate_collector::access::refusal::RefusalReason;
+use quorate_collector::authorization::refusal::RefusalReason;
 use quorate_tests::{Agent, Collector, Journal, Rack, TIMEOUT, give_cluster_id, wait_until};
 use serde_json::Value;
 

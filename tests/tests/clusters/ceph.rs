@@ -1,5 +1,5 @@
 //! The gate's Ceph check, on a real cluster with real agents. The rack has no Ceph, so each node
-//! has a fake `ceph` that answers in the format of ceph 16.2.15 (`facts/fixtures/ceph`).
+//! has a fake `ceph` that answers in the format of ceph 16.2.15 (`crates/facts/fixtures/ceph`).
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::os::unix::fs::PermissionsExt as _;

@@ -12,9 +12,9 @@ pub struct Lab {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum LabTask {
-    /// Make the captures of facts/fixtures/ anew: bonds in every state, and whole trees of a node.
+    /// Make the captures of crates/facts/fixtures/ anew: bonds in every state, and whole trees of a node.
     Captures {
-        /// Where they go [default: facts/fixtures]
+        /// Where they go [default: crates/facts/fixtures]
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
     },

@@ -8,7 +8,7 @@ pub struct Pictures {
     /// The folder they are written to
     #[arg(default_value = "target/pictures")]
     pub out: PathBuf,
-    /// The made-up cluster whose pages are shown; `page/tests/pages` has all
+    /// The made-up cluster whose pages are shown; `crates/web-ui/tests/pages` has all
     #[arg(long, value_name = "NAME", default_value = "dead-switch")]
     pub of: Vec<String>,
 }

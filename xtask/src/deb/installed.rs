@@ -1,5 +1,5 @@
 //! Installs, upgrades, removes and purges the packages in a plain Debian of each supported release.
-//! The steps are in `xtask/deb/installed.sh`.
+//! The steps are in `tests/packages/installed.sh`.
 
 use std::collections::hash_map::DefaultHasher;
 use std::fs;
@@ -12,8 +12,8 @@ use anyhow::{Context as _, Result, ensure};
 use crate::release::Release;
 use crate::shell;
 
-const RECIPE: &str = "xtask/deb/build-base.sh";
-const STEPS: &str = "xtask/deb/installed.sh";
+const RECIPE: &str = "tests/packages/build-base.sh";
+const STEPS: &str = "tests/packages/installed.sh";
 
 /// Tests the packages in `this`, with those in `next` as the upgrade. Returns a summary that names
 /// the releases.

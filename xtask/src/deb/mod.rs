@@ -1,7 +1,7 @@
 //! `cargo xtask deb`: builds the packages for Debian 12 and 13 (Proxmox VE 8 and 9) in one build on
 //! Debian 12.
 //!
-//! Their contents are defined in `debian/`, the units in `systemd/`, and the configuration files in
+//! Their contents are defined in `packaging/debian`, the units in `systemd/`, and the configuration files in
 //! `packaging/`. This module builds the programs, and debhelper assembles the packages.
 
 mod installed;
@@ -23,7 +23,7 @@ const OUT: &str = "target/deb";
 /// A version that sorts after the current one.
 pub const NEXT: &str = concat!(env!("CARGO_PKG_VERSION"), "+next");
 /// The directories that go into a package, besides the programs.
-const SOURCES: [&str; 3] = ["debian", "packaging", "systemd"];
+const SOURCES: [&str; 2] = ["packaging", "systemd"];
 pub(crate) const TOOLS: &[(&str, &str)] = &[
     ("dpkg-buildpackage", "dpkg-dev"),
     ("dh", "debhelper"),
@@ -137,6 +137,9 @@ fn copy_sources(to: &Path) -> Result<PathBuf> {
     std::fs::create_dir_all(to)?;
     let mut copy = Command::new("cp");
     shell::run(copy.arg("-a").args(SOURCES).arg(to))?;
+    // dpkg expects `debian/` at the top. The units in it are symlinks into `systemd/`.
+    let mut copy = Command::new("cp");
+    shell::run(copy.args(["-aL", "packaging/debian"]).arg(to))?;
     Ok(to.to_owned())
 }
 
@@ -186,7 +189,7 @@ mod tests {
 
     #[test]
     fn packages_have_the_version_of_the_programs() {
-        let changelog = include_str!("../../../debian/changelog");
+        let changelog = include_str!("../../../packaging/debian/changelog");
         let expected = format!("quorate ({}) ", env!("CARGO_PKG_VERSION"));
         assert!(changelog.starts_with(&expected), "{changelog}");
     }

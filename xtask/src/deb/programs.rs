@@ -99,5 +99,5 @@ fn write_manual(dir: &Path) -> Result<()> {
         std::fs::remove_dir_all(dir)?;
     }
     std::fs::create_dir_all(dir)?;
-    shell::run(Command::new(format!("{DEBUG}/quorate-manual")).arg(dir))
+    shell::run(Command::new(format!("{DEBUG}/quorate-manpages")).arg(dir))
 }

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::side_by_side::{Job, Kind};
+use super::runner::{Job, Kind};
 use crate::shell;
 
 /// The test binary whose tests build whole clusters, each in its own process. It takes minutes to

@@ -2,7 +2,7 @@
 
 mod binaries;
 mod needs;
-mod side_by_side;
+mod runner;
 
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use crate::{lint, programs, shell};
 use binaries::TestBinary;
 use needs::LeftOut;
-use side_by_side::{Job, Kind};
+use runner::{Job, Kind};
 
 /// Runs the tests that need no root; with --all every test there is
 #[derive(Debug, clap::Args)]
@@ -37,7 +37,7 @@ const PLAIN: &str = "target/plain";
 pub(crate) fn run(args: &Test) -> Result<()> {
     if args.plain {
         shell::need(&[("mmdebstrap", "mmdebstrap")])?;
-        return shell::run(Command::new("xtask/test/plain.sh").arg(PLAIN));
+        return shell::run(Command::new("tests/plain-debian.sh").arg(PLAIN));
     }
     let begun = Instant::now();
     let left_out = if args.all {
@@ -67,7 +67,7 @@ pub(crate) fn run(args: &Test) -> Result<()> {
         quick(&tests, &left_out.tests)?
     };
     println!("\n== tests");
-    side_by_side::summarize(side_by_side::run(jobs, Path::new(LOGS))?)?;
+    runner::summarize(runner::run(jobs, Path::new(LOGS))?)?;
     if !args.all {
         for why in left_out.why {
             println!("left out: {why}");

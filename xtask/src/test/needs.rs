@@ -13,7 +13,7 @@ const PROGRAMS: &[(&str, &str, &str)] = &[
     ("ovs-vswitchd", "openvswitch-switch", "source::ovs::"),
 ];
 /// The packages that link against corosync's libraries.
-const LINKED: &[&str] = &["quorate-agent", "quorate-manual", "quorate-tests"];
+const LINKED: &[&str] = &["quorate-agent", "quorate-manpages", "quorate-tests"];
 
 /// Additional programs for `--all`: the real counterparts of the product, and the packaging tools.
 const PROGRAMS_OF_ALL: &[(&str, &str)] = &[

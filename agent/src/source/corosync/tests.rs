@@ -9,7 +9,7 @@ use super::*;
 
 macro_rules! fixture {
     ($name:literal) => {
-        include_str!(concat!("../../../../facts/fixtures/", $name))
+        include_str!(concat!("../../../../crates/facts/fixtures/", $name))
     };
 }
 

@@ -1,7 +1,7 @@
 //! Tests of CA rotation. Nobody loses access unless a step is forced.
 
 use super::*;
-use crate::access::peer::Peer;
+use crate::authorization::peer::Peer;
 use crate::identity::rotation::{RotationError, RotationOutcome};
 
 fn renew(identities: &Identities, peer: &Peer) -> certificate::IssuedCertificate {

@@ -1,7 +1,7 @@
 //! Tests of the ledger on a real PostgreSQL cluster of three instances.
 
 use super::*;
-use crate::database::testing::PostgresTrio;
+use crate::sql_backend::testing::PostgresTrio;
 
 fn trio() -> PostgresTrio {
     PostgresTrio::start(Command::new("sh"), "").unwrap()

@@ -16,7 +16,7 @@ use stand::{LEDGER, Stand};
 /// Commands that no rack can run, by how they begin, and the file that runs them instead.
 const ELSEWHERE: [(&str, &str); 7] = [
     // The real packages, in a plain Debian.
-    ("apt install", "xtask/deb/installed.sh"),
+    ("apt install", "tests/packages/installed.sh"),
     // These commands run this test.
     ("cargo xtask", "xtask/src/test/mod.rs"),
     ("cargo test", "xtask/src/test/binaries.rs"),

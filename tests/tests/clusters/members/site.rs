@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::{Command, Output, Stdio};
 
-use quorate_collector::database::testing::PostgresTrio;
+use quorate_collector::sql_backend::testing::PostgresTrio;
 use quorate_tests::truth::{Stage, UNHURRIED, declaration};
 use quorate_tests::{Collector, Delivery, Hook, Plan, Program, Rack, Reply, TIMEOUT, wait_until};
 use serde_json::Value;

@@ -8,9 +8,10 @@ use tokio::sync::mpsc;
 use v1::agent_message::Message as FromAgent;
 
 use super::*;
-use crate::access::peer::Peer;
 use crate::addresses::AgentAddresses;
+use crate::authorization::peer::Peer;
 use crate::clusters::roster::Roster;
+use crate::grpc::renew;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
 use crate::identity::enrolment::{Applicant, NotEnrolled};
@@ -20,7 +21,6 @@ use crate::keeper::hello;
 use crate::keeper::intake::Intake;
 use crate::keeper::mailbox::MailboxSender;
 use crate::ledger::testing::Memory;
-use crate::services::renew;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const BOOT: &str = "11111111-6a36-4d0a-9f3c-0c6f7f1e2d3c";

@@ -1,0 +1,3 @@
+-- The time of the newest backup.
+
+ALTER TABLE collector ADD COLUMN backup_unix_s INTEGER;

@@ -1,0 +1,1 @@
+-- No new tables: `alert_step` now also holds weekly messages, which older programs cannot read.

@@ -1,0 +1,137 @@
+//! Middleware that checks each request against the table in [`crate::authorization::role`].
+//!
+//! It also inspects the response, because tonic rejects oversized messages without notice.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
+use tonic::{Code, Status};
+use tower::{Layer, Service};
+
+use crate::authorization::peer::{Peer, Stranger};
+use crate::authorization::quota::{QuotaPermit, Quotas};
+use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::authorization::role;
+
+/// The layer that wraps all services of a listener.
+#[derive(Debug, Clone)]
+pub(crate) struct AuthLayer {
+    refusals: Arc<Refusals>,
+    pub(crate) quotas: Arc<Quotas>,
+    by_role: bool,
+}
+
+impl AuthLayer {
+    /// Creates the layer for clients with a certificate.
+    pub(crate) fn for_peers(refusals: Arc<Refusals>) -> Self {
+        Self {
+            refusals,
+            quotas: Arc::default(),
+            by_role: true,
+        }
+    }
+
+    /// Creates the layer for unauthenticated clients. Their listener serves only enrolment.
+    pub(crate) fn for_strangers(refusals: Arc<Refusals>) -> Self {
+        Self {
+            refusals,
+            quotas: Arc::default(),
+            by_role: false,
+        }
+    }
+
+    /// Attaches the caller's identity and quota permit to the request, or rejects it.
+    fn admit(&self, request: &mut Request<Body>) -> Result<(), Status> {
+        if !self.by_role {
+            return Ok(());
+        }
+        let peer = request.extensions().get::<Peer>();
+        let peer = peer.ok_or_else(|| Status::unauthenticated("cannot identify the caller"))?;
+        let judged = role::judge(peer, request.uri().path(), request.headers());
+        let asker = judged.inspect_err(|status| {
+            let more = format!("{}: {}", peer.identity, status.message());
+            self.refusals
+                .refuse(RefusalReason::NotAllowed, peer.address, more);
+        })?;
+        let turn = self.quotas.turn(&peer.identity, request.uri().path());
+        let turn = turn.inspect_err(|status| {
+            let more = format!("{}: {}", peer.identity, status.message());
+            self.refusals
+                .refuse(RefusalReason::TooManyQuestions, peer.address, more);
+        })?;
+        request.extensions_mut().insert(asker);
+        if let Some(turn) = turn {
+            request.extensions_mut().insert(turn);
+        }
+        Ok(())
+    }
+}
+
+impl<S> Layer<S> for AuthLayer {
+    type Service = AuthService<S>;
+
+    fn layer(&self, inner: S) -> AuthService<S> {
+        AuthService {
+            inner,
+            screen: self.clone(),
+        }
+    }
+}
+
+/// A service wrapped by an [`AuthLayer`].
+#[derive(Debug, Clone)]
+pub(crate) struct AuthService<S> {
+    inner: S,
+    screen: AuthLayer,
+}
+
+impl<S> Service<Request<Body>> for AuthService<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>>,
+    S::Future: Send + 'static,
+{
+    type Response = Response<Body>;
+    type Error = S::Error;
+    type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, S::Error>> + Send>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        if let Err(status) = self.screen.admit(&mut request) {
+            return Box::pin(async move { Ok(status.into_http()) });
+        }
+        let refusals = Arc::clone(&self.screen.refusals);
+        let extensions = request.extensions();
+        let address = extensions
+            .get::<Peer>()
+            .map(|peer| peer.address)
+            .or_else(|| extensions.get::<Stranger>().map(|it| it.address));
+        let path = request.uri().path().to_owned();
+        let turn = extensions.get::<QuotaPermit>().cloned();
+        let answer = self.inner.call(request);
+        Box::pin(async move {
+            let _turn = turn;
+            let response = answer.await?;
+            if let Some(address) = address
+                && is_too_large(&response)
+            {
+                refusals.refuse(RefusalReason::TooLarge, address, path);
+            }
+            Ok(response)
+        })
+    }
+}
+
+/// Returns whether this is tonic's response to an oversized message. No service returns that
+/// status.
+fn is_too_large(response: &Response<Body>) -> bool {
+    let status = Status::from_header_map(response.headers());
+    status.is_some_and(|status| {
+        status.code() == Code::OutOfRange && status.message().contains("too large")
+    })
+}

@@ -1,0 +1,33 @@
+//! The client of a connection, identified by its certificate before any request is read.
+//!
+//! Only the listeners of [`crate::tls_listener`] put it into the request extensions, and they always do.
+
+use std::net::SocketAddr;
+
+use facts::identity::Identity;
+use proto::token::Fingerprint;
+use tonic::{Request, Status};
+
+/// A client with a valid certificate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Peer {
+    pub identity: Identity,
+    /// The certificate's serial number in hex, as stored in identity.db.
+    pub serial: String,
+    /// The fingerprint of the CA that signed the certificate.
+    pub ca: Fingerprint,
+    pub address: SocketAddr,
+}
+
+/// An unauthenticated client, as on the enrolment listener. Only its address is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stranger {
+    pub address: SocketAddr,
+}
+
+/// Returns the client of a request. Cannot fail on a listener that requires a certificate.
+pub fn peer<T>(request: &Request<T>) -> Result<Peer, Status> {
+    let peer = request.extensions().get::<Peer>();
+    peer.cloned()
+        .ok_or_else(|| Status::unauthenticated("this request came without a certificate"))
+}

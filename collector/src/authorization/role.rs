@@ -1,0 +1,234 @@
+//! Roles and the permission table, which is checked before a request reaches a service.
+//!
+//! Methods that are not in the table are denied. docs/architecture.md has the same table; a test
+//! compares the two.
+
+use facts::identity::{ClusterId, Role};
+use facts::name::NodeName;
+use proto::role::{ON_BEHALF_OF, ROOT};
+use tonic::Status;
+use tonic::codegen::http::HeaderMap;
+
+use crate::authorization::peer::Peer;
+
+/// The role of a caller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Caller {
+    /// An agent acting on its own behalf.
+    Agent,
+    /// root on a node, through its agent.
+    NodeOperator,
+    Operator,
+    Viewer,
+}
+
+impl Caller {
+    pub const ALL: [Self; 4] = [
+        Self::Agent,
+        Self::NodeOperator,
+        Self::Operator,
+        Self::Viewer,
+    ];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Agent => "agent",
+            Self::NodeOperator => "node-operator",
+            Self::Operator => "operator",
+            Self::Viewer => "viewer",
+        }
+    }
+}
+
+/// The clusters and nodes that a method may be called for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    No,
+    /// Only the node of the certificate.
+    OwnNode,
+    /// The cluster of the certificate, or all clusters if the certificate is not limited to one.
+    OwnCluster,
+    /// Allowed; the method concerns no cluster.
+    Yes,
+}
+
+impl Scope {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::No => "no",
+            Self::OwnNode => "its node",
+            Self::OwnCluster => "its cluster",
+            Self::Yes => "yes",
+        }
+    }
+}
+
+use Scope::{No, OwnCluster, OwnNode, Yes};
+
+/// A method or a whole service, and its scopes in the order of [`Caller::ALL`].
+pub type Row = (&'static str, [Scope; 4]);
+
+pub const MATRIX: &[Row] = &[
+    ("quorate.v1.Alerts/Silence", [No, No, OwnCluster, No]),
+    ("quorate.v1.Alerts/Expire", [No, No, OwnCluster, No]),
+    (
+        "quorate.v1.Alerts/ListSilences",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    ("quorate.v1.Alerts/Acknowledge", [No, No, OwnCluster, No]),
+    ("quorate.v1.Fleet/Stream", [OwnNode, No, No, No]),
+    ("quorate.v1.Fleet/GetDecider", [OwnNode, No, No, No]),
+    ("quorate.v1.Fleet/Renew", [OwnNode, No, No, No]),
+    ("quorate.v1.Fleet/ClusterToken", [OwnNode, No, No, No]),
+    (
+        "quorate.v1.Gate/Check",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    ("quorate.v1.Gate/Begin", [No, OwnNode, OwnCluster, No]),
+    ("quorate.v1.Gate/End", [No, OwnNode, OwnCluster, No]),
+    ("quorate.v1.Gate/Break", [No, No, OwnCluster, No]),
+    (
+        "quorate.v1.Gate/ListLeases",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    ("quorate.v1.Gate/AddNote", [No, OwnNode, OwnCluster, No]),
+    ("quorate.v1.Gate/Accept", [No, No, OwnCluster, No]),
+    ("quorate.v1.Gate/RevokeAcceptance", [No, No, OwnCluster, No]),
+    (
+        "quorate.v1.Gate/ListAcceptances",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/GetStatus",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/GetReport",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/ListEvents",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/ListHistory",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/WhatIf",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/ListRisks",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/GetVerdict",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/ListVerdicts",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    ("quorate.v1.Page/CreateLogin", [No, No, Yes, Yes]),
+    ("grpc.health.v1.Health", [Yes, Yes, Yes, Yes]),
+    ("grpc.reflection.v1.ServerReflection", [Yes, Yes, Yes, Yes]),
+    (
+        "grpc.reflection.v1alpha.ServerReflection",
+        [Yes, Yes, Yes, Yes],
+    ),
+];
+
+/// An authorised caller with its role and scope. Every request that reaches a service carries one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Asker {
+    pub peer: Peer,
+    pub caller: Caller,
+    scope: Scope,
+}
+
+/// Returns the authorised caller of a request.
+pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
+    let asker = request.extensions().get::<Asker>();
+    asker
+        .cloned()
+        .ok_or_else(|| Status::permission_denied("this request did not pass the permission check"))
+}
+
+impl Asker {
+    /// Returns whether the caller has access to this cluster.
+    pub fn may_see(&self, cluster: &ClusterId) -> bool {
+        self.scope != No && self.peer.identity.belongs_to(cluster)
+    }
+
+    /// Rejects a request for a cluster or node outside the caller's scope.
+    pub fn check(&self, cluster: &ClusterId, nodes: &[NodeName]) -> Result<(), Status> {
+        let own = self.peer.identity.name();
+        if !self.may_see(cluster) {
+            return Err(Status::permission_denied(format!(
+                "{} has no access to the cluster {cluster}",
+                self.peer.identity
+            )));
+        }
+        // A request that names no node concerns the whole cluster.
+        if self.scope == OwnNode && nodes.is_empty() {
+            return Err(Status::permission_denied(format!(
+                "{} can do this only for itself, not for the whole cluster",
+                own.as_str()
+            )));
+        }
+        match nodes.iter().find(|node| *node != own) {
+            Some(other) if self.scope == OwnNode => Err(Status::permission_denied(format!(
+                "{} can do this only for itself, not for {}",
+                own.as_str(),
+                other.as_str()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the name used in the log and as the owner of a lease.
+    pub fn name(&self) -> String {
+        match self.caller {
+            Caller::NodeOperator => format!("root@{}", self.peer.identity.name().as_str()),
+            _ => self.peer.identity.to_string(),
+        }
+    }
+}
+
+/// Authorises a call of the HTTP/2 path `/SERVICE/METHOD` and determines its scope.
+pub fn judge(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Asker, Status> {
+    let caller = caller(peer, headers)?;
+    let called = path.trim_start_matches('/');
+    let service = called.split('/').next().unwrap_or_default();
+    let row = MATRIX
+        .iter()
+        .find(|(row, _)| *row == called || *row == service);
+    let scopes = row.map(|(_, scopes)| scopes);
+    let at = Caller::ALL.iter().position(|known| *known == caller);
+    let scope = scopes.and_then(|scopes| scopes.get(at?)).copied();
+    match scope {
+        Some(No) | None => Err(Status::permission_denied(format!(
+            "{called} is not allowed for the role {}",
+            caller.as_str()
+        ))),
+        Some(scope) => Ok(Asker {
+            peer: peer.clone(),
+            caller,
+            scope,
+        }),
+    }
+}
+
+fn caller(peer: &Peer, headers: &HeaderMap) -> Result<Caller, Status> {
+    let on_behalf_of = headers.get(ON_BEHALF_OF);
+    match (peer.identity.role(), on_behalf_of) {
+        (Role::Node, None) => Ok(Caller::Agent),
+        (Role::Node, Some(root)) if root == ROOT => Ok(Caller::NodeOperator),
+        (Role::Operator, None) => Ok(Caller::Operator),
+        (Role::Viewer, None) => Ok(Caller::Viewer),
+        (_, Some(_)) => Err(Status::permission_denied(format!(
+            "{ON_BEHALF_OF}: only a node can set this, and only to {ROOT}"
+        ))),
+    }
+}

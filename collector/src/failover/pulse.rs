@@ -1,0 +1,215 @@
+//! A member's pulse: once a second it syncs the identities, raises its counter, and takes over the
+//! clusters that fall to it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use facts::identity::ClusterId;
+use facts::text::error_chain;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use super::tables;
+use super::takeover::{Liveness, TakeReason};
+use crate::clusters::keepers::Keepers;
+use crate::clusters::placement::{ClusterPlacement, MemberState, PlacedCluster};
+use crate::clusters::redirects::StrandedNodes;
+use crate::identity::Identities;
+use crate::ledger::store::LedgerStore;
+use crate::sql_backend::postgres::Postgres;
+use crate::sql_backend::sql::SqlAccess;
+
+const EVERY: Duration = Duration::from_secs(1);
+/// The most clusters taken over in one pulse, so that the next pulse is not late. Healthy clusters
+/// move only a few at a time.
+const MAX_TAKEN: usize = 256;
+const MAX_TAKEN_FOR_BALANCE: usize = 4;
+/// The minimum time between attempts to rebalance one cluster. If its nodes cannot reach this
+/// member, the cluster moves back and stays there for this long.
+const BALANCE_AGAIN: Duration = Duration::from_hours(24);
+
+struct MemberPulse {
+    identities: Arc<Identities>,
+    liveness: Liveness,
+    run: u64,
+    stranded: StrandedNodes,
+    /// The time at which each cluster was taken from a live member.
+    balanced: BTreeMap<ClusterId, Instant>,
+    last_began: Option<Instant>,
+    placement: ClusterPlacement,
+}
+
+/// Runs the pulse. Returns only if a pulse panics.
+pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: &LedgerStore) {
+    if identities.membership().is_none() {
+        return std::future::pending().await;
+    }
+    let mut pulse = MemberPulse {
+        identities,
+        liveness: Liveness::default(),
+        run: 0,
+        stranded: StrandedNodes::new(),
+        balanced: BTreeMap::new(),
+        last_began: None,
+        placement: ClusterPlacement::default(),
+    };
+    let mut was_away = false;
+    while let Ok((result, same)) = spawn_blocking(move || (pulse.once(), pulse)).await {
+        pulse = same;
+        ledger.is_written(result.is_ok());
+        match &result {
+            Ok(()) => {
+                if was_away {
+                    tracing::info!("the store is back");
+                }
+                keepers
+                    .place(|placement| placement.clone_from(&pulse.placement))
+                    .await;
+            }
+            Err(error) => {
+                let why = error_chain(error.as_ref());
+                if !was_away {
+                    tracing::error!(
+                        "cannot use the store: {why}; this member only sends alerts, and only for the clusters that it has"
+                    );
+                }
+                pulse.liveness.store_was_away();
+                keepers
+                    .place(|placement| placement.trouble = Some(why))
+                    .await;
+            }
+        }
+        was_away = result.is_err();
+        sleep(EVERY).await;
+        pulse.stranded = keepers.redirects.lock().await.stranded();
+    }
+}
+
+impl MemberPulse {
+    fn once(&mut self) -> Result<()> {
+        let (identities, began) = (Arc::clone(&self.identities), Instant::now());
+        let (own, store) = identities
+            .membership()
+            .context("this collector is not a member")?;
+        // This comes first: a member that may have missed a revocation must not decide for any
+        // cluster.
+        identities.catch_up()?;
+        let (members, ca_key) = (identities.members()?, identities.newest_ca_key()?);
+        ensure!(
+            members.iter().any(|member| member.name == own),
+            "the member {own} was removed: stop this collector"
+        );
+        let owner = store.transaction(SqlAccess::Write, tables::owner)?;
+        ensure!(
+            owner == Some((identities.id().to_owned(), tables::FORMAT)),
+            "the database belongs to another collector, or to a newer version of Quorate"
+        );
+        let (run, mut counters, mut deciders, standbys) =
+            store.transaction(SqlAccess::Write, |sql| {
+                let run = tables::raise_counter(sql, own, self.run, ca_key)?;
+                Ok((
+                    run,
+                    tables::counters(sql)?,
+                    tables::deciders(sql)?,
+                    tables::synchronous_standbys(sql)?,
+                ))
+            })?;
+        ensure!(
+            run > 0,
+            "another collector runs as the member {own}: stop one of them"
+        );
+        self.run = run;
+        counters.retain(|name, _| members.iter().any(|member| member.name == *name));
+        let raised = self.liveness.see(counters);
+        let last_began = self.last_began.replace(began);
+        let mut next = ClusterPlacement {
+            own: own.to_owned(),
+            standbys,
+            ..ClusterPlacement::default()
+        };
+        for member in members {
+            let name = member.name.clone();
+            let (is_alive, lived_after) = (
+                self.liveness.is_alive(&name),
+                last_began.filter(|_| raised.contains(&name)),
+            );
+            next.members.insert(
+                name,
+                MemberState {
+                    member,
+                    is_alive,
+                    lived_after,
+                },
+            );
+        }
+        for cluster in identities.clusters()? {
+            let (decider, epoch) = deciders.remove(cluster.id.as_str()).unwrap_or_default();
+            let is_own = decider == own && self.placement.own_epoch(&cluster.id) == Some(epoch);
+            next.clusters.insert(
+                cluster.id,
+                PlacedCluster {
+                    name: cluster.name,
+                    decider,
+                    epoch,
+                    is_own,
+                },
+            );
+        }
+        self.take_clusters(store, &mut next)?;
+        self.placement = next;
+        Ok(())
+    }
+
+    /// Whether most nodes of a cluster connect here because they cannot reach its decider.
+    fn is_stranded(&self, cluster: &ClusterId, epoch: u64) -> Result<bool> {
+        let Some(nodes) = self.stranded.get(&(cluster.clone(), epoch)) else {
+            return Ok(false);
+        };
+        let voters = self.identities.nodelist(cluster)?.voters;
+        Ok(nodes.iter().filter(|node| voters.contains(node)).count() * 2 > voters.len())
+    }
+
+    fn take_clusters(&mut self, store: &Postgres, next: &mut ClusterPlacement) -> Result<()> {
+        let mut wanted = Vec::new();
+        self.balanced.retain(|_, at| at.elapsed() < BALANCE_AGAIN);
+        for (id, placed) in next
+            .clusters
+            .iter_mut()
+            .filter(|(_, placed)| !placed.is_own)
+        {
+            let is_wanted =
+                match self
+                    .liveness
+                    .reason_to_take(id.as_str(), &placed.decider, &next.own)
+                {
+                    Some(TakeReason::NoDecider) => true,
+                    Some(TakeReason::Balance)
+                        if wanted.len() < MAX_TAKEN_FOR_BALANCE
+                            && !self.balanced.contains_key(id) =>
+                    {
+                        self.balanced.insert(id.clone(), Instant::now());
+                        true
+                    }
+                    _ => self.is_stranded(id, placed.epoch)?,
+                };
+            if is_wanted && wanted.len() < MAX_TAKEN {
+                wanted.push((id, placed));
+            }
+        }
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        Ok(store.transaction(SqlAccess::Write, |sql| {
+            for (id, placed) in wanted {
+                if tables::take(sql, id.as_str(), placed.epoch, &next.own)? {
+                    tracing::info!(cluster = %id, from = placed.decider, "taking over");
+                    (placed.decider, placed.epoch, placed.is_own) =
+                        (next.own.clone(), placed.epoch + 1, true);
+                }
+            }
+            Ok(())
+        })?)
+    }
+}

@@ -1,0 +1,320 @@
+//! The Enrolment service: exchanges a join token for a certificate.
+//!
+//! [`crate::identity::enrolment`] makes the decision. This module validates the requests and
+//! controls what unauthenticated clients learn from errors.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use facts::identity::{ClusterId, is_uuid};
+use facts::name::NodeName;
+use facts::text::error_chain;
+use jiff::Timestamp;
+use proto::token::JoinToken;
+use proto::v1;
+use proto::v1::enrolment_server::{Enrolment, EnrolmentServer};
+use tonic::{Code, Request, Response, Status};
+
+use crate::addresses::AgentAddresses;
+use crate::authorization::peer::Stranger;
+use crate::authorization::rate_limit::RateLimit;
+use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::clusters::keepers::{Keepers, KeepersError};
+use crate::grpc::witnesses;
+use crate::identity::ca::ProvenKey;
+use crate::identity::certificate::IssuedCertificate;
+use crate::identity::enrolment::{Applicant, NotEnrolled};
+use crate::identity::machine::{FormerProof, MachineProof};
+use crate::identity::name_claim::{Doubt, Witnesses};
+use crate::identity::node::KnownCluster;
+use crate::identity::nodelist::MOST_NODES;
+use crate::identity::{Identities, IdentityError};
+use crate::tls_listener::handshakes::source;
+
+/// The request size limit. Ample for a key and the nodelist of the largest corosync cluster.
+const MESSAGE_BYTES: usize = 64 << 10;
+/// The length limit of node and cluster names. Longer names are not echoed in responses or logs.
+const MOST_NAME_BYTES: usize = 255;
+/// The most failures per address and minute. Guessing a 160-bit secret is hopeless anyway.
+const MOST_FAILURES: u32 = 30;
+/// The error for every bad token. It is always the same, to reveal nothing about existing tokens.
+const BAD_TOKEN: &str = "this token is invalid or expired: run `quorate-collector token create` on the collector for a new one";
+
+/// The implementation of the Enrolment service.
+#[derive(Debug)]
+pub struct Enrol {
+    identities: Arc<Identities>,
+    keepers: Arc<Keepers>,
+    refusals: Arc<Refusals>,
+    failures: Mutex<RateLimit>,
+    told: AgentAddresses,
+}
+
+impl Enrol {
+    pub fn service(
+        identities: Arc<Identities>,
+        keepers: Arc<Keepers>,
+        refusals: Arc<Refusals>,
+        told: AgentAddresses,
+    ) -> EnrolmentServer<Self> {
+        let service = Self {
+            identities,
+            keepers,
+            refusals,
+            failures: Mutex::new(RateLimit::new(MOST_FAILURES)),
+            told,
+        };
+        EnrolmentServer::new(service).max_decoding_message_size(MESSAGE_BYTES)
+    }
+
+    /// Runs the enrolment on a blocking thread, because it writes to disk.
+    async fn apply(
+        &self,
+        applicant: &Arc<Applicant>,
+        stranger: Stranger,
+    ) -> Result<Result<IssuedCertificate, NotEnrolled>, Status> {
+        let (identities, applicant) = (Arc::clone(&self.identities), Arc::clone(applicant));
+        let apply = move || identities.enrol(&applicant, stranger.address, Timestamp::now());
+        let applied = tokio::task::spawn_blocking(apply).await;
+        applied.map_err(|_| Status::internal("internal error in the collector; its log says why"))
+    }
+
+    async fn witnesses(&self, applicant: &Applicant) -> Option<Witnesses> {
+        let Applicant {
+            cluster,
+            node,
+            request,
+            ..
+        } = applicant;
+        let (identities, of) = (Arc::clone(&self.identities), cluster.id.clone());
+        let nodelist = tokio::task::spawn_blocking(move || identities.nodelist(&of)).await;
+        let voters = nodelist.ok()?.ok()?.voters;
+        witnesses::ask(&self.keepers, voters, &cluster.id, node, request).await
+    }
+
+    fn failures(&self) -> MutexGuard<'_, RateLimit> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn refuse(&self, stranger: Stranger, node: &str, refused: &NotEnrolled) -> Status {
+        let (reason, status) = refusal_answer(refused);
+        let why = error_chain(refused);
+        if status.code() == Code::Internal {
+            tracing::error!("{node:?} at {} cannot enrol: {why}", stranger.address);
+        } else {
+            self.failures()
+                .add(source(stranger.address), Instant::now());
+            let more = format!("{node:?} wants to enrol: {why}");
+            self.refusals.refuse(reason, stranger.address, more);
+        }
+        status
+    }
+}
+
+#[tonic::async_trait]
+impl Enrolment for Enrol {
+    async fn enrol(
+        &self,
+        request: Request<v1::EnrolRequest>,
+    ) -> Result<Response<v1::EnrolResponse>, Status> {
+        let stranger = request.extensions().get::<Stranger>().copied();
+        let stranger = stranger.ok_or_else(|| Status::internal("cannot identify the caller"))?;
+        let from = source(stranger.address);
+        if self.failures().is_too_many(from, Instant::now()) {
+            self.refusals
+                .refuse(RefusalReason::TooManyFailures, stranger.address, "");
+            return Err(Status::resource_exhausted(
+                "too many attempts from this address failed: wait a minute",
+            ));
+        }
+        let request = request.into_inner();
+        let node: String = request.node.chars().take(MOST_NAME_BYTES).collect();
+        let applicant = applicant(request).inspect_err(|status| {
+            self.failures().add(from, Instant::now());
+            let (reason, more) = match status.code() {
+                Code::Unauthenticated => (RefusalReason::Token, "the token is malformed"),
+                _ => (RefusalReason::BadRequest, status.message()),
+            };
+            let more = format!("{node:?} wants to enrol: {more}");
+            self.refusals.refuse(reason, stranger.address, more);
+        })?;
+        let applicant = Arc::new(applicant);
+        let mut issued = self.apply(&applicant, stranger).await?;
+        if let Err(NotEnrolled::InDoubt {
+            doubt: Doubt::Unseen { .. },
+            ..
+        }) = &issued
+        {
+            // The witnesses are connected to the cluster's decider, so redirect the client there.
+            if let Err(ref error @ KeepersError::Elsewhere(ref member)) =
+                self.keepers.member_epoch(&applicant.cluster.id)
+            {
+                return Err(proto::redirect::to(
+                    &member.addresses.enrolment,
+                    error.to_string(),
+                ));
+            }
+            let applicant = Applicant {
+                witnesses: self.witnesses(&applicant).await,
+                ..Applicant::clone(&applicant)
+            };
+            issued = self.apply(&Arc::new(applicant), stranger).await?;
+        }
+        let issued = issued.map_err(|refused| self.refuse(stranger, &node, &refused))?;
+        let credentials = credentials(&self.identities, issued)
+            .map_err(|error| self.refuse(stranger, &node, &NotEnrolled::Identity(error)))?;
+        Ok(Response::new(v1::EnrolResponse {
+            credentials: Some(credentials),
+            addresses: self.identities.with_other_members(&self.told).fleet,
+            authority: Some(self.identities.authority()),
+        }))
+    }
+}
+
+/// Converts an issued certificate to its wire message.
+pub(crate) fn credentials(
+    identities: &Identities,
+    issued: IssuedCertificate,
+) -> Result<v1::Credentials, IdentityError> {
+    let trust = identities.trust()?;
+    Ok(v1::Credentials {
+        chain: vec![issued.der],
+        trust: trust.cas.iter().map(|ca| ca.to_vec()).collect(),
+        not_after_unix_s: issued.not_after.as_second(),
+    })
+}
+
+/// Returns the refusal reason for the log and the status for the client.
+fn refusal_answer(refused: &NotEnrolled) -> (RefusalReason, Status) {
+    match refused {
+        NotEnrolled::OtherCa
+        | NotEnrolled::RetiredCa
+        | NotEnrolled::UnknownToken
+        | NotEnrolled::ExpiredToken { .. }
+        | NotEnrolled::UsedUpToken { .. }
+        | NotEnrolled::RevokedToken { .. }
+        | NotEnrolled::OtherCluster { .. } => {
+            (RefusalReason::Token, Status::unauthenticated(BAD_TOKEN))
+        }
+        NotEnrolled::InDoubt { .. } | NotEnrolled::RevokedKey => (
+            RefusalReason::Name,
+            Status::failed_precondition(refused.to_string()),
+        ),
+        NotEnrolled::OtherAuthority { .. } => (
+            RefusalReason::Authority,
+            Status::failed_precondition(refused.to_string()),
+        ),
+        NotEnrolled::ReplacedCa { .. } | NotEnrolled::TooMany => (
+            RefusalReason::Cluster,
+            Status::failed_precondition(refused.to_string()),
+        ),
+        NotEnrolled::TooOften(_) => (
+            RefusalReason::TooOften,
+            Status::resource_exhausted(refused.to_string()),
+        ),
+        NotEnrolled::NotListed { .. } => (
+            RefusalReason::Token,
+            Status::failed_precondition(refused.to_string()),
+        ),
+        NotEnrolled::Identity(_) => (
+            RefusalReason::BadRequest,
+            Status::internal("the collector cannot enrol anybody now; its log says why"),
+        ),
+    }
+}
+
+/// Parses and validates the request. An error names the invalid field.
+pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
+    let token: JoinToken = request
+        .token
+        .parse()
+        .map_err(|_| Status::unauthenticated(BAD_TOKEN))?;
+    let cluster = request
+        .cluster
+        .ok_or_else(|| Status::invalid_argument("cluster: it is missing"))?;
+    bounded("cluster.id", &cluster.id)?;
+    let id = ClusterId::new(cluster.id)
+        .map_err(|bad| Status::invalid_argument(format!("cluster.id: {bad}")))?;
+    bounded("cluster.name", &cluster.name)?;
+    if cluster.name.contains(char::is_control) {
+        return Err(Status::invalid_argument("cluster.name: it is not one line"));
+    }
+    let node = node_name("node", request.node)?;
+    let nodelist = nodelist(request.nodelist)?;
+    if !nodelist.is_empty() && !nodelist.contains(&node) {
+        return Err(Status::invalid_argument(format!(
+            "nodelist: {} is not in it",
+            node.as_str()
+        )));
+    }
+    if let Some(told) = &request.authority
+        && !is_uuid(&told.collector)
+    {
+        return Err(Status::invalid_argument(
+            "authority.collector: it is not a lower-case UUID",
+        ));
+    }
+    let key = ProvenKey::of_request(&request.certificate_request).map_err(|bad| {
+        Status::invalid_argument(format!("certificate_request: {}", error_chain(&bad)))
+    })?;
+    Ok(Applicant {
+        token,
+        cluster: KnownCluster {
+            id,
+            name: cluster.name,
+        },
+        node,
+        nodelist,
+        key,
+        request: request.certificate_request,
+        machine: request.machine.map(machine),
+        former: request.former.map(former),
+        witnesses: None,
+        authority: request.authority,
+    })
+}
+
+fn machine(proof: v1::MachineProof) -> MachineProof {
+    MachineProof {
+        certificate: proof.certificate.into(),
+        ca: proof.ca.into(),
+        signature: proof.signature,
+    }
+}
+
+fn former(proof: v1::FormerCertificate) -> FormerProof {
+    FormerProof {
+        certificate: proof.certificate.into(),
+        signature: proof.signature,
+    }
+}
+
+/// Parses the node names of a cluster, as sent by an enrolling or enrolled node.
+pub(crate) fn nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
+    if names.len() > MOST_NODES {
+        return Err(Status::invalid_argument(format!(
+            "nodelist: {} names are more than {MOST_NODES}",
+            names.len()
+        )));
+    }
+    let names = names.into_iter().map(|name| node_name("nodelist", name));
+    names.collect()
+}
+
+/// Parses a node name from the request field `field`.
+pub(crate) fn node_name(field: &str, name: String) -> Result<NodeName, Status> {
+    bounded(field, &name)?;
+    NodeName::new(name).map_err(|bad| Status::invalid_argument(format!("{field}: {bad}")))
+}
+
+/// Rejects a name that is too long to echo in errors and logs.
+pub(crate) fn bounded(field: &str, name: &str) -> Result<(), Status> {
+    if name.len() <= MOST_NAME_BYTES {
+        return Ok(());
+    }
+    Err(Status::invalid_argument(format!(
+        "{field}: {} bytes are more than {MOST_NAME_BYTES}",
+        name.len()
+    )))
+}

@@ -1,0 +1,100 @@
+//! Finds the clusters that a request refers to, including those of other members.
+
+use facts::identity::ClusterId;
+use proto::v1;
+use tonic::Status;
+
+use crate::authorization::role::Asker;
+use crate::clusters::keepers::Keepers;
+use crate::keeper::handle::Keeper;
+
+/// Returns the keeper of the only cluster with this id or name that the caller can see.
+pub(super) async fn cluster(
+    keepers: &Keepers,
+    asker: &Asker,
+    wanted: &str,
+) -> Result<Keeper, Status> {
+    let mut found = clusters(keepers, asker, wanted).await;
+    if elsewhere(keepers, asker, wanted, found.len())?
+        .is_some_and(|store| !store.remote_clusters.is_empty())
+    {
+        return Err(Status::failed_precondition(
+            "several clusters match: name one with --cluster; `quorate status` shows all",
+        ));
+    }
+    match (found.pop(), found.is_empty()) {
+        (Some(keeper), true) => Ok(keeper),
+        (Some(last), false) => Err(Status::failed_precondition(several(&found, &last, wanted))),
+        (None, _) => Err(Status::not_found(format!(
+            "there is no cluster {wanted:?}, or you have no access to it"
+        ))),
+    }
+}
+
+/// Returns the members and the matching clusters that other members decide for. If exactly one
+/// cluster matches there and none `here`, redirects the caller.
+pub(super) fn elsewhere(
+    keepers: &Keepers,
+    asker: &Asker,
+    wanted: &str,
+    here: usize,
+) -> Result<Option<v1::StoreStatus>, Status> {
+    let Some(placement) = keepers.placement() else {
+        return Ok(None);
+    };
+    if let Some(why) = placement
+        .trouble
+        .as_ref()
+        .filter(|_| placement.members.is_empty())
+    {
+        return Err(Status::unavailable(format!(
+            "this member waits for its store: {why}"
+        )));
+    }
+    let store = placement.status(|id, name| is_wanted(asker, wanted, id, name));
+    if let (0, [only]) = (here, store.remote_clusters.as_slice())
+        && let Ok(id) = ClusterId::new(only.id.as_str())
+    {
+        keepers.member_epoch(&id)?;
+    }
+    Ok(Some(store))
+}
+
+pub(super) async fn clusters(keepers: &Keepers, asker: &Asker, wanted: &str) -> Vec<Keeper> {
+    // The keepers of clusters that this member just took over may not be running yet.
+    for (id, placed) in keepers
+        .placement()
+        .iter()
+        .flat_map(|placement| &placement.clusters)
+    {
+        if placed.is_own && is_wanted(asker, wanted, id, &placed.name) {
+            drop(keepers.keeper(id).await);
+        }
+    }
+    let all = keepers.all().await.into_iter();
+    let seen = all.filter(|(id, keeper)| is_wanted(asker, wanted, id, &keeper.view().name));
+    seen.map(|(_, keeper)| keeper).collect()
+}
+
+fn is_wanted(asker: &Asker, wanted: &str, id: &ClusterId, name: &str) -> bool {
+    asker.may_see(id) && ["", id.as_str(), name].contains(&wanted)
+}
+
+/// Formats the error for an ambiguous cluster. It lists the name and id of each match.
+fn several(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
+    let named = |keeper: &Keeper| {
+        let view = keeper.view();
+        format!("{} ({})", view.name, view.cluster)
+    };
+    let names: Vec<String> = found.iter().chain([last]).map(named).collect();
+    let called = if wanted.is_empty() {
+        String::new()
+    } else {
+        format!(" called {wanted:?}")
+    };
+    format!(
+        "there are {} clusters{called}: choose one by its id: {}",
+        names.len(),
+        names.join(", ")
+    )
+}

@@ -1,0 +1,385 @@
+//! The Fleet service: the network side of the agents' streams.
+//!
+//! Each stream has a task here that reads and decodes messages and applies patches. The keeper
+//! makes all decisions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use facts::identity::{ClusterId, Role};
+use facts::name::NodeName;
+use prost::Message as _;
+use proto::broken::BrokenOff;
+use proto::codec::MAX_MESSAGE_BYTES;
+use proto::token::Fingerprint;
+use proto::v1;
+use proto::v1::agent_message::Message;
+use proto::v1::fleet_server::{Fleet, FleetServer};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::time::timeout;
+use tonic::codec::CompressionEncoding;
+use tonic::codegen::tokio_stream::StreamExt as _;
+use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Request, Response, Status, Streaming};
+
+use crate::authorization::concurrency_limit::ConcurrencyLimit;
+use crate::authorization::peer::{Peer, peer};
+use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::clusters::keepers::Keepers;
+use crate::keeper::handle::{Keeper, ToAgent, way_to_agent};
+use crate::keeper::hello::{self, Greeting};
+use crate::keeper::intake::Intake;
+use crate::keeper::mailbox::MailboxSender;
+use crate::keeper::refusal::StreamRefusal;
+use crate::process::memory;
+
+/// How long a stream may be open without a Hello.
+const HELLO_WITHIN: Duration = Duration::from_secs(10);
+/// The most streams per node that have not sent a Hello. Each can buffer a whole message, and an
+/// agent needs only one.
+const MAX_WITHOUT_HELLO: usize = 4;
+
+/// The certificate and token operations that the Fleet service delegates.
+#[tonic::async_trait]
+pub trait IdentityService: Send + Sync + 'static {
+    async fn renew(
+        &self,
+        peer: &Peer,
+        request: v1::RenewRequest,
+    ) -> Result<v1::RenewResponse, Status>;
+
+    async fn cluster_token(
+        &self,
+        peer: &Peer,
+        request: v1::ClusterTokenRequest,
+    ) -> Result<v1::ClusterTokenResponse, Status>;
+
+    /// Records that this peer's agent opened a stream and trusts these CAs.
+    async fn spoke(&self, peer: &Peer, trust: Vec<Fingerprint>);
+
+    /// Returns the addresses at which agents reach this collector.
+    fn addresses(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Records that the agent has now stored these CAs.
+    async fn keeps_trust(&self, peer: &Peer, trust: Vec<Fingerprint>);
+}
+
+/// The implementation of the Fleet service.
+pub struct FleetService {
+    keepers: Arc<Keepers>,
+    identities: Arc<dyn IdentityService>,
+    refusals: Arc<Refusals>,
+    without_hello: ConcurrencyLimit,
+}
+
+impl std::fmt::Debug for FleetService {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FleetService").finish_non_exhaustive()
+    }
+}
+
+impl FleetService {
+    pub fn service(
+        keepers: Arc<Keepers>,
+        identities: Arc<dyn IdentityService>,
+        refusals: Arc<Refusals>,
+    ) -> FleetServer<Self> {
+        FleetServer::new(Self {
+            keepers,
+            identities,
+            refusals,
+            without_hello: ConcurrencyLimit::new(MAX_WITHOUT_HELLO),
+        })
+        // Older agents compress each message.
+        .accept_compressed(CompressionEncoding::Deflate)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+    }
+}
+
+impl FleetService {
+    /// Counts and logs a refused request for a certificate or token.
+    fn refused(&self, peer: &Peer, status: Status) -> Status {
+        let reason = match status.code() {
+            Code::PermissionDenied => RefusalReason::NotListed,
+            Code::ResourceExhausted => RefusalReason::TooOften,
+            Code::InvalidArgument => RefusalReason::BadRequest,
+            _ => return status,
+        };
+        let more = format!("{}: {}", peer.identity, status.message());
+        self.refusals.refuse(reason, peer.address, more);
+        status
+    }
+}
+
+#[tonic::async_trait]
+impl Fleet for FleetService {
+    type StreamStream = tonic::codegen::BoxStream<v1::CollectorMessage>;
+
+    async fn stream(
+        &self,
+        request: Request<Streaming<v1::AgentMessage>>,
+    ) -> Result<Response<Self::StreamStream>, Status> {
+        let peer = peer(&request)?;
+        let (cluster, node) = speaker(&peer)?;
+        let without_hello = self.without_hello.open(&peer.identity).ok_or_else(|| {
+            let why = format!("{MAX_WITHOUT_HELLO} streams of {node} wait for their Hello already");
+            let more = format!("{}: {why}", peer.identity);
+            self.refusals
+                .refuse(RefusalReason::TooManyConnections, peer.address, more);
+            Status::resource_exhausted(why)
+        })?;
+        let (to_agent, from_here) = way_to_agent();
+        let stream = AgentStream {
+            cluster,
+            node,
+            peer,
+            identities: Arc::clone(&self.identities),
+            keepers: Arc::clone(&self.keepers),
+            refusals: Arc::clone(&self.refusals),
+            messages: request.into_inner(),
+        };
+        // Respond before the Hello arrives: some clients send nothing until they get a response.
+        tokio::spawn(Box::new(stream).run(to_agent, without_hello));
+        let messages = ReceiverStream::new(from_here).map(|sent| sent.map(|boxed| *boxed));
+        Ok(Response::new(Box::pin(messages)))
+    }
+
+    async fn get_decider(
+        &self,
+        request: Request<v1::GetDeciderRequest>,
+    ) -> Result<Response<v1::GetDeciderResponse>, Status> {
+        let (cluster, _) = speaker(&peer(&request)?)?;
+        let placement = self.keepers.placement().unwrap_or_default();
+        let placed = placement
+            .clusters
+            .get(&cluster)
+            .cloned()
+            .unwrap_or_default();
+        Ok(Response::new(v1::GetDeciderResponse {
+            member: placed.decider,
+            epoch: placed.epoch,
+        }))
+    }
+
+    async fn renew(
+        &self,
+        request: Request<v1::RenewRequest>,
+    ) -> Result<Response<v1::RenewResponse>, Status> {
+        let peer = peer(&request)?;
+        speaker(&peer)?;
+        let renewed = self.identities.renew(&peer, request.into_inner()).await;
+        renewed
+            .map(Response::new)
+            .map_err(|status| self.refused(&peer, status))
+    }
+
+    async fn cluster_token(
+        &self,
+        request: Request<v1::ClusterTokenRequest>,
+    ) -> Result<Response<v1::ClusterTokenResponse>, Status> {
+        let peer = peer(&request)?;
+        speaker(&peer)?;
+        let minted = self
+            .identities
+            .cluster_token(&peer, request.into_inner())
+            .await;
+        minted
+            .map(Response::new)
+            .map_err(|status| self.refused(&peer, status))
+    }
+}
+
+/// The state of one agent's stream.
+struct AgentStream {
+    cluster: ClusterId,
+    node: NodeName,
+    peer: Peer,
+    identities: Arc<dyn IdentityService>,
+    keepers: Arc<Keepers>,
+    refusals: Arc<Refusals>,
+    messages: Streaming<v1::AgentMessage>,
+}
+
+/// The reason for rejecting or ending a stream.
+enum StreamStop {
+    /// The collector refuses the agent or one of its messages.
+    Refused(StreamRefusal),
+    /// A transport error, or another gRPC status.
+    Status(Status),
+}
+
+impl From<StreamRefusal> for StreamStop {
+    fn from(refusal: StreamRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<Status> for StreamStop {
+    fn from(status: Status) -> Self {
+        Self::Status(status)
+    }
+}
+
+impl AgentStream {
+    async fn run(
+        mut self: Box<Self>,
+        to_agent: mpsc::Sender<ToAgent>,
+        without_hello: OwnedSemaphorePermit,
+    ) {
+        let members = self.keepers.members_change();
+        // Boxed, so that the task does not hold this future's memory for the life of the stream.
+        let greeted = Box::pin(self.greeted()).await;
+        drop(without_hello);
+        match greeted {
+            Ok((keeper, greeting)) => {
+                let intake = Intake::new(greeting.version.clone(), greeting.spool);
+                // Do not keep a copy of `to_agent`: it would hold the stream open after the keeper
+                // ends it.
+                if let Some(mailbox) = Box::pin(keeper.open(greeting, to_agent)).await {
+                    tokio::select! {
+                        () = self.read(intake, &keeper, &mailbox) => {}
+                        // The next Welcome has the new addresses.
+                        () = members => mailbox.end(Status::unavailable("the collector's members changed")).await,
+                    }
+                }
+            }
+            Err(why) => {
+                let why = self.log(why);
+                // The agent may have disconnected.
+                let _ = to_agent.try_send(Err(why));
+            }
+        }
+    }
+
+    async fn greeted(&mut self) -> Result<(Keeper, Greeting), StreamStop> {
+        let first = timeout(HELLO_WITHIN, self.messages.message()).await;
+        let first = first.map_err(|_| StreamRefusal::NoHello)??;
+        let first = first.ok_or(StreamRefusal::NoHello)?;
+        let version = self.keepers.version();
+        let mut greeting = hello::check(first, &self.cluster, &self.node, version)?;
+        greeting.ca = Some(self.peer.ca);
+        let trust = greeting.trust.clone();
+        self.identities.spoke(&self.peer, trust).await;
+        let keeper = self
+            .keepers
+            .keeper_or_living_decider(&self.cluster, &self.node)
+            .await
+            .map_err(Status::from)?;
+        // A node that has reported before already has its memory allocated.
+        if keeper
+            .view()
+            .nodes
+            .get(&self.node)
+            .is_none_or(|node| node.heard_at_ms.is_none())
+        {
+            memory::check_room().map_err(|full| StreamRefusal::NoMemory {
+                why: full.to_string(),
+            })?;
+        }
+        greeting.addresses = self.identities.addresses();
+        Ok((keeper, greeting))
+    }
+
+    async fn read(&mut self, mut intake: Intake, keeper: &Keeper, mailbox: &MailboxSender) {
+        loop {
+            let message = tokio::select! {
+                message = self.messages.message() => message,
+                () = mailbox.closed() => return,
+            };
+            let taken = match message {
+                Ok(Some(message)) => {
+                    if let Some(Message::TrustKept(kept)) = &message.message
+                        && let Ok(trust) = hello::fingerprints("trust_kept.trust", &kept.trust)
+                    {
+                        self.identities.keeps_trust(&self.peer, trust).await;
+                    }
+                    let bytes = message.encoded_len();
+                    let taken = intake.take(message, keeper.now());
+                    taken
+                        .map(|arrived| (arrived, bytes))
+                        .map_err(StreamStop::from)
+                }
+                Ok(None) => return,
+                Err(status) => Err(StreamStop::from(status)),
+            };
+            match taken {
+                Ok((arrived, bytes)) => {
+                    if !mailbox.send(arrived, bytes).await {
+                        return;
+                    }
+                }
+                Err(why) => {
+                    let why = self.log(why);
+                    return mailbox.end(why).await;
+                }
+            }
+        }
+    }
+
+    /// Logs why the stream ends and returns the status for the agent.
+    fn log(&self, why: StreamStop) -> Status {
+        let (cluster, node) = (&self.cluster, self.node.as_str());
+        let (reason, status) = match why {
+            StreamStop::Refused(refusal) => (reason(&refusal), Status::from(&refusal)),
+            StreamStop::Status(status) if status.code() == Code::OutOfRange => {
+                (Some(RefusalReason::TooLarge), status)
+            }
+            StreamStop::Status(status) if !proto::redirect::addresses(&status).is_empty() => {
+                return status;
+            }
+            StreamStop::Status(status) => {
+                match BrokenOff::from_status(&status) {
+                    Some(broken) => {
+                        tracing::info!(%cluster, node, "stream ended: {broken}");
+                    }
+                    None => {
+                        tracing::warn!(%cluster, node, "stream ended: {}", status.message());
+                    }
+                }
+                return status;
+            }
+        };
+        match reason {
+            Some(reason) => {
+                let more = format!("{}: {}", self.peer.identity, status.message());
+                self.refusals.refuse(reason, self.peer.address, more);
+            }
+            None => tracing::warn!(%cluster, node, "stream ended: {}", status.message()),
+        }
+        status
+    }
+}
+
+/// Returns the reason to count in the log, or `None` if this is not a refusal of the client.
+fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
+    match refusal {
+        StreamRefusal::NoHello
+        | StreamRefusal::SecondHello
+        | StreamRefusal::Field { .. }
+        | StreamRefusal::Gap { .. } => Some(RefusalReason::BadRequest),
+        StreamRefusal::OtherNode { .. } => Some(RefusalReason::OtherNode),
+        StreamRefusal::OtherCluster { .. } => Some(RefusalReason::OtherCluster),
+        StreamRefusal::Version { .. } => Some(RefusalReason::Version),
+        StreamRefusal::Revoked { .. } => Some(RefusalReason::Revoked),
+        StreamRefusal::NoMemory { .. } => Some(RefusalReason::NoMemory),
+        StreamRefusal::Left { .. } => Some(RefusalReason::NotListed),
+        StreamRefusal::Newer { .. }
+        | StreamRefusal::Silent { .. }
+        | StreamRefusal::DoesNotRead
+        | StreamRefusal::EventsNotTaken
+        | StreamRefusal::Ends => None,
+    }
+}
+
+/// Returns the cluster and node of the peer's certificate. Fails unless the peer is a node.
+fn speaker(peer: &Peer) -> Result<(ClusterId, NodeName), Status> {
+    match (peer.identity.role(), peer.identity.cluster()) {
+        (Role::Node, Some(cluster)) => Ok((cluster.clone(), peer.identity.name().clone())),
+        _ => Err(Status::permission_denied(format!(
+            "only agents can call this, and the certificate is {}",
+            peer.identity
+        ))),
+    }
+}

@@ -1,0 +1,476 @@
+//! The Gate service: verdicts and leases.
+//!
+//! An authorized caller gets the model's verdict on the current view of the cluster.
+
+use std::sync::Arc;
+
+use facts::identity::Role;
+use facts::name::NodeName;
+use facts::text::error_chain;
+use model::gate::{ReasonKind, Unavailable, Verdict};
+use model::whatif::Part;
+use proto::v1;
+use proto::v1::gate_server::{Gate, GateServer};
+use tonic::{Code, Request, Response, Status};
+
+use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::authorization::role::{Asker, asker};
+use crate::clusters::keepers::Keepers;
+use crate::grpc::accepted;
+use crate::grpc::enrol::{bounded, node_name};
+use crate::grpc::judged_verdict::{self, JudgedVerdict, basis};
+use crate::grpc::lease::{self, LeaseView};
+use crate::grpc::query::run_blocking;
+use crate::grpc::requests::{LoggedResult, log_request};
+use crate::grpc::tally::AnswerCounts;
+use crate::grpc::{lookup, node_questions};
+use crate::identity::Identities;
+use crate::identity::node::{KnownCluster, NodeError};
+use crate::identity::nodelist::MOST_NODES;
+use crate::keeper::handle::Keeper;
+use crate::keeper::state::{LeaseAnswer, LeaseRequest};
+use crate::verdicts::VerdictRequest;
+
+/// The request size limit. Ample for all node names of a cluster and a reason.
+const MESSAGE_BYTES: usize = 64 << 10;
+
+/// The implementation of the Gate service.
+#[derive(Debug)]
+pub struct GateService {
+    identities: Arc<Identities>,
+    pub(crate) keepers: Arc<Keepers>,
+    refusals: Arc<Refusals>,
+    pub(crate) given: Arc<AnswerCounts>,
+}
+
+impl GateService {
+    pub fn new(
+        identities: Arc<Identities>,
+        keepers: Arc<Keepers>,
+        refusals: Arc<Refusals>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            identities,
+            keepers,
+            refusals,
+            given: Arc::default(),
+        })
+    }
+
+    pub fn service(self: Arc<Self>) -> GateServer<Self> {
+        GateServer::from_arc(self).max_decoding_message_size(MESSAGE_BYTES)
+    }
+
+    /// Checks that the caller may make this request for these nodes, and returns the cluster.
+    pub(crate) fn authorise(
+        &self,
+        asker: &Asker,
+        cluster: &str,
+        nodes: &[String],
+    ) -> Result<KnownCluster, Status> {
+        let judged = self.authorize(asker, cluster, nodes);
+        let cluster = judged.inspect_err(|status| {
+            let reason = match status.code() {
+                Code::PermissionDenied => RefusalReason::NotAllowed,
+                _ => RefusalReason::BadRequest,
+            };
+            let more = format!("{}: {}", asker.name(), status.message());
+            self.refusals.refuse(reason, asker.peer.address, more);
+        })?;
+        self.keepers.member_epoch(&cluster.id)?;
+        Ok(cluster)
+    }
+
+    fn authorize(
+        &self,
+        asker: &Asker,
+        cluster: &str,
+        nodes: &[String],
+    ) -> Result<KnownCluster, Status> {
+        if nodes.len() > MOST_NODES {
+            return Err(Status::invalid_argument(format!(
+                "nodes: {} are more than {MOST_NODES}",
+                nodes.len()
+            )));
+        }
+        bounded("cluster", cluster)?;
+        let nodes = nodes.iter().map(|name| node_name("nodes", name.clone()));
+        let nodes: Vec<NodeName> = nodes.collect::<Result<_, _>>()?;
+        let own = asker.peer.identity.cluster();
+        let cluster = match own.filter(|_| cluster.is_empty()) {
+            Some(own) => self.identities.find_cluster(own.as_str()),
+            None => self.identities.find_cluster(cluster),
+        };
+        let cluster = cluster.map_err(|error| match error {
+            NodeError::Identity(_) => {
+                tracing::error!("cannot answer {}: {}", asker.name(), error_chain(&error));
+                Status::internal("the collector cannot look it up now; its log says why")
+            }
+            // A caller that is limited to one cluster must not learn which others exist.
+            _ if asker.peer.identity.role() == Role::Node || own.is_some() => {
+                Status::permission_denied("cluster: it does not match the certificate")
+            }
+            _ => Status::not_found(format!("cluster: {error}")),
+        })?;
+        asker.check(&cluster.id, &nodes)?;
+        Ok(cluster)
+    }
+
+    /// The keeper of a cluster that this collector serves, even if its claim is contested.
+    pub(crate) async fn serving_keeper(
+        &self,
+        cluster: &KnownCluster,
+    ) -> Result<Keeper, Unavailable> {
+        let keeper = match self.keepers.keeper(&cluster.id).await {
+            Ok(keeper) => keeper,
+            Err(error) => {
+                let sentence = format!(
+                    "nothing is known of the cluster {:?}: {}",
+                    cluster.name,
+                    error_chain(&error)
+                );
+                return Err(Unavailable::new(
+                    ReasonKind::NothingKnown,
+                    sentence,
+                    String::new(),
+                ));
+            }
+        };
+        keeper.refresh().await;
+        let view = keeper.view();
+        if let Err(why) = self.keepers.confirm(&view).await {
+            let remedy = "ask again in a moment; `quorate status` shows the members".to_owned();
+            return Err(Unavailable::new(
+                ReasonKind::AuthorityUnsettled,
+                why.to_owned(),
+                remedy,
+            ));
+        }
+        Ok(keeper)
+    }
+
+    /// The keeper that gives verdicts and leases for the cluster, or why this collector gives none.
+    pub(crate) async fn judging_keeper(
+        &self,
+        cluster: &KnownCluster,
+    ) -> Result<Keeper, Unavailable> {
+        let keeper = self.serving_keeper(cluster).await?;
+        if keeper.view().is_authority() {
+            return Ok(keeper);
+        }
+        let sentence = "it is not settled which collector decides for the cluster";
+        let remedy = "only one can decide: `quorate status` shows which nodes know another one";
+        let (sentence, remedy) = (sentence.to_owned(), remedy.to_owned());
+        Err(Unavailable::new(
+            ReasonKind::AuthorityUnsettled,
+            sentence,
+            remedy,
+        ))
+    }
+
+    /// Like `judging_keeper`, but fails with a gRPC status. Used for list requests.
+    async fn keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
+        self.judging_keeper(cluster).await.map_err(|unknown| {
+            let why = format!("cannot list maintenance here: {unknown}");
+            Status::failed_precondition(why)
+        })
+    }
+
+    async fn verdict(
+        &self,
+        cluster: &KnownCluster,
+        check: v1::CheckRequest,
+        asker: String,
+    ) -> Result<Verdict, Status> {
+        let named = check.nodes.iter().cloned();
+        let nodes = named.map(|name| node_name("nodes", name));
+        let wanted = judged_verdict::request(nodes.collect::<Result<_, _>>()?, &check)?;
+        let keeper = match self.judging_keeper(cluster).await {
+            Ok(keeper) => keeper,
+            Err(why) => return Ok(Verdict::unknown(&wanted, why)),
+        };
+        let declared = self.keepers.declared();
+        lookup::check_parts(&keeper, declared, wanted.parts().collect()).await?;
+        let just_said = if check.is_watch {
+            node_questions::ask_without_ceph(&keeper).await
+        } else {
+            node_questions::ask(&keeper, declared, &wanted).await
+        };
+        // Asking the nodes can take seconds, in which another collector may have taken over.
+        let keeper = match self.judging_keeper(cluster).await {
+            Ok(keeper) => keeper,
+            Err(why) => return Ok(Verdict::unknown(&wanted, why)),
+        };
+        let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
+        let judge = move || {
+            let (view, now) = (keeper.view(), keeper.now());
+            let basis = basis(&view, keepers.declared(), wanted, &asker, now, just_said);
+            let verdict = basis.judge();
+            if check.is_watch {
+                return Ok(verdict);
+            }
+            let kept = JudgedVerdict {
+                asker,
+                asked: VerdictRequest::Check,
+                verdict,
+                basis,
+            };
+            Ok(kept.keep(&keepers, id, &view))
+        };
+        run_blocking(judge).await
+    }
+
+    /// Runs `look` on the current leases, on a blocking thread.
+    pub(crate) async fn at_leases<T: Send + 'static>(
+        &self,
+        keeper: Keeper,
+        look: impl FnOnce(&LeaseView<'_>) -> Result<T, Status> + Send + 'static,
+    ) -> Result<T, Status> {
+        let declared = self.keepers.declared().clone();
+        let look = move || {
+            let view = keeper.view();
+            look(&LeaseView {
+                view: &view,
+                declared: &declared,
+                now: keeper.now(),
+            })
+        };
+        run_blocking(look).await
+    }
+
+    pub(crate) async fn log(
+        &self,
+        asker: &Asker,
+        what: &str,
+        cluster: &KnownCluster,
+        things: &[String],
+        outcome: LoggedResult,
+    ) {
+        log_request(&self.identities, asker, what, cluster, things, outcome).await;
+    }
+
+    /// Passes a request to the cluster's keeper, and logs the result as `verb` of `named`.
+    async fn change(
+        &self,
+        asker: &Asker,
+        cluster: &KnownCluster,
+        (verb, named): (&str, &[String]),
+        ask: LeaseRequest,
+    ) -> Result<v1::LeaseResponse, Status> {
+        let response = match self.judging_keeper(cluster).await {
+            Ok(keeper) => self.ask(keeper, cluster, ask).await?,
+            Err(why) => lease::response(LeaseAnswer::unknown(ask.to_judge(), why), None),
+        };
+        if let Some(verdict) = &response.verdict {
+            self.given.count(verdict.answer());
+        }
+        let result = (&response).into();
+        self.log(asker, verb, cluster, named, result).await;
+        Ok(response)
+    }
+
+    async fn ask(
+        &self,
+        keeper: Keeper,
+        cluster: &KnownCluster,
+        mut ask: LeaseRequest,
+    ) -> Result<v1::LeaseResponse, Status> {
+        let declared = self.keepers.declared();
+        lookup::check_lease_request(&keeper, declared, &ask).await?;
+        // Ask the nodes first: the keeper decides in a single step and cannot wait for them.
+        if let LeaseRequest::Begin(begin) = &mut ask {
+            begin.just_said = node_questions::ask(&keeper, declared, &begin.request).await;
+        }
+        let (asker, to_judge) = (ask.asker().to_owned(), ask.to_judge().cloned());
+        let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {
+            let sentence = "the change might not be saved".to_owned();
+            let remedy = "check with `quorate maintenance list`".to_owned();
+            let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
+            LeaseAnswer::unknown(to_judge.as_ref(), why)
+        });
+        let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
+        let respond = move |leases: &LeaseView<'_>| {
+            if let Some(basis) = answer.basis.take()
+                && let Some(verdict) = answer.verdict.take()
+            {
+                let judged = JudgedVerdict {
+                    asker,
+                    asked: VerdictRequest::Begin,
+                    verdict,
+                    basis: *basis,
+                };
+                answer.verdict = Some(judged.keep(&keepers, id, leases.view));
+            }
+            let lease = answer.lease.as_ref().map(|lease| leases.message(lease));
+            Ok(lease::response(answer, lease))
+        };
+        self.at_leases(keeper, respond).await
+    }
+}
+
+fn nobody_named() -> Status {
+    Status::invalid_argument("nodes: name at least one node, switch or network")
+}
+
+fn nodes_of(part: &Part) -> Vec<String> {
+    match part {
+        Part::Node(node) => vec![node.to_string()],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the names of all nodes, switches and networks in the request.
+fn named(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
+    let mut named = check.nodes.clone();
+    for switch in &check.switches {
+        bounded("switches", switch)?;
+        named.push(format!("switch {switch}"));
+    }
+    let networks = check.networks.iter();
+    named.extend(networks.map(|link| format!("corosync network {link}")));
+    match named.len() {
+        0 => Err(nobody_named()),
+        1..=MOST_NODES => Ok(named),
+        many => Err(Status::invalid_argument(format!(
+            "the request names {many} items, and the limit is {MOST_NODES}"
+        ))),
+    }
+}
+
+#[tonic::async_trait]
+impl Gate for GateService {
+    async fn check(
+        &self,
+        request: Request<v1::CheckRequest>,
+    ) -> Result<Response<v1::Verdict>, Status> {
+        let asker = asker(&request)?;
+        let check = request.into_inner();
+        let cluster = self.authorise(&asker, &check.cluster, &check.nodes)?;
+        let named = named(&check)?;
+        let is_watch = check.is_watch;
+        let verdict = self.verdict(&cluster, check, asker.name()).await?;
+        let verdict = v1::Verdict::from(verdict);
+        if !is_watch {
+            self.given.count(verdict.answer());
+        }
+        let outcome = (&verdict).into();
+        self.log(&asker, "check", &cluster, &named, outcome).await;
+        Ok(Response::new(verdict))
+    }
+
+    async fn begin(
+        &self,
+        request: Request<v1::BeginRequest>,
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
+        let asker = asker(&request)?;
+        let begin = request.into_inner();
+        let check = begin.check.clone().unwrap_or_default();
+        let cluster = self.authorise(&asker, &check.cluster, &check.nodes)?;
+        let named = named(&check)?;
+        let nodes = check.nodes.iter().cloned();
+        let nodes = nodes.map(|name| node_name("nodes", name));
+        let ask = lease::begin(begin, nodes.collect::<Result<_, _>>()?, asker.name())?;
+        let response = self.change(&asker, &cluster, ("begin", &named), ask);
+        response.await.map(Response::new)
+    }
+
+    async fn end(
+        &self,
+        request: Request<v1::EndRequest>,
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
+        let asker = asker(&request)?;
+        let end = request.into_inner();
+        let of = lease::leased_part(end.node, end.switch)?;
+        let named = [of.to_string()];
+        let cluster = self.authorise(&asker, &end.cluster, &nodes_of(&of))?;
+        let ask = lease::end(of, asker.name(), end.not_rebooted);
+        let response = self.change(&asker, &cluster, ("end", &named), ask);
+        response.await.map(Response::new)
+    }
+
+    async fn r#break(
+        &self,
+        request: Request<v1::BreakRequest>,
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
+        let asker = asker(&request)?;
+        let request = request.into_inner();
+        let of = lease::leased_part(request.node, request.switch)?;
+        let named = [of.to_string()];
+        let cluster = self.authorise(&asker, &request.cluster, &nodes_of(&of))?;
+        let ask = LeaseRequest::Break {
+            of,
+            by: asker.name(),
+            reason: lease::reason(&request.reason)?,
+        };
+        let response = self.change(&asker, &cluster, ("break", &named), ask);
+        response.await.map(Response::new)
+    }
+
+    async fn add_note(
+        &self,
+        request: Request<v1::AddNoteRequest>,
+    ) -> Result<Response<v1::LeaseResponse>, Status> {
+        let asker = asker(&request)?;
+        let request = request.into_inner();
+        let nodes = [request.node];
+        let cluster = self.authorise(&asker, &request.cluster, &nodes)?;
+        let ask = LeaseRequest::AddNote {
+            node: node_name("node", nodes[0].clone())?,
+            by: asker.name(),
+            text: lease::line("text", &request.text)?,
+        };
+        let response = self.change(&asker, &cluster, ("add a note to", &nodes), ask);
+        response.await.map(Response::new)
+    }
+
+    async fn accept(
+        &self,
+        request: Request<v1::AcceptRequest>,
+    ) -> Result<Response<v1::AcceptanceResponse>, Status> {
+        let asker = asker(&request)?;
+        let request = request.into_inner();
+        let cluster = self.authorise(&asker, &request.cluster, &[])?;
+        let named = [format!("{} of {}", request.kind, request.subject)];
+        let ask = accepted::accept(&request, asker.name())?;
+        let response = self.change(&asker, &cluster, ("accept", &named), ask);
+        let outcome = response.await?.outcome;
+        Ok(Response::new(v1::AcceptanceResponse { outcome }))
+    }
+
+    async fn revoke_acceptance(
+        &self,
+        request: Request<v1::RevokeAcceptanceRequest>,
+    ) -> Result<Response<v1::AcceptanceResponse>, Status> {
+        let asker = asker(&request)?;
+        let request = request.into_inner();
+        let cluster = self.authorise(&asker, &request.cluster, &[])?;
+        let named = [format!("{} of {}", request.kind, request.subject)];
+        let ask = accepted::revoke(&request, asker.name())?;
+        let response = self.change(&asker, &cluster, ("revoke", &named), ask);
+        let outcome = response.await?.outcome;
+        Ok(Response::new(v1::AcceptanceResponse { outcome }))
+    }
+
+    async fn list_acceptances(
+        &self,
+        request: Request<v1::ListAcceptancesRequest>,
+    ) -> Result<Response<v1::ListAcceptancesResponse>, Status> {
+        let asker = asker(&request)?;
+        let cluster = self.authorise(&asker, &request.into_inner().cluster, &[])?;
+        let keeper = self.keeper(&cluster).await?;
+        let list = self.at_leases(keeper, accepted::list).await?;
+        Ok(Response::new(list))
+    }
+
+    /// Fails if another collector grants the leases, because an empty list would mislead.
+    async fn list_leases(
+        &self,
+        request: Request<v1::ListLeasesRequest>,
+    ) -> Result<Response<v1::ListLeasesResponse>, Status> {
+        let asker = asker(&request)?;
+        let cluster = self.authorise(&asker, &request.into_inner().cluster, &[])?;
+        let keeper = self.keeper(&cluster).await?;
+        let list = self.at_leases(keeper, |leases| leases.list()).await?;
+        Ok(Response::new(list))
+    }
+}

@@ -1,0 +1,296 @@
+//! Streams a cluster's history: agent events and incident steps, merged by storage time.
+//!
+//! Both are read from the ledger in pages, so memory use does not depend on the length of the
+//! history. Each entry has a cursor, from which a client can resume without duplicates or gaps.
+
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use facts::identity::ClusterId;
+use facts::name::NodeName;
+use model::history::HistoryLine;
+use model::incident::IncidentStep;
+use prost::Message as _;
+use proto::v1;
+use proto::v1::event::Event as Kind;
+use proto::v1::list_history_response::Item;
+use tokio::sync::mpsc;
+use tonic::Status;
+
+use crate::grpc::incidents::severity;
+use crate::keeper::handle::Keeper;
+use crate::ledger::decision::{KeptEvent, KeptStep};
+use crate::ledger::{
+    EventsWanted, HistoryMark, Ledger, LedgerError, MAX_EVENTS_READ, MAX_NEWEST, MAX_STEPS_READ,
+    Newest, NewestWanted,
+};
+
+/// A request for the history.
+#[derive(Debug)]
+pub(crate) struct HistoryRequest {
+    pub(crate) node: Option<NodeName>,
+    pub(crate) since_unix_ms: Option<i64>,
+    pub(crate) last: Option<usize>,
+    pub(crate) follow: bool,
+    pub(crate) after: Option<v1::HistoryCursor>,
+}
+
+/// Sends the history to one caller.
+pub(crate) struct HistoryReader {
+    pub(crate) ledger: Arc<dyn Ledger>,
+    pub(crate) cluster: ClusterId,
+    pub(crate) wanted: HistoryRequest,
+    pub(crate) parts: mpsc::Sender<Result<v1::ListHistoryResponse, Status>>,
+}
+
+/// The reason why the stream ends early.
+enum HistoryStop {
+    Told(Status),
+    /// The caller disconnected, so no error is sent.
+    CallerGone,
+}
+
+impl From<LedgerError> for HistoryStop {
+    fn from(error: LedgerError) -> Self {
+        Self::Told(Status::unavailable(error.to_string()))
+    }
+}
+
+impl HistoryReader {
+    pub(crate) async fn run(self, keeper: Keeper) {
+        if let Err(HistoryStop::Told(why)) = self.read(keeper).await {
+            let _ = self.parts.send(Err(why)).await;
+        }
+    }
+
+    async fn read(&self, keeper: Keeper) -> Result<(), HistoryStop> {
+        let mut views = keeper.views();
+        let mut place = self.start().await?;
+        self.send(Item::Start(place)).await?;
+        loop {
+            // Take these before reading, so that a later decision is not missed.
+            let (revision, last_place) = {
+                let view = views.borrow_and_update();
+                (view.revision, view.last_place)
+            };
+            place = self.some(place).await?;
+            if !self.wanted.follow {
+                return Ok(());
+            }
+            // Advance the cursor past the events of other nodes too.
+            place.event = place.event.max(last_place);
+            tokio::select! {
+                more = views.wait_for(|view| view.revision != revision) => if more.is_err() { return Ok(()) },
+                () = self.parts.closed() => return Ok(()),
+            }
+        }
+    }
+
+    /// Returns the cursor after which the stream starts.
+    async fn start(&self) -> Result<v1::HistoryCursor, HistoryStop> {
+        let HistoryRequest {
+            node,
+            since_unix_ms,
+            last,
+            after,
+            ..
+        } = &self.wanted;
+        let wanted = NewestWanted {
+            cluster: self.cluster.clone(),
+            node: node.clone(),
+            since_unix_ms: *since_unix_ms,
+            last: if after.is_some() { Some(0) } else { *last },
+        };
+        let newest = self.ledger.newest(&wanted).await?;
+        match after {
+            None => Ok(behind(&newest, *last)),
+            Some(place) if place.event > newest.last_event => {
+                Err(HistoryStop::Told(Status::out_of_range(format!(
+                    "the ledger was restored or replaced: it has {} events, but you already read up to {}",
+                    newest.last_event, place.event
+                ))))
+            }
+            Some(place) => Ok(v1::HistoryCursor {
+                event: place.event,
+                // Retention deletes the steps of old incidents, possibly including the last step.
+                step: place.step.min(newest.last_step),
+            }),
+        }
+    }
+
+    /// Sends all entries that exist now and returns the new cursor.
+    async fn some(&self, mut place: v1::HistoryCursor) -> Result<v1::HistoryCursor, HistoryStop> {
+        let mut events = Pages::new(place.event, MAX_EVENTS_READ);
+        let mut steps = Pages::new(place.step, MAX_STEPS_READ);
+        loop {
+            if events.is_due() {
+                let wanted = EventsWanted {
+                    cluster: self.cluster.clone(),
+                    node: self.wanted.node.clone(),
+                    after: events.read_up_to,
+                    limit: MAX_EVENTS_READ,
+                };
+                events.put(self.ledger.events(&wanted).await?, |kept| kept.place);
+            }
+            if steps.is_due() {
+                let page = self.ledger.steps(&self.cluster, steps.read_up_to).await?;
+                steps.put(page, |kept| kept.place);
+            }
+            let entry = match (events.page.front(), steps.page.front()) {
+                (None, None) => return Ok(place),
+                (Some(event), step) if step.is_none_or(|step| is_before(event, step)) => {
+                    place.event = event.place;
+                    let entry = of_event(event);
+                    events.page.pop_front();
+                    entry?
+                }
+                (_, Some(step)) => {
+                    place.step = step.place;
+                    let of = self.wanted.node.as_ref();
+                    let entry = of
+                        .is_none_or(|node| step.is_about(node))
+                        .then(|| of_step(step));
+                    steps.page.pop_front();
+                    entry
+                }
+                (Some(_), None) => return Ok(place),
+            };
+            if let Some(mut entry) = entry {
+                entry.cursor = Some(place);
+                self.send(Item::Entry(entry)).await?;
+            }
+        }
+    }
+
+    async fn send(&self, item: Item) -> Result<(), HistoryStop> {
+        let sent = self.parts.send(Ok(item.into())).await;
+        sent.map_err(|_| HistoryStop::CallerGone)
+    }
+}
+
+/// The paging state for either events or steps.
+struct Pages<T> {
+    page: VecDeque<T>,
+    read_up_to: u64,
+    full: usize,
+    is_at_end: bool,
+}
+
+impl<T> Pages<T> {
+    fn new(after: u64, full: usize) -> Self {
+        Self {
+            page: VecDeque::new(),
+            read_up_to: after,
+            full,
+            is_at_end: false,
+        }
+    }
+
+    fn is_due(&self) -> bool {
+        self.page.is_empty() && !self.is_at_end
+    }
+
+    fn put(&mut self, page: Vec<T>, place: impl Fn(&T) -> u64) {
+        self.is_at_end = page.len() < self.full;
+        self.read_up_to = page.last().map_or(self.read_up_to, place);
+        self.page = page.into();
+    }
+}
+
+/// Whether the event comes before the step. On a tie it does, because events explain incidents.
+fn is_before(event: &KeptEvent, step: &KeptStep) -> bool {
+    event.event.kept_unix_ms <= step.step.at_unix_ms
+}
+
+/// Returns the cursor before the newest `last` events and steps combined. With `None`, returns the
+/// cursor before all entries in `newest`.
+fn behind(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
+    let mut events = newest.events.as_slice();
+    let mut steps = newest.steps.as_slice();
+    let mut place = v1::HistoryCursor {
+        event: newest.last_event,
+        step: newest.last_step,
+    };
+    for _ in 0..last.unwrap_or(usize::MAX).min(2 * MAX_NEWEST) {
+        let order = match (events.first(), steps.first()) {
+            (None, None) => break,
+            (Some(_), None) => Ordering::Greater,
+            (None, Some(_)) => Ordering::Less,
+            (Some(event), Some(step)) => event.kept_unix_ms.cmp(&step.kept_unix_ms),
+        };
+        // At equal times, the step counts as newer.
+        if order == Ordering::Greater {
+            place.event = take(&mut events, place.event);
+        } else {
+            place.step = take(&mut steps, place.step);
+        }
+    }
+    place
+}
+
+fn take(marks: &mut &[HistoryMark], place: u64) -> u64 {
+    let Some((first, rest)) = marks.split_first() else {
+        return place;
+    };
+    *marks = rest;
+    first.place.saturating_sub(1)
+}
+
+/// Converts an event to an entry. Returns `None` for an event number that was skipped.
+fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
+    let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
+        HistoryStop::Told(Status::data_loss(format!(
+            "the event at place {} is not readable: {error}",
+            kept.place
+        )))
+    })?;
+    let (happened, json) = match event.event {
+        Some(Kind::JournalJson(json)) => (HistoryLine::of_journal(&json), Some(json)),
+        Some(Kind::ChangeJson(json)) => (HistoryLine::of_change(&json), Some(json)),
+        Some(Kind::JournalGapJson(json)) => (HistoryLine::of_journal_gap(&json), Some(json)),
+        Some(Kind::Missing(missing)) => (HistoryLine::of_missing(missing.count), None),
+        Some(Kind::Passed(v1::Absent {})) | None => return Ok(None),
+    };
+    Ok(Some(v1::HistoryEntry {
+        stored_unix_ms: kept.event.kept_unix_ms,
+        at_unix_ms: happened.at.map(jiff::Timestamp::as_millisecond),
+        node: Some(kept.event.node.to_string()),
+        source: happened.source,
+        sentence: happened.sentence,
+        incident: None,
+        severity: None,
+        event_json: json,
+        cursor: None,
+    }))
+}
+
+fn of_step(kept: &KeptStep) -> v1::HistoryEntry {
+    let opening = kept.opening_said();
+    let happened = HistoryLine::of_step(&kept.step, opening);
+    let said = match &kept.step.step {
+        IncidentStep::Opened { said, .. }
+        | IncidentStep::Changed { said }
+        | IncidentStep::CameBack { said } => Some(said),
+        IncidentStep::Under { .. } | IncidentStep::Closed { .. } | IncidentStep::Told { .. } => {
+            opening
+        }
+    };
+    v1::HistoryEntry {
+        stored_unix_ms: kept.step.at_unix_ms,
+        at_unix_ms: Some(kept.step.at_unix_ms),
+        node: None,
+        source: happened.source,
+        sentence: happened.sentence,
+        incident: Some(kept.step.number),
+        severity: Some(
+            said.map_or(v1::Severity::Unspecified, |said| severity(said.severity))
+                .into(),
+        ),
+        event_json: None,
+        cursor: None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

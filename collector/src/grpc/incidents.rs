@@ -1,0 +1,169 @@
+//! Converts incidents to messages, combining their stored state with the current findings.
+
+use std::collections::BTreeMap;
+
+use model::alert::{Alerts, MessageKind};
+use model::finding::{Finding, Severity};
+use model::incident::{Incident, Number};
+use proto::fact::family_to_wire;
+use proto::v1;
+
+use crate::grpc::silence::{acknowledgement, silence};
+use crate::keeper::Now;
+use crate::keeper::view::ClusterView;
+
+/// Returns the open incidents, followed by the closed ones (newest first) if requested.
+pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<v1::Incident> {
+    let open = view.incidents.open();
+    let closed: Vec<&Incident> = view.incidents.closed().collect();
+    let closed = closed.into_iter().rev().filter(|_| with_closed);
+    let groups = view.incidents.groups(&view.found);
+    let escalated = groups
+        .iter()
+        .filter(|group| group.worst().number != group.cause.number);
+    let worst: BTreeMap<Number, &Incident> = escalated
+        .map(|group| (group.cause.number, group.worst()))
+        .collect();
+    let past = view.incidents.worst_past_effects();
+    let presented = |incident: &Incident| {
+        let (worst, past) = (worst.get(&incident.number), past.get(&incident.number));
+        let lead = if incident.is_open() { worst } else { past };
+        v1::Incident {
+            worst_effect: worst.or(past).map(|effect| effect.number),
+            ..message(view, incident, lead.copied(), now)
+        }
+    };
+    open.chain(closed).map(presented).collect()
+}
+
+/// `worst` is the effect that the incident is presented by, if one is worse than the incident itself.
+fn message(
+    view: &ClusterView,
+    incident: &Incident,
+    worst: Option<&Incident>,
+    now: Now,
+) -> v1::Incident {
+    let found = incident.finding(&view.found);
+    let lines = incident.lines.iter().map(|line| v1::IncidentUpdate {
+        at_unix_ms: line.at_unix_ms,
+        sentence: line.sentence.clone(),
+    });
+    let lead = worst.unwrap_or(incident);
+    let lead_severity = lead
+        .finding(&view.found)
+        .map_or(lead.said.severity, |found| found.severity);
+    let (text, remedy) = match worst {
+        Some(effect) => effect.described_with(incident, &view.found),
+        None => (
+            incident.text(&view.found).clone(),
+            incident.remedy(&view.found).to_vec(),
+        ),
+    };
+    let mut nodes = found
+        .map_or(&incident.said.nodes, |found| &found.nodes)
+        .clone();
+    nodes.extend(lead.said.nodes.iter().cloned());
+    let is_recovering =
+        incident.is_open() && found.is_none() && view.recovering.contains(&incident.number);
+    v1::Incident {
+        number: incident.number,
+        rule: incident.rule.name.to_owned(),
+        nodes: nodes.iter().map(ToString::to_string).collect(),
+        subject: Some((&incident.subject).into()),
+        severity: severity(lead_severity).into(),
+        people: proto::text::people(&text),
+        headline: text.headline,
+        detail: text.detail,
+        opened_unix_ms: incident.opened_unix_ms,
+        closed_unix_ms: incident.closed_unix_ms,
+        cause: incident.under,
+        recurrences: u32::try_from(incident.returns_unix_ms.len()).unwrap_or(u32::MAX),
+        history: lines.collect(),
+        is_found: found.is_some(),
+        recovery: Some(incident.said.recovery.clone())
+            .filter(|text| is_recovering && !text.is_empty()),
+        evidence: found
+            .map(|found| evidence(view, found, now))
+            .unwrap_or_default(),
+        remedy,
+        undo: found.map(|found| found.undo.clone()).unwrap_or_default(),
+        acknowledgement: [incident, lead]
+            .iter()
+            .find_map(|one| view.alerts.acknowledged(one.number))
+            .map(acknowledgement),
+        silence: silence_of(view, incident, now),
+        deliveries: deliveries(&view.alerts, lead.number),
+        worst_effect: None,
+    }
+}
+
+/// The alerts about an incident. Pending ones come last.
+fn deliveries(alerts: &Alerts, incident: Number) -> Vec<v1::AlertDelivery> {
+    let settled = alerts
+        .deliveries(incident)
+        .iter()
+        .map(|one| v1::AlertDelivery {
+            receiver: one.receiver.clone(),
+            kind: alert_kind(one.kind).into(),
+            at_unix_ms: Some(one.at_unix_ms),
+            error: one.failure.clone(),
+        });
+    let owed = alerts
+        .owed()
+        .filter(|owed| owed.members.contains(&incident));
+    let waiting = owed.flat_map(|owed| {
+        owed.to.iter().map(|receiver| v1::AlertDelivery {
+            receiver: receiver.clone(),
+            kind: alert_kind(owed.message.kind).into(),
+            ..v1::AlertDelivery::default()
+        })
+    });
+    settled.chain(waiting).collect()
+}
+
+fn alert_kind(kind: MessageKind) -> v1::AlertKind {
+    match kind {
+        MessageKind::Opened => v1::AlertKind::Opened,
+        MessageKind::Changed => v1::AlertKind::Changed,
+        MessageKind::Worse => v1::AlertKind::Worse,
+        MessageKind::More => v1::AlertKind::More,
+        MessageKind::Again => v1::AlertKind::Again,
+        MessageKind::Reminder => v1::AlertKind::Reminder,
+        MessageKind::Over => v1::AlertKind::Over,
+        MessageKind::Joined => v1::AlertKind::Joined,
+        MessageKind::Closed => v1::AlertKind::Closed,
+        MessageKind::Weekly => v1::AlertKind::Weekly,
+    }
+}
+
+/// Returns the active silence that matches the incident and ends last.
+fn silence_of(view: &ClusterView, incident: &Incident, now: Now) -> Option<v1::Silence> {
+    let holding = view
+        .alerts
+        .silences()
+        .filter(|one| incident.is_open() && one.holds_at(now.unix_ms) && one.fits(incident));
+    let last = holding.max_by_key(|one| one.until_unix_ms)?;
+    Some(silence(last, now.unix_ms))
+}
+
+fn evidence(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> {
+    let message = |seen: &model::finding::Evidence| {
+        let node = view.nodes.get(&seen.node);
+        let aged = node.and_then(|node| node.facts.get(&seen.family));
+        v1::Evidence {
+            node: seen.node.to_string(),
+            family: family_to_wire(seen.family).into(),
+            text: seen.words.clone(),
+            age_ms: aged.map(|aged| aged.age_ms(now)),
+        }
+    };
+    found.evidence.iter().map(message).collect()
+}
+
+pub(crate) fn severity(severity: Severity) -> v1::Severity {
+    match severity {
+        Severity::Info => v1::Severity::Info,
+        Severity::Warning => v1::Severity::Warning,
+        Severity::Critical => v1::Severity::Critical,
+    }
+}

@@ -1,0 +1,92 @@
+//! Prepares the request and the basis for a verdict, and stores the verdict.
+
+use std::sync::Arc;
+
+use facts::identity::ClusterId;
+use facts::name::NodeName;
+use model::cluster::Cluster;
+use model::gate::{Action, Basis, Request, Verdict};
+use model::whatif::Part;
+use proto::v1;
+use tonic::Status;
+
+use crate::clusters::keepers::Keepers;
+use crate::declarations::Declarations;
+use crate::grpc::what_if::network;
+use crate::keeper::Now;
+use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::view::ClusterView;
+use crate::verdicts::{GivenVerdict, VerdictRequest};
+
+/// Parses a check request. An action that this version does not know is an error.
+pub(crate) fn request(nodes: Vec<NodeName>, check: &v1::CheckRequest) -> Result<Request, Status> {
+    let mut request = Request::of_nodes(nodes, action(check.action)?);
+    let switches = check.switches.iter().cloned().map(Part::Switch);
+    request.things.extend(switches);
+    for link in &check.networks {
+        request.things.insert(network(*link)?);
+    }
+    Ok(request)
+}
+
+fn action(action: i32) -> Result<Action, Status> {
+    Ok(match v1::Action::try_from(action) {
+        Ok(v1::Action::Reboot | v1::Action::Unspecified) => Action::Reboot,
+        Ok(v1::Action::Shutdown) => Action::Shutdown,
+        Ok(v1::Action::Upgrade) => Action::Upgrade,
+        Ok(v1::Action::Network) => Action::Network,
+        Err(_) => {
+            let why = format!("action: this collector does not know {action}");
+            return Err(Status::invalid_argument(why));
+        }
+    })
+}
+
+/// Builds the basis of a verdict from the published view, without waiting for the keeper.
+pub(crate) fn basis(
+    view: &ClusterView,
+    declared: &Declarations,
+    request: Request,
+    asker: &str,
+    now: Now,
+    just_said: FreshAnswers,
+) -> Basis {
+    let lease = view.leases.as_ref().and_then(|leases| leases.current());
+    Basis {
+        cluster: Cluster {
+            name: view.name.clone(),
+            ..Cluster::clone(&view.seen)
+        },
+        leases: view.leases.clone(),
+        found: just_said.with_found(Arc::clone(&view.found)),
+        ceph_answers: just_said.ceph,
+        is_holder: lease.is_some_and(|lease| lease.grant.owner == asker),
+        ..declared.basis(request, now)
+    }
+}
+
+/// A new verdict that is not stored yet.
+pub(crate) struct JudgedVerdict {
+    pub(crate) asker: String,
+    pub(crate) asked: VerdictRequest,
+    pub(crate) verdict: Verdict,
+    pub(crate) basis: Basis,
+}
+
+impl JudgedVerdict {
+    /// Stores the verdict and returns it with its id.
+    pub(crate) fn keep(self, keepers: &Keepers, cluster: ClusterId, view: &ClusterView) -> Verdict {
+        let id = keepers.verdicts().keep(GivenVerdict {
+            cluster,
+            asker: self.asker,
+            asked: self.asked,
+            version: keepers.version(),
+            revision: view.revision,
+            epoch: view.own.epoch,
+            basis: self.basis,
+            verdict: self.verdict.clone(),
+        });
+        let id = Some(id).filter(|id| !id.is_empty());
+        Verdict { id, ..self.verdict }
+    }
+}

@@ -1,0 +1,230 @@
+//! Converts lease requests from messages, and leases to messages.
+
+use std::collections::BTreeSet;
+
+use facts::name::NodeName;
+use facts::power::ShutdownKind;
+use facts::text::is_unprintable;
+use model::lease::{self, Lease, LeaseState, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
+use model::maintenance::UnplannedShutdown;
+use model::recovery::{MissingSign, Reboot, missing};
+use model::scene::Scene;
+use model::whatif::Part;
+use proto::v1;
+use tonic::Status;
+
+use crate::declarations::Declarations;
+use crate::grpc::enrol::{bounded, node_name};
+use crate::grpc::judged_verdict;
+use crate::keeper::Now;
+use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};
+use crate::keeper::view::ClusterView;
+
+const MAX_REQUEST_ID: usize = 64;
+
+/// Parses and validates a request to begin a lease.
+pub(crate) fn begin(
+    request: v1::BeginRequest,
+    nodes: Vec<NodeName>,
+    owner: String,
+) -> Result<LeaseRequest, Status> {
+    let check = request.check.unwrap_or_default();
+    let asked = judged_verdict::request(nodes, &check)?;
+    let is_one = match (asked.nodes.is_empty(), asked.things.len()) {
+        (false, things) => things == 0,
+        (true, things) => things == 1 && check.networks.is_empty(),
+    };
+    if !is_one {
+        let why = "maintenance is for nodes, or for one switch";
+        return Err(Status::invalid_argument(why));
+    }
+    let planned_s = match request.planned_s {
+        0 => PLANNED_S,
+        planned_s if planned_s <= MAX_PLANNED_S => planned_s,
+        planned_s => {
+            let why = format!("planned_s: {planned_s} is longer than a week ({MAX_PLANNED_S})");
+            return Err(Status::invalid_argument(why));
+        }
+    };
+    Ok(LeaseRequest::Begin(BeginLease {
+        overrides: overrides(&request.r#override, &check)?,
+        request: asked,
+        owner,
+        reason: reason(&request.reason)?,
+        planned_s,
+        waits_for_end: request.waits_for_end,
+        request_id: request_id(request.request_id)?,
+        just_said: FreshAnswers::default(),
+    }))
+}
+
+fn request_id(text: String) -> Result<String, Status> {
+    let is_id = text.len() <= MAX_REQUEST_ID && text.chars().all(|c| c.is_ascii_alphanumeric());
+    if is_id {
+        return Ok(text);
+    }
+    Err(Status::invalid_argument(format!(
+        "request_id: must be at most {MAX_REQUEST_ID} letters and digits"
+    )))
+}
+
+/// Parses the node or switch that identifies a lease.
+pub(crate) fn leased_part(node: String, switch: String) -> Result<Part, Status> {
+    if switch.is_empty() {
+        return Ok(Part::Node(node_name("node", node)?));
+    }
+    bounded("switch", &switch)?;
+    if node.is_empty() {
+        return Ok(Part::Switch(switch));
+    }
+    let why = "name the nodes, or one switch, of the maintenance";
+    Err(Status::invalid_argument(why))
+}
+
+pub(crate) fn end(of: Part, by: String, not_rebooted: bool) -> LeaseRequest {
+    let reboot = if not_rebooted {
+        Reboot::NotDone
+    } else {
+        Reboot::AsPlanned
+    };
+    LeaseRequest::End { of, by, reboot }
+}
+
+/// Parses a reason. It is required, so that the action can be explained later.
+pub(crate) fn reason(text: &str) -> Result<String, Status> {
+    if text.trim().is_empty() {
+        return Err(Status::invalid_argument("reason: it is required"));
+    }
+    line("reason", text)
+}
+
+pub(crate) fn line(field: &str, text: &str) -> Result<String, Status> {
+    let text = text.trim();
+    if text.chars().count() > MAX_REASON || text.chars().any(is_unprintable) {
+        return Err(Status::invalid_argument(format!(
+            "{field}: must be one line of at most {MAX_REASON} characters"
+        )));
+    }
+    Ok(text.to_owned())
+}
+
+/// Parses the override field, which must be empty or repeat the names in the request.
+fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
+    if typed.is_empty() {
+        return Ok(false);
+    }
+    let again: BTreeSet<&str> = typed.split(',').map(str::trim).collect();
+    let named = check.nodes.iter().chain(&check.switches);
+    if again == named.map(String::as_str).collect() {
+        return Ok(true);
+    }
+    Err(Status::invalid_argument(
+        "override: repeat exactly the names that you gave",
+    ))
+}
+
+/// `lease` is the message for the lease of the answer: [`LeaseView::message`].
+pub(crate) fn response(answer: LeaseAnswer, lease: Option<v1::Lease>) -> v1::LeaseResponse {
+    v1::LeaseResponse {
+        outcome: Some(answer.outcome.into()),
+        verdict: answer.verdict.map(Into::into),
+        lease,
+    }
+}
+
+/// The leases of a cluster at one moment.
+pub(crate) struct LeaseView<'a> {
+    pub(crate) view: &'a ClusterView,
+    pub(crate) declared: &'a Declarations,
+    pub(crate) now: Now,
+}
+
+impl LeaseView<'_> {
+    /// Returns the leases, or an error if they could not be read from the ledger.
+    pub(crate) fn decided(&self) -> Result<&lease::Leases, Status> {
+        self.view.leases.as_deref().ok_or_else(|| {
+            Status::failed_precondition(
+                "cannot read what is in maintenance; the collector's log says why",
+            )
+        })
+    }
+
+    pub(crate) fn list(&self) -> Result<v1::ListLeasesResponse, Status> {
+        let leases = self.decided()?;
+        let all = leases.current().into_iter().chain(leases.over().rev());
+        let unplanned =
+            UnplannedShutdown::all(&self.view.incidents, leases, &self.view.seen, self.now);
+        Ok(v1::ListLeasesResponse {
+            leases: all.map(|lease| self.message(lease)).collect(),
+            unplanned_shutdowns: unplanned.into_iter().map(unplanned_shutdown).collect(),
+        })
+    }
+
+    fn scene(&self) -> Scene<'_> {
+        self.declared
+            .scene(&self.view.seen, self.now)
+            .with_leases(self.view.leases.as_deref())
+    }
+
+    pub(crate) fn message(&self, lease: &Lease) -> v1::Lease {
+        let is_open = !lease.state.is_over();
+        let missing = is_open.then(|| missing(&self.scene(), lease, Reboot::AsPlanned));
+        let missing = missing.unwrap_or_default();
+        let healthy_since_ms = self.view.well_since_ms;
+        let healthy_since_ms = healthy_since_ms.filter(|_| is_open && missing.is_empty());
+        let grant = &lease.grant;
+        let overridden = grant.overrode.as_ref().map(|verdict| verdict.answer);
+        v1::Lease {
+            number: lease.number,
+            nodes: grant.nodes.iter().map(ToString::to_string).collect(),
+            switch: grant.switch.as_ref().map(|switch| switch.name.clone()),
+            action: v1::Action::from(grant.action).into(),
+            owner: grant.owner.clone(),
+            reason: grant.reason.clone(),
+            began_unix_ms: lease.began_unix_ms,
+            planned_s: grant.planned_s,
+            state: state(lease.state).into(),
+            is_overdue: lease.is_overdue,
+            overridden: overridden.map(|answer| v1::Answer::from(answer).into()),
+            sentence: lease.sentence(),
+            detail: lease.words.clone(),
+            waiting_for: missing.into_iter().map(pending_recovery).collect(),
+            healthy_for_ms: healthy_since_ms.map(|since| self.now.mono_ms.saturating_sub(since)),
+            settles_ms: lease.settles_ms(),
+        }
+    }
+}
+
+fn state(state: LeaseState) -> v1::LeaseState {
+    match state {
+        LeaseState::Granted => v1::LeaseState::Granted,
+        LeaseState::Withdrawn => v1::LeaseState::Withdrawn,
+        LeaseState::Departed => v1::LeaseState::Departed,
+        LeaseState::Back => v1::LeaseState::Back,
+        LeaseState::Settled => v1::LeaseState::Settled,
+        LeaseState::Ended => v1::LeaseState::Ended,
+        LeaseState::Broken => v1::LeaseState::Broken,
+    }
+}
+
+fn pending_recovery(sign: MissingSign) -> v1::PendingRecovery {
+    v1::PendingRecovery {
+        node: sign.node.to_string(),
+        sentence: sign.sentence,
+    }
+}
+
+fn unplanned_shutdown(shutdown: UnplannedShutdown) -> v1::UnplannedShutdown {
+    let kind = match shutdown.kind {
+        ShutdownKind::Reboot => v1::ShutdownKind::Reboot,
+        ShutdownKind::Shutdown => v1::ShutdownKind::Shutdown,
+        ShutdownKind::Unknown => v1::ShutdownKind::Unspecified,
+    };
+    v1::UnplannedShutdown {
+        node: shutdown.node.to_string(),
+        kind: kind.into(),
+        since_unix_ms: shutdown.since_unix_ms,
+        sentence: shutdown.sentence,
+    }
+}

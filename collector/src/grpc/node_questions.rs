@@ -1,0 +1,94 @@
+//! Queries the nodes just before a verdict, because their last reports can be seconds old.
+//!
+//! Before a node answers, it reports all pending changes under `/etc/pve`.
+
+use std::time::Duration;
+
+use facts::name::NodeName;
+use facts::read_error::ReadErrorKind;
+use facts::report::Family;
+use model::finding::Finding;
+use model::gate::Request;
+use model::rule::{no_answer_from, pmxcfs_hangs_on};
+use proto::v1::{EtcPve, probe::Question};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::declarations::Declarations;
+use crate::grpc::ceph;
+use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::handle::Keeper;
+use crate::keeper::state::QuestionError;
+
+/// The agent waits up to 2 s for `/etc/pve`, and up to 1.5 s more to report the changes there.
+const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
+
+pub(crate) async fn ask(
+    keeper: &Keeper,
+    declared: &Declarations,
+    request: &Request,
+) -> FreshAnswers {
+    let ceph = ceph::answers(keeper, declared, request);
+    let (ceph, hanging) = tokio::join!(ceph, hanging(keeper));
+    FreshAnswers { ceph, hanging }
+}
+
+/// Like `ask`, but skips Ceph. Ceph queries are rate-limited, so callers that poll must not use up
+/// the quota of one-time callers.
+pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
+    FreshAnswers {
+        ceph: Vec::new(),
+        hanging: hanging(keeper).await,
+    }
+}
+
+/// Returns a finding for each node whose `/etc/pve` hangs. All callers that arrived before the
+/// nodes were asked share the result.
+async fn hanging(keeper: &Keeper) -> Vec<Finding> {
+    let came_ms = keeper.now().mono_ms;
+    let mut last = keeper.last_said().hanging.lock().await;
+    if let Some((asked_at_ms, found)) = &*last
+        && came_ms < *asked_at_ms
+    {
+        return found.clone();
+    }
+    let asked_at_ms = keeper.now().mono_ms;
+    let mut asked = JoinSet::new();
+    for node in with_pmxcfs(keeper) {
+        let keeper = keeper.clone();
+        asked.spawn(async move {
+            let question = Question::EtcPve(EtcPve {});
+            match timeout(ETC_PVE_WITHIN, keeper.ask(&node, question)).await {
+                Err(_) | Ok(Err(QuestionError::Late { .. })) => {
+                    let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
+                    Some(no_answer_from(&node, &why))
+                }
+                Ok(Err(QuestionError::Failed { error, .. }))
+                    if error.kind == ReadErrorKind::Timeout =>
+                {
+                    Some(pmxcfs_hangs_on(&node, &error))
+                }
+                // Every other failure shows in the node's facts.
+                Ok(_) => None,
+            }
+        });
+    }
+    let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();
+    // After this, the view includes everything that the nodes reported before they answered.
+    keeper.takes_a_turn().await;
+    *last = Some((asked_at_ms, found.clone()));
+    found
+}
+
+/// Returns the nodes that could read the member list, which pmxcfs generates.
+fn with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
+    let view = keeper.view();
+    let nodes = view.nodes.iter().filter(|(_, node)| {
+        let members = node.facts.get(&Family::Members);
+        members.is_some_and(|aged| aged.fact.standing().known)
+    });
+    nodes.map(|(name, _)| name.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,446 @@
+//! The Query service: read-only access to the keepers' views and the ledger.
+
+use std::fmt;
+use std::sync::Arc;
+
+use facts::corosync::{Corosync, LinkStatus};
+use facts::name::NodeName;
+use facts::report::{Fact, Family};
+use facts::text::error_chain;
+use jiff::Timestamp;
+use model::fleet::{FleetFinding, Hearing};
+use model::unknown_name::UnknownName;
+use prost::Message as _;
+use proto::fact::ReadFact;
+use proto::v1;
+use proto::v1::query_server::{Query, QueryServer};
+use tokio::sync::mpsc;
+use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+
+use super::find_cluster;
+use crate::authorization::quota::turn;
+use crate::authorization::role::asker;
+use crate::clusters::keepers::Keepers;
+use crate::grpc::glance::{bonds, glance, link_matrix, votes};
+use crate::grpc::history;
+use crate::grpc::incidents::incidents;
+use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
+use crate::grpc::what_if::{risks, what_if};
+use crate::keeper::Now;
+use crate::keeper::handle::Keeper;
+use crate::keeper::view::{ClusterView, NodeView};
+use crate::ledger::decision::KeptEvent;
+use crate::ledger::{EventsWanted, Ledger, MAX_EVENTS_READ, MAX_NEWEST};
+use crate::verdicts::{VerdictLine, VerdictsError};
+
+/// The request size limit. Queries are small.
+const MESSAGE_BYTES: usize = 64 << 10;
+/// The default number of verdicts in a list.
+const VERDICTS_LISTED: u32 = 20;
+/// The most messages buffered for one caller.
+const MAX_UNSENT: usize = 64;
+
+/// The implementation of the Query service.
+pub struct QueryService {
+    keepers: Arc<Keepers>,
+    receivers: Receivers,
+}
+
+impl fmt::Debug for QueryService {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("QueryService").finish_non_exhaustive()
+    }
+}
+
+impl QueryService {
+    pub fn service(keepers: Arc<Keepers>, receivers: Receivers) -> QueryServer<Self> {
+        QueryServer::new(Self { keepers, receivers }).max_decoding_message_size(MESSAGE_BYTES)
+    }
+}
+
+#[tonic::async_trait]
+impl Query for QueryService {
+    async fn get_status(
+        &self,
+        request: Request<v1::GetStatusRequest>,
+    ) -> Result<Response<v1::GetStatusResponse>, Status> {
+        let asker = asker(&request)?;
+        let v1::GetStatusRequest {
+            cluster: wanted,
+            with_closed_incidents: with_closed,
+        } = request.into_inner();
+        let found = find_cluster::clusters(&self.keepers, &asker, &wanted).await;
+        let store = find_cluster::elsewhere(&self.keepers, &asker, &wanted, found.len())?;
+        if found.is_empty()
+            && !wanted.is_empty()
+            && store.iter().all(|store| store.remote_clusters.is_empty())
+        {
+            return Err(Status::not_found(format!(
+                "there is no cluster {wanted:?}, or you have no access to it"
+            )));
+        }
+        let receivers = (self.receivers)();
+        let clusters = found
+            .iter()
+            .map(|keeper| cluster_status(&keeper.view(), &receivers, with_closed, keeper.now()));
+        Ok(Response::new(v1::GetStatusResponse {
+            collector: Some(v1::Software {
+                version: self.keepers.version().to_owned(),
+                capabilities: Vec::new(),
+            }),
+            address: None,
+            clusters: clusters.collect(),
+            store,
+            newest_backup_unix_s: self.keepers.newest_backup().map(Timestamp::as_second),
+        }))
+    }
+
+    async fn get_report(
+        &self,
+        request: Request<v1::GetReportRequest>,
+    ) -> Result<Response<v1::GetReportResponse>, Status> {
+        let asker = asker(&request)?;
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let name = known_node(&keeper, &wanted.node)?;
+        let view = keeper.view();
+        let node = view
+            .nodes
+            .get(&name)
+            .ok_or_else(|| Status::not_found(format!("the cluster has no node {name}")))?;
+        let now = keeper.now();
+        let facts = node.facts.values().map(|aged| v1::AgedFact {
+            fact: ReadFact {
+                fact: Arc::clone(&aged.fact),
+                read_at_boottime_ms: aged.read_at_ms.abs_diff(node.booted_at_ms),
+            }
+            .to_wire(),
+            age_ms: aged.age_ms(now),
+        });
+        let facts = facts.collect();
+        Ok(Response::new(v1::GetReportResponse { facts }))
+    }
+
+    async fn what_if(
+        &self,
+        request: Request<v1::WhatIfRequest>,
+    ) -> Result<Response<v1::WhatIfResponse>, Status> {
+        let (asker, turn) = (asker(&request)?, turn(&request));
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let declared = self.keepers.declared().clone();
+        let play = move || {
+            let _turn = turn;
+            what_if(&keeper.view(), &declared, &wanted.failures, keeper.now())
+        };
+        run_blocking(play).await.map(Response::new)
+    }
+
+    async fn get_verdict(
+        &self,
+        request: Request<v1::GetVerdictRequest>,
+    ) -> Result<Response<v1::GetVerdictResponse>, Status> {
+        let asker = asker(&request)?;
+        let v1::GetVerdictRequest { cluster, id } = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
+        let cluster = keeper.view().cluster.clone();
+        let read = self.keepers.verdicts().read(cluster, id.clone()).await;
+        let json = read.map_err(|error| no_verdicts(&error))?;
+        let none = || {
+            let why = format!("there is no verdict {id:?}; verdicts are kept for 30 days");
+            Status::not_found(why)
+        };
+        let record_json = json.ok_or_else(none)?;
+        Ok(Response::new(v1::GetVerdictResponse { record_json }))
+    }
+
+    async fn list_verdicts(
+        &self,
+        request: Request<v1::ListVerdictsRequest>,
+    ) -> Result<Response<v1::ListVerdictsResponse>, Status> {
+        let asker = asker(&request)?;
+        let v1::ListVerdictsRequest { cluster, limit } = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
+        let cluster = keeper.view().cluster.clone();
+        let limit = if limit == 0 { VERDICTS_LISTED } else { limit };
+        let listed = self.keepers.verdicts().list(cluster, limit).await;
+        let lines = listed.map_err(|error| no_verdicts(&error))?;
+        let given = |line: VerdictLine| v1::VerdictSummary {
+            id: line.id,
+            at_unix_ms: line.at_unix_ms,
+            requested_by: line.asker,
+            sentence: line.sentence,
+        };
+        let verdicts = lines.into_iter().map(given).collect();
+        Ok(Response::new(v1::ListVerdictsResponse { verdicts }))
+    }
+
+    async fn list_risks(
+        &self,
+        request: Request<v1::ListRisksRequest>,
+    ) -> Result<Response<v1::ListRisksResponse>, Status> {
+        let (asker, turn) = (asker(&request)?, turn(&request));
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let declared = self.keepers.declared().clone();
+        let play = move || {
+            let _turn = turn;
+            risks(&keeper.view(), &declared, wanted.with_pairs, keeper.now())
+        };
+        run_blocking(play).await.map(Response::new)
+    }
+
+    type ListEventsStream = ReceiverStream<Result<v1::StoredEvent, Status>>;
+
+    async fn list_events(
+        &self,
+        request: Request<v1::ListEventsRequest>,
+    ) -> Result<Response<Self::ListEventsStream>, Status> {
+        let asker = asker(&request)?;
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let node = match wanted.node.as_str() {
+            "" => None,
+            name => Some(node_name(name)?),
+        };
+        let (events, answered) = mpsc::channel(MAX_UNSENT);
+        let listing = EventListing {
+            ledger: self.keepers.ledger(),
+            wanted: EventsWanted {
+                cluster: keeper.view().cluster.clone(),
+                node,
+                after: wanted.after,
+                limit: MAX_EVENTS_READ,
+            },
+            events,
+        };
+        tokio::spawn(listing.run(keeper, wanted.follow));
+        Ok(Response::new(ReceiverStream::new(answered)))
+    }
+
+    type ListHistoryStream = ReceiverStream<Result<v1::ListHistoryResponse, Status>>;
+
+    async fn list_history(
+        &self,
+        request: Request<v1::ListHistoryRequest>,
+    ) -> Result<Response<Self::ListHistoryStream>, Status> {
+        let asker = asker(&request)?;
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let node = match wanted.node.as_str() {
+            "" => None,
+            name => Some(known_node(&keeper, name)?),
+        };
+        let last = wanted
+            .last
+            .map(|last| usize::try_from(last).unwrap_or(MAX_NEWEST));
+        if last.is_some_and(|last| last > MAX_NEWEST) {
+            return Err(Status::invalid_argument(format!(
+                "last: the limit is {MAX_NEWEST}; use `since` for more"
+            )));
+        }
+        let (parts, answered) = mpsc::channel(MAX_UNSENT);
+        let reading = history::HistoryReader {
+            ledger: self.keepers.ledger(),
+            cluster: keeper.view().cluster.clone(),
+            wanted: history::HistoryRequest {
+                node,
+                since_unix_ms: wanted.since_unix_ms,
+                last,
+                follow: wanted.follow,
+                after: wanted.after,
+            },
+            parts,
+        };
+        tokio::spawn(reading.run(keeper));
+        Ok(Response::new(ReceiverStream::new(answered)))
+    }
+}
+
+/// Parses a node name and checks that the node exists. A typo must not look like a node without
+/// data.
+fn known_node(keeper: &Keeper, name: &str) -> Result<NodeName, Status> {
+    let node = node_name(name)?;
+    let view = keeper.view();
+    if view.nodes.contains_key(&node) {
+        return Ok(node);
+    }
+    let unknown = UnknownName::new("node", name, view.nodes.keys());
+    Err(Status::not_found(unknown.to_string()))
+}
+
+struct EventListing {
+    ledger: Arc<dyn Ledger>,
+    wanted: EventsWanted,
+    events: mpsc::Sender<Result<v1::StoredEvent, Status>>,
+}
+
+impl EventListing {
+    async fn run(mut self, keeper: Keeper, follow: bool) {
+        let mut views = keeper.views();
+        loop {
+            // Take this before reading, so that later events are not missed.
+            let last_place = views.borrow_and_update().last_place;
+            loop {
+                match self.some().await {
+                    Ok(0) => break,
+                    Ok(_) => {}
+                    Err(why) => {
+                        // The caller may have disconnected.
+                        let _ = self.events.send(Err(why)).await;
+                        return;
+                    }
+                }
+            }
+            if !follow {
+                return;
+            }
+            // Advance past the events that did not match the node filter too.
+            self.wanted.after = self.wanted.after.max(last_place);
+            tokio::select! {
+                more = views.wait_for(|view| view.last_place > last_place) => if more.is_err() { return },
+                () = self.events.closed() => return,
+            }
+        }
+    }
+
+    /// Sends one page of events and returns their number.
+    async fn some(&mut self) -> Result<usize, Status> {
+        let found = self.ledger.events(&self.wanted).await;
+        let found = found.map_err(|error| Status::unavailable(error.to_string()))?;
+        let count = found.len();
+        for kept in found {
+            self.wanted.after = kept.place;
+            let event = kept_event(&kept)?;
+            if self.events.send(Ok(event)).await.is_err() {
+                return Err(Status::cancelled("the caller disconnected"));
+            }
+        }
+        Ok(count)
+    }
+}
+
+fn kept_event(kept: &KeptEvent) -> Result<v1::StoredEvent, Status> {
+    let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
+        Status::data_loss(format!(
+            "the event at place {} is not readable: {error}",
+            kept.place
+        ))
+    })?;
+    Ok(v1::StoredEvent {
+        position: kept.place,
+        node: kept.event.node.as_str().to_owned(),
+        spool_id: kept.event.spool.0.to_vec(),
+        event: Some(event),
+        stored_unix_ms: kept.event.kept_unix_ms,
+    })
+}
+
+fn node_name(name: &str) -> Result<NodeName, Status> {
+    NodeName::new(name).map_err(|error| Status::invalid_argument(format!("node: {error}")))
+}
+
+/// Runs slow work on a blocking thread, so that it does not delay the streams.
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Status> + Send + 'static,
+) -> Result<T, Status> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| Status::internal(format!("the simulation failed: {error}")))?
+}
+
+/// Builds the current status of one cluster.
+fn cluster_status(
+    view: &ClusterView,
+    receivers: &[ReceiverHealth],
+    with_closed: bool,
+    now: Now,
+) -> v1::ClusterStatus {
+    let glance = glance(view, now);
+    let of_node = |(name, node): (&NodeName, &Arc<NodeView>)| v1::NodeStatus {
+        bonds: bonds(&glance, name),
+        ..node_status(name, node, now)
+    };
+    v1::ClusterStatus {
+        id: view.cluster.to_string(),
+        name: view.name.clone(),
+        is_authority: view.is_authority(),
+        nodes: view.nodes.iter().map(of_node).collect(),
+        findings: view.findings.iter().map(FleetFinding::to_string).collect(),
+        incidents: incidents(view, with_closed, now),
+        unsaved_incident_updates: view.steps_waiting as u64,
+        votes: votes(&glance),
+        link_matrix: Some(link_matrix(&glance.links)),
+        receivers: receivers::messages(receivers, view),
+        undelivered_alerts: receivers::undelivered(view),
+    }
+}
+
+fn node_status(name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
+    let agent_state = match node.hearing {
+        Hearing::Connected => v1::AgentState::Connected,
+        Hearing::Silent => v1::AgentState::Silent,
+        Hearing::NeverHeard => v1::AgentState::NeverHeard,
+        Hearing::Revoked => v1::AgentState::Revoked,
+    };
+    let aged = node.facts.get(&Family::Corosync);
+    let corosync = aged.and_then(|aged| match &*aged.fact {
+        Fact::Corosync(reading) => reading.known(),
+        _ => None,
+    });
+    v1::NodeStatus {
+        node: name.as_str().to_owned(),
+        agent_state: agent_state.into(),
+        last_seen_ago_ms: node
+            .heard_at_ms
+            .map(|at_ms| now.mono_ms.saturating_sub(at_ms)),
+        agent_version: Some(node.agent_version.clone()).filter(|version| !version.is_empty()),
+        skew_ms: node.skew_ms,
+        corosync_age_ms: aged
+            .filter(|_| corosync.is_some())
+            .map(|aged| aged.age_ms(now)),
+        quorate: corosync.and_then(|corosync| corosync.quorate),
+        votes: corosync.and_then(own_votes),
+        total_votes: corosync.and_then(|corosync| corosync.total_votes),
+        quorum: corosync.and_then(|corosync| corosync.quorum),
+        links: corosync.map(links).unwrap_or_default(),
+        events_stored: node.events_kept,
+        dropped: node.dropped,
+        bonds: None,
+    }
+}
+
+/// Returns the node's own votes, as it reports them.
+fn own_votes(corosync: &Corosync) -> Option<u32> {
+    let members = corosync.members.as_ref()?;
+    let own = members
+        .iter()
+        .find(|member| member.local == Some(true) || Some(member.node_id) == corosync.node_id)?;
+    own.votes
+}
+
+fn no_verdicts(error: &VerdictsError) -> Status {
+    Status::unavailable(error_chain(error))
+}
+
+/// Returns the links for which corosync lists the individual peers. A peer in an unknown state does
+/// not count as connected.
+fn links(corosync: &Corosync) -> Vec<v1::LinkStatus> {
+    let own = corosync.node_id;
+    let count = |link: &LinkStatus| {
+        let peers = link.peers.as_ref()?;
+        let others = peers
+            .iter()
+            .filter(|peer| peer.local != Some(true) && Some(peer.node_id) != own);
+        let connected = others
+            .clone()
+            .filter(|peer| peer.connected == Some(true))
+            .count();
+        Some(v1::LinkStatus {
+            link: link.link.into(),
+            peers_connected: u32::try_from(connected).unwrap_or(u32::MAX),
+            peers: u32::try_from(others.count()).unwrap_or(u32::MAX),
+        })
+    };
+    corosync.links.iter().flatten().filter_map(count).collect()
+}

@@ -1,0 +1,89 @@
+//! Logs requests about leases and alerts. Successful changes also go to the audit log.
+
+use std::sync::Arc;
+
+use facts::text::error_chain;
+use jiff::Timestamp;
+use proto::v1;
+
+use crate::authorization::role::Asker;
+use crate::identity::Identities;
+use crate::identity::audit::AuditActor;
+use crate::identity::node::KnownCluster;
+
+/// The result of a request, which ends its log line.
+#[derive(Debug)]
+pub(crate) struct LoggedResult {
+    /// Only changes go into the audit log.
+    is_done: bool,
+    sentence: String,
+}
+
+impl From<&v1::Verdict> for LoggedResult {
+    fn from(verdict: &v1::Verdict) -> Self {
+        Self {
+            is_done: false,
+            sentence: verdict.sentence.clone(),
+        }
+    }
+}
+
+impl From<&v1::Outcome> for LoggedResult {
+    fn from(outcome: &v1::Outcome) -> Self {
+        let reasons = outcome
+            .reasons
+            .iter()
+            .map(|reason| reason.text().attributed());
+        let parts: Vec<String> = [outcome.to_string()].into_iter().chain(reasons).collect();
+        Self {
+            is_done: outcome.is_done(),
+            sentence: parts.join("; "),
+        }
+    }
+}
+
+impl From<&v1::LeaseResponse> for LoggedResult {
+    /// Adds the verdict, which an override goes against, and the lease, which has the reason for a break.
+    fn from(response: &v1::LeaseResponse) -> Self {
+        let mut logged = Self::from(&response.outcome.clone().unwrap_or_default());
+        let verdict = response.verdict.iter().map(|it| it.sentence.clone());
+        let changed = response.lease.iter().filter(|_| response.is_done());
+        let lease = changed.map(|lease| format!("{}. {}", lease.sentence, lease.progress()));
+        for part in verdict.chain(lease) {
+            logged.sentence = format!("{}; {part}", logged.sentence);
+        }
+        logged
+    }
+}
+
+/// Logs a request. `what` is the verb (begin, end, silence and so on), and `things` are its
+/// objects.
+pub(crate) async fn log_request(
+    identities: &Arc<Identities>,
+    asker: &Asker,
+    what: &str,
+    cluster: &KnownCluster,
+    things: &[String],
+    outcome: LoggedResult,
+) {
+    let actor = AuditActor::remote(asker.name(), asker.peer.address);
+    let did = format!(
+        "asked to {what} {} of the cluster {:?}: {}",
+        things.join(", "),
+        cluster.name,
+        outcome.sentence
+    );
+    if !outcome.is_done {
+        return tracing::info!("{actor} {did}");
+    }
+    let identities = Arc::clone(identities);
+    let record = move || {
+        // The change stays in effect even if it cannot be recorded.
+        if let Err(error) = identities.record(&actor, &did, Timestamp::now()) {
+            let why = error_chain(&error);
+            tracing::error!("{actor} {did}; the audit log cannot be written: {why}");
+        }
+    };
+    // An error means that the collector is shutting down.
+    let _ = tokio::task::spawn_blocking(record).await;
+}

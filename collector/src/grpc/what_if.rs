@@ -1,0 +1,104 @@
+//! Answers what-if and risks by simulating failures on the current view of a cluster.
+
+use std::collections::BTreeSet;
+
+use model::risks::{self, Depth};
+use model::whatif::{Failure, Hypothesis, Part, WhatIf};
+use proto::failure::BadFailure;
+use proto::v1;
+use tonic::Status;
+use web_ui::what_if::OneMore;
+
+use crate::declarations::Declarations;
+use crate::keeper::Now;
+use crate::keeper::view::ClusterView;
+
+/// Simulates these failures.
+pub(crate) fn what_if(
+    view: &ClusterView,
+    declared: &Declarations,
+    failures: &[v1::Failure],
+    now: Now,
+) -> Result<v1::WhatIfResponse, Status> {
+    let hypothesis = Hypothesis {
+        failures: parse(failures)?,
+    };
+    let outcome = present(view, declared, now)?
+        .play(&hypothesis)
+        .map_err(|error| Status::not_found(error.to_string()))?;
+    Ok(outcome.into())
+}
+
+/// The nodes and switches whose failure would make these failures worse, the worst first.
+pub(crate) fn one_more(
+    view: &ClusterView,
+    declared: &Declarations,
+    failures: &[v1::Failure],
+    now: Now,
+) -> Result<Vec<OneMore>, Status> {
+    let failures = parse(failures)?;
+    let mut present = present(view, declared, now)?;
+    let is_candidate = |part: &&Part| {
+        matches!(part, Part::Node(_) | Part::Switch(_) | Part::System(_))
+            && failures.iter().all(|failed| failed.part != **part)
+    };
+    let parts: Vec<Part> = present.parts().filter(is_candidate).cloned().collect();
+    let mut outcome_with = |more: Option<&Failure>| {
+        let failures = failures.iter().chain(more).cloned().collect();
+        present.play(&Hypothesis { failures }).ok()
+    };
+    let already = outcome_with(None).map(|outcome| outcome.worst);
+    let mut found = Vec::new();
+    for failure in parts.into_iter().map(Failure::dark) {
+        let worse = outcome_with(Some(&failure)).filter(|outcome| Some(outcome.worst) > already);
+        found.extend(worse.map(|outcome| OneMore {
+            failure: (&failure).into(),
+            worst: outcome.worst.into(),
+            consequence: outcome.consequence,
+        }));
+    }
+    found.sort_by_key(|one| std::cmp::Reverse(one.worst));
+    Ok(found)
+}
+
+/// Simulates every single failure, and every pair if requested.
+pub(crate) fn risks(
+    view: &ClusterView,
+    declared: &Declarations,
+    with_pairs: bool,
+    now: Now,
+) -> Result<v1::ListRisksResponse, Status> {
+    let mut present = present(view, declared, now)?;
+    let depth = if with_pairs {
+        Depth::Pairs
+    } else {
+        Depth::Singles
+    };
+    let found = risks::risks(&mut present, depth);
+    Ok(v1::ListRisksResponse {
+        margin: Some((&risks::edge(&mut present)).into()),
+        simulated: u32::try_from(found.singles_played + found.pairs_played).unwrap_or(u32::MAX),
+        risks: proto::what_if::risks(&found.risks),
+    })
+}
+
+/// Fails if too little is known about the cluster to simulate anything.
+fn present(view: &ClusterView, declared: &Declarations, now: Now) -> Result<WhatIf, Status> {
+    let warning_ms = declared.thresholds.reforming_warning_ms;
+    WhatIf::new(&view.seen, now, &declared.site, warning_ms)
+        .map_err(|error| Status::failed_precondition(error.to_string()))
+}
+
+/// Sorts the failures, so that their order in the request does not change the answer.
+fn parse(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
+    let sorted: Result<BTreeSet<_>, _> = failures.iter().map(Failure::try_from).collect();
+    sorted.map(Vec::from_iter).map_err(|error| invalid(&error))
+}
+
+pub(crate) fn network(link: u32) -> Result<Part, Status> {
+    Part::try_from(&v1::failure::Part::Network(link)).map_err(|error| invalid(&error))
+}
+
+fn invalid(error: &BadFailure) -> Status {
+    Status::invalid_argument(error.to_string())
+}

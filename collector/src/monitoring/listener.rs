@@ -1,0 +1,161 @@
+//! The HTTP listener with its limits and routes: HTTP/1.1 without TLS, one request per connection.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::sleep;
+
+use super::health;
+use super::metrics::{self, MetricSources, MetricsHandler};
+use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::backlog::Backlog;
+use crate::serve::ServeError;
+use crate::tls_listener::connections::Connections;
+use crate::tls_listener::handshakes::source;
+use crate::tls_listener::listener::{PAUSE, bind, is_of_one_connection};
+
+/// The connection limit in total. `MOST_OF_ONE` is the limit per address.
+const MOST_CONNECTIONS: usize = 64;
+const MOST_OF_ONE: usize = 8;
+const MOST_HEAD_BYTES: usize = 8 << 10;
+const MOST_HEADERS: usize = 32;
+const LONGEST_HEAD: Duration = Duration::from_secs(5);
+const LONGEST: Duration = Duration::from_secs(20);
+
+/// A bound listener that does not serve yet.
+#[derive(Debug)]
+pub(crate) struct HttpListener {
+    listener: TcpListener,
+    address: SocketAddr,
+}
+
+impl HttpListener {
+    /// Binds the address, so that errors show before serving starts.
+    pub(crate) fn bind(address: SocketAddr) -> Result<Self, ServeError> {
+        let bound = bind(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
+        let (bound, listener) = bound.map_err(|source| ServeError::Bind {
+            key: "http.listen",
+            address,
+            source,
+        })?;
+        Ok(Self {
+            listener,
+            address: bound,
+        })
+    }
+
+    /// Serves requests for as long as the future is polled.
+    pub(crate) async fn serve(self, sources: MetricSources) {
+        tracing::info!("health and metrics are on http://{}", self.address);
+        let refusals = Arc::clone(&sources.refusals);
+        let (handler, looking) = MetricsHandler::new(sources);
+        tokio::select! {
+            () = self.accept(routes(handler), refusals) => {}
+            () = looking => {}
+        }
+    }
+
+    async fn accept(self, router: Router, refusals: Arc<Refusals>) {
+        let connections = Connections::new(MOST_CONNECTIONS, MOST_OF_ONE);
+        let backlog = Arc::default();
+        loop {
+            match self.listener.accept().await {
+                Ok((tcp, address)) => {
+                    let visit = HttpConnection {
+                        address,
+                        connections: Arc::clone(&connections),
+                        backlog: Arc::clone(&backlog),
+                        refusals: Arc::clone(&refusals),
+                    };
+                    tokio::spawn(visit.answer(tcp, router.clone()));
+                }
+                Err(error) if is_of_one_connection(&error) => {}
+                Err(error) => {
+                    tracing::error!("cannot accept a connection at `http.listen`: {error}");
+                    sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+}
+
+struct HttpConnection {
+    address: SocketAddr,
+    connections: Arc<Connections>,
+    backlog: Arc<Backlog>,
+    refusals: Arc<Refusals>,
+}
+
+impl HttpConnection {
+    async fn answer(self, tcp: TcpStream, router: Router) {
+        let refuse = |reason, more: &str| self.refusals.refuse(reason, self.address, more);
+        let owner = source(self.address).to_string();
+        let (_place, closed, victim) = self.connections.enter(owner, self.address, None);
+        if let Some(victim) = victim {
+            self.refusals
+                .refuse(RefusalReason::TooManyConnections, victim, "");
+        }
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new())
+            .header_read_timeout(LONGEST_HEAD)
+            .max_buf_size(MOST_HEAD_BYTES)
+            .max_headers(MOST_HEADERS)
+            .keep_alive(false);
+        let backlog = self.backlog.register(self.address);
+        let (io, service) = (backlog.io(tcp), backlog.service(router));
+        tokio::select! {
+            ended = http.serve_connection(TokioIo::new(io), service) => match ended {
+                Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
+                Err(error) if error.is_parse_too_large() => refuse(RefusalReason::TooLarge, "its head"),
+                Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "the request is not HTTP/1.1"),
+                // A client that hung up will retry.
+                Ok(()) | Err(_) => {}
+            },
+            _ = closed => {}
+            reason = backlog.over_limit() => refuse(reason, ""),
+            () = sleep(LONGEST) => refuse(RefusalReason::Unfinished, ""),
+        }
+    }
+}
+
+pub(super) fn routes(handler: Arc<MetricsHandler>) -> Router {
+    Router::new()
+        .route("/healthz", get(health::healthz))
+        .route("/readyz", get(health::readyz))
+        .route("/metrics", get(metrics::answer))
+        .method_not_allowed_fallback(only_get)
+        .fallback(not_here)
+        .with_state(handler)
+}
+
+/// Builds an uncacheable response with one line of text.
+pub(super) fn line(status: StatusCode, words: &str) -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, "text/plain; charset=utf-8"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (status, headers, format!("{words}\n")).into_response()
+}
+
+async fn not_here() -> Response {
+    line(
+        StatusCode::NOT_FOUND,
+        "not found; try /healthz, /readyz or /metrics",
+    )
+}
+
+async fn only_get() -> Response {
+    let words = "use GET or HEAD";
+    let mut response = line(StatusCode::METHOD_NOT_ALLOWED, words);
+    let allow = header::HeaderValue::from_static("GET, HEAD");
+    response.headers_mut().insert(header::ALLOW, allow);
+    response
+}

@@ -1,0 +1,129 @@
+//! `/metrics` in the Prometheus text format.
+//!
+//! The [`table`] describes each metric. So does docs/metrics.md; a test compares the two.
+
+mod cluster;
+mod family;
+mod ledger_size;
+mod own;
+mod snapshot;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use jiff::Timestamp;
+use tokio::sync::{Semaphore, watch};
+
+use super::listener::line;
+use crate::authorization::quota::Quotas;
+use crate::authorization::refusal::Refusals;
+use crate::clusters::keepers::Keepers;
+use crate::grpc::receivers::Receivers;
+use crate::grpc::tally::AnswerCounts;
+use crate::tls_listener::connections::Connections;
+use snapshot::{ClusterMetrics, MetricsSnapshot};
+
+/// The shared state that the metrics are read from.
+pub(crate) struct MetricSources {
+    pub(crate) keepers: Arc<Keepers>,
+    /// The ledger's file.
+    pub(crate) ledger: PathBuf,
+    pub(crate) can_write: watch::Receiver<bool>,
+    /// The connections of agents and people.
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) refusals: Arc<Refusals>,
+    pub(crate) quotas: Arc<Quotas>,
+    pub(crate) given: Arc<AnswerCounts>,
+    pub(crate) receivers: Receivers,
+}
+
+/// Answers requests for `/metrics`.
+pub(super) struct MetricsHandler {
+    sources: MetricSources,
+    started: Timestamp,
+    ledger_bytes: watch::Receiver<Option<u64>>,
+    /// Allows one rendering at a time, so that concurrent scrapes cannot occupy all threads.
+    turns: Arc<Semaphore>,
+}
+
+impl MetricsHandler {
+    /// Returns the handler, and a future that must be polled while the handler is in use.
+    pub(super) fn new(sources: MetricSources) -> (Arc<Self>, impl Future<Output = ()>) {
+        let (size, ledger_bytes) = watch::channel(None);
+        let looking = ledger_size::measure(sources.ledger.clone(), size);
+        let handler = Self {
+            sources,
+            started: Timestamp::now(),
+            ledger_bytes,
+            turns: Arc::new(Semaphore::new(1)),
+        };
+        (Arc::new(handler), looking)
+    }
+
+    /// Returns whether the last write to the ledger succeeded.
+    pub(super) fn can_write(&self) -> bool {
+        *self.sources.can_write.borrow()
+    }
+
+    /// Renders all metrics. Returns `None` during shutdown, or if rendering panics.
+    async fn text(&self) -> Option<String> {
+        let turn = Arc::clone(&self.turns).acquire_owned().await.ok()?;
+        let picture = self.picture().await;
+        let written = tokio::task::spawn_blocking(move || {
+            // Hold the permit until rendering ends, even if the client has gone.
+            let _turn = turn;
+            text(&picture)
+        });
+        written.await.ok()
+    }
+
+    async fn picture(&self) -> MetricsSnapshot {
+        let keepers = &self.sources.keepers;
+
+        let all = keepers.all().await;
+        let clusters = all
+            .iter()
+            .map(|(_, keeper)| ClusterMetrics::new(keeper.view(), keeper.now()));
+        MetricsSnapshot {
+            version: keepers.version(),
+            started_unix_s: self.started.as_second(),
+            can_write: self.can_write(),
+            ledger_bytes: *self.ledger_bytes.borrow(),
+            connections: self.sources.connections.count(),
+            refusals: self.sources.refusals.counts(),
+            over_quota: self.sources.quotas.refused(),
+            given: self.sources.given.counts(),
+            receivers: (self.sources.receivers)(),
+            clusters: clusters.collect(),
+        }
+    }
+}
+
+fn text(picture: &MetricsSnapshot) -> String {
+    let mut text = String::new();
+    table::ALL
+        .iter()
+        .for_each(|family| family.write(picture, &mut text));
+    text
+}
+
+pub(super) async fn answer(State(handler): State<Arc<MetricsHandler>>) -> Response {
+    let Some(text) = handler.text().await else {
+        let words = "cannot render the metrics; this is a bug, please report it";
+        return line(StatusCode::INTERNAL_SERVER_ERROR, words);
+    };
+    let headers = [
+        (
+            header::CONTENT_TYPE,
+            "text/plain; version=0.0.4; charset=utf-8",
+        ),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (headers, text).into_response()
+}

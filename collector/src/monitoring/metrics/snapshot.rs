@@ -1,0 +1,69 @@
+//! A snapshot of all data that the metrics are computed from.
+
+use std::sync::{Arc, OnceLock};
+
+use model::glance::PartitionVotes;
+
+use crate::authorization::refusal::RefusalReason;
+use crate::grpc::receivers::ReceiverHealth;
+use crate::keeper::Now;
+use crate::keeper::rule_engine::votes_of;
+use crate::keeper::view::ClusterView;
+
+pub(super) struct MetricsSnapshot {
+    pub(super) version: &'static str,
+    pub(super) started_unix_s: i64,
+    pub(super) can_write: bool,
+    /// `None` if unknown.
+    pub(super) ledger_bytes: Option<u64>,
+    pub(super) connections: usize,
+    pub(super) refusals: Vec<(RefusalReason, u64)>,
+    pub(super) over_quota: Vec<(&'static str, u64)>,
+    pub(super) given: [(&'static str, u64); 4],
+    pub(super) receivers: Vec<ReceiverHealth>,
+    pub(super) clusters: Vec<ClusterMetrics>,
+}
+
+/// The metrics data of one cluster.
+pub(super) struct ClusterMetrics {
+    pub(super) view: Arc<ClusterView>,
+    pub(super) now: Now,
+    words: OnceLock<Vec<PartitionVotes>>,
+}
+
+impl ClusterMetrics {
+    pub(super) fn new(view: Arc<ClusterView>, now: Now) -> Self {
+        Self {
+            view,
+            now,
+            words: OnceLock::new(),
+        }
+    }
+
+    /// Returns whether any partition is quorate, or `None` if no connected node reports that.
+    pub(super) fn is_quorate(&self) -> Option<bool> {
+        let words = self.words();
+        (!words.is_empty()).then(|| words.iter().any(|word| word.quorate))
+    }
+
+    /// Returns the votes of the quorate partition, or else of the largest one. If quorate nodes
+    /// disagree, the smallest margin wins.
+    pub(super) fn votes(&self) -> Option<&PartitionVotes> {
+        let words = self.words();
+        let quorate = words.iter().filter(|word| word.quorate);
+        quorate
+            .min_by_key(|word| word.may_be_lost())
+            .or(words.first())
+    }
+
+    /// Returns whether the cluster's state could be read from the ledger.
+    pub(super) fn is_read(&self) -> bool {
+        self.view.leases.is_some()
+    }
+
+    /// Returns the votes of each partition. They are computed on first use, as the costliest
+    /// metric.
+    fn words(&self) -> &[PartitionVotes] {
+        self.words.get_or_init(|| votes_of(&self.view, self.now))
+    }
+}

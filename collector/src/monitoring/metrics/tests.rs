@@ -1,0 +1,343 @@
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use expect_test::expect;
+use facts::corosync::Corosync;
+use facts::identity::ClusterId;
+use facts::name::NodeName;
+use facts::reading::Reading;
+use facts::report::{Fact, Family};
+use model::cluster::HeldFact;
+use model::fleet::Hearing;
+use model::lease::Leases;
+
+use super::*;
+use crate::authority::Claim;
+use crate::authorization::refusal::RefusalReason;
+use crate::grpc::receivers::ReceiverHealth;
+use crate::keeper::view::{ClusterView, NodeView};
+use crate::keeper::{CollectorRole, Now};
+use crate::ledger::decision::Revision;
+use table::ALL;
+
+const NOW: Now = Now {
+    mono_ms: 10_000_000,
+    unix_ms: 1_800_000_000_000,
+};
+
+/// A node's state, its partition's quorum and votes, and the age of its last report.
+type Says = (Hearing, Option<(bool, u32)>, u64);
+
+fn node((hearing, votes, ago_ms): Says) -> Arc<NodeView> {
+    let corosync = votes.map(|(is_quorate, votes)| Corosync {
+        quorate: Some(is_quorate),
+        total_votes: Some(votes),
+        quorum: Some(2),
+        expected_votes: Some(3),
+        ..Corosync::default()
+    });
+    let aged = |corosync| HeldFact {
+        fact: Arc::new(Fact::Corosync(Reading::Known {
+            value: corosync,
+            at: Timestamp::UNIX_EPOCH,
+            problems: Vec::new(),
+        })),
+
+        read_at_ms: (NOW.mono_ms - ago_ms).cast_signed(),
+    };
+    let facts = corosync.map(|corosync| (Family::Corosync, aged(corosync)));
+    Arc::new(NodeView {
+        hearing,
+        heard_at_ms: (hearing != Hearing::NeverHeard).then_some(NOW.mono_ms - ago_ms),
+        agent_version: String::new(),
+        skew_ms: None,
+        boot_id: String::new(),
+        booted_at_ms: 0,
+        facts: Arc::new(facts.into_iter().collect()),
+        events_kept: 0,
+        dropped: None,
+        findings: Vec::new(),
+    })
+}
+
+fn view(name: &str, says: &[Says]) -> ClusterView {
+    let nodes = (1..).zip(says);
+    let named = |(number, says): (u32, &Says)| {
+        let name = NodeName::new(format!("pve-{number:02}")).unwrap();
+        (name, node(*says))
+    };
+    ClusterView {
+        cluster: ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap(),
+        name: name.to_owned(),
+        own: CollectorRole {
+            collector: String::new(),
+            epoch: 1,
+            member_epoch: None,
+        },
+        claim: Claim::Held,
+        nodes: nodes.map(named).collect::<BTreeMap<_, _>>(),
+        findings: Vec::new(),
+        seen: Arc::default(),
+        found: Arc::default(),
+        recovering: [].into(),
+        incidents: Arc::default(),
+        leases: Some(Arc::new(Leases::default())),
+        alerts: Arc::default(),
+        alerts_kept: Arc::default(),
+        are_alerts_kept: true,
+        well_since_ms: None,
+        steps_waiting: 0,
+        revision: Revision(7),
+        last_place: 42,
+        too_large: Default::default(),
+    }
+}
+
+const SPEAKS: Says = (Hearing::Connected, Some((true, 3)), 1_500);
+
+fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
+    let views = views.into_iter().map(Arc::new);
+    MetricsSnapshot {
+        version: "0.1.0",
+        started_unix_s: 1_799_999_000,
+        can_write: true,
+        ledger_bytes: Some(4_096),
+        connections: 3,
+        refusals: vec![(RefusalReason::NoCertificate, 2)],
+        over_quota: vec![("quorate.v1.Gate/Check", 1)],
+        given: [("GO", 1), ("WARN", 0), ("NO-GO", 2), ("UNKNOWN", 0)],
+        receivers: vec![
+            ReceiverHealth {
+                name: "slack-ops".to_owned(),
+                kind: "slack".to_owned(),
+                ..ReceiverHealth::default()
+            },
+            ReceiverHealth {
+                name: "mail-ops".to_owned(),
+                kind: "mail".to_owned(),
+                failing_since_unix_ms: 1_799_999_999_500,
+                why: "550 secret".to_owned(),
+            },
+        ],
+        clusters: views.map(|view| ClusterMetrics::new(view, NOW)).collect(),
+    }
+}
+
+fn written(view: ClusterView) -> String {
+    text(&picture(vec![view]))
+}
+
+/// Returns the samples whose name starts with `names`, without the cluster's labels.
+fn values(text: &str, names: &str) -> Vec<String> {
+    let cluster = "cluster=\"pve\",cluster_id=\"0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c\"";
+    let lines = text.lines().filter(|line| line.starts_with(names));
+    lines.map(|line| line.replace(cluster, "")).collect()
+}
+
+#[test]
+fn every_metric_has_its_lines() {
+    let text = written(view("pve", &[SPEAKS, (Hearing::Silent, None, 90_000)]));
+    let without_help: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.starts_with("# HELP"))
+        .collect();
+    expect![[r##"
+        # TYPE quorate_build_info gauge
+        quorate_build_info{version="0.1.0"} 1
+        # TYPE quorate_start_time_seconds gauge
+        quorate_start_time_seconds 1799999000
+        # TYPE quorate_ledger_writable gauge
+        quorate_ledger_writable 1
+        # TYPE quorate_ledger_size_bytes gauge
+        quorate_ledger_size_bytes 4096
+        # TYPE quorate_connections gauge
+        quorate_connections 3
+        # TYPE quorate_refusals_total counter
+        quorate_refusals_total{reason="no-certificate"} 2
+        # TYPE quorate_over_quota_total counter
+        quorate_over_quota_total{method="quorate.v1.Gate/Check"} 1
+        # TYPE quorate_verdicts_total counter
+        quorate_verdicts_total{answer="GO"} 1
+        quorate_verdicts_total{answer="WARN"} 0
+        quorate_verdicts_total{answer="NO-GO"} 2
+        quorate_verdicts_total{answer="UNKNOWN"} 0
+        # TYPE quorate_receiver_failing gauge
+        quorate_receiver_failing{receiver="slack-ops",kind="slack"} 0
+        quorate_receiver_failing{receiver="mail-ops",kind="mail"} 1
+        # TYPE quorate_receiver_failing_since_timestamp_seconds gauge
+        quorate_receiver_failing_since_timestamp_seconds{receiver="mail-ops",kind="mail"} 1799999999.5
+        # TYPE quorate_cluster_authority gauge
+        quorate_cluster_authority{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 1
+        # TYPE quorate_cluster_nodes gauge
+        quorate_cluster_nodes{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",standing="connected"} 1
+        quorate_cluster_nodes{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",standing="silent"} 1
+        quorate_cluster_nodes{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",standing="never-heard"} 0
+        quorate_cluster_nodes{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",standing="revoked"} 0
+        # TYPE quorate_node_last_heard_age_seconds gauge
+        quorate_node_last_heard_age_seconds{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",node="pve-01"} 1.5
+        quorate_node_last_heard_age_seconds{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",node="pve-02"} 90
+        # TYPE quorate_cluster_quorate gauge
+        quorate_cluster_quorate{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 1
+        # TYPE quorate_cluster_votes gauge
+        quorate_cluster_votes{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 3
+        # TYPE quorate_cluster_votes_expected gauge
+        quorate_cluster_votes_expected{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 3
+        # TYPE quorate_cluster_votes_needed gauge
+        quorate_cluster_votes_needed{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 2
+        # TYPE quorate_cluster_votes_margin gauge
+        quorate_cluster_votes_margin{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 1
+        # TYPE quorate_cluster_incidents gauge
+        quorate_cluster_incidents{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",severity="info"} 0
+        quorate_cluster_incidents{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",severity="warning"} 0
+        quorate_cluster_incidents{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",severity="critical"} 0
+        # TYPE quorate_cluster_lease_held gauge
+        quorate_cluster_lease_held{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 0
+        # TYPE quorate_cluster_events_total counter
+        quorate_cluster_events_total{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 42
+        # TYPE quorate_cluster_ledger_revision gauge
+        quorate_cluster_ledger_revision{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 7
+        # TYPE quorate_cluster_too_large_total counter
+        quorate_cluster_too_large_total{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",what="facts"} 0
+        quorate_cluster_too_large_total{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c",what="events"} 0
+        # TYPE quorate_cluster_alerts_owed gauge
+        quorate_cluster_alerts_owed{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 0
+        # TYPE quorate_cluster_alerts_given_up_total counter
+        quorate_cluster_alerts_given_up_total{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 0"##]].assert_eq(&without_help.join("\n"));
+}
+
+#[test]
+fn unknown_values_are_omitted() {
+    let nobody = view("pve", &[(Hearing::Silent, Some((true, 3)), 90_000)]);
+    let said = written(nobody);
+    assert_eq!(values(&said, "quorate_cluster_votes"), [""; 0]);
+    assert_eq!(values(&said, "quorate_cluster_quorate"), [""; 0]);
+    let unread = ClusterView {
+        leases: None,
+        ..view("pve", &[SPEAKS, (Hearing::NeverHeard, None, 0)])
+    };
+    let said = written(unread);
+    for name in ["incidents", "lease", "events", "ledger", "alerts"] {
+        assert_eq!(values(&said, &format!("quorate_cluster_{name}")), [""; 0]);
+    }
+    assert_eq!(
+        values(&said, "quorate_node_last_heard"),
+        ["quorate_node_last_heard_age_seconds{,node=\"pve-01\"} 1.5"]
+    );
+    let not_written = ClusterView {
+        are_alerts_kept: false,
+        ..view("pve", &[SPEAKS])
+    };
+    assert_eq!(
+        values(&written(not_written), "quorate_cluster_incidents"),
+        [""; 0]
+    );
+    let no_size = MetricsSnapshot {
+        ledger_bytes: None,
+        ..picture(Vec::new())
+    };
+    let said = text(&no_size);
+    assert_eq!(values(&said, "quorate_ledger_size_bytes"), [""; 0]);
+}
+
+#[test]
+fn contested_collector_reports_alerts_but_no_lease() {
+    let mut contested = view("pve", &[SPEAKS]);
+    contested.claim = Claim::Contested;
+    let said = written(contested);
+    assert_eq!(
+        values(&said, "quorate_cluster_authority"),
+        ["quorate_cluster_authority{} 0"]
+    );
+    assert_eq!(values(&said, "quorate_cluster_lease"), [""; 0]);
+    assert_eq!(values(&said, "quorate_cluster_alerts").len(), 2);
+}
+
+#[track_caller]
+fn check_votes(says: &[Says], expect: &[&str]) {
+    let said = written(view("pve", says));
+    let names = ["quorate", "votes{", "votes_margin"];
+    let found = names
+        .iter()
+        .flat_map(|name| values(&said, &format!("quorate_cluster_{name}")));
+    let found: Vec<String> = found
+        .map(|line| line.replace("quorate_cluster_", "").replace("{}", ""))
+        .collect();
+    assert_eq!(found, expect);
+}
+
+#[test]
+fn votes_use_the_worst_quorate_report() {
+    let with = |votes| (Hearing::Connected, Some(votes), 1_000);
+    let (whole, small) = (with((true, 3)), with((false, 1)));
+    check_votes(
+        &[whole, whole, small],
+        &["quorate 1", "votes 3", "votes_margin 1"],
+    );
+    check_votes(
+        &[whole, with((true, 2))],
+        &["quorate 1", "votes 2", "votes_margin 0"],
+    );
+    check_votes(&[small, small], &["quorate 0", "votes 1"]);
+    check_votes(&[(Hearing::Connected, Some((true, 3)), 3_600_000)], &[]);
+}
+
+#[test]
+fn label_values_are_escaped() {
+    let said = written(view("a \"b\"\\ c", &[SPEAKS]));
+    assert!(
+        said.contains("quorate_cluster_quorate{cluster=\"a \\\"b\\\"\\\\ c\",cluster_id="),
+        "{said}"
+    );
+}
+
+#[test]
+fn receiver_errors_are_not_exposed() {
+    let said = written(view("pve", &[SPEAKS]));
+    assert!(!said.contains("secret"), "{said}");
+}
+
+#[test]
+fn docs_list_every_metric_and_refusal_reason() {
+    let page = include_str!("../../../../docs/metrics.md");
+    let shown: Vec<&str> = page
+        .lines()
+        .filter(|line| line.starts_with("| `quorate_"))
+        .collect();
+    let row = |family: &family::MetricFamily| {
+        let labels: Vec<String> = family
+            .labels
+            .iter()
+            .map(|label| format!("`{label}`"))
+            .collect();
+        let (name, kind, help) = (family.name, family.kind, family.help);
+        format!("| `{name}` | {kind} | {} | {help} |", labels.join(", "))
+    };
+    let rows: Vec<String> = ALL.iter().map(row).collect();
+    assert_eq!(shown.join("\n"), rows.join("\n"));
+    let reasons: Vec<String> = RefusalReason::ALL
+        .iter()
+        .map(|reason| format!("`{}`", reason.label()))
+        .collect();
+    let reasons = format!(": {}.", reasons.join(", "));
+    assert!(page.replace('\n', " ").contains(&reasons), "{reasons}");
+}
+
+#[test]
+fn a_thousand_clusters_take_seconds_at_most() {
+    let of_eight = view("pve", &[SPEAKS; 8]);
+    let views = (0..1_000).map(|number| ClusterView {
+        cluster: ClusterId::new(format!("{number:08x}-6a36-4d0a-9f3c-0c6f7f1e2d3c")).unwrap(),
+        ..of_eight.clone()
+    });
+    let picture = picture(views.collect());
+    let begun = Instant::now();
+    let text = text(&picture);
+    let took = begun.elapsed();
+    assert_eq!(
+        text.matches("\nquorate_node_last_heard_age_seconds{")
+            .count(),
+        8_000
+    );
+    // An unoptimised build takes half a second; a quadratic algorithm would take minutes.
+    assert!(took.as_secs() < 20, "{took:?}");
+}

@@ -1,0 +1,485 @@
+//! A TLS listener: accepts connections, performs their handshakes and admits permitted clients.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use facts::text::error_chain;
+use jiff::Timestamp;
+use rustls::pki_types::CertificateDer;
+use rustls::{CertificateError, ServerConfig};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{AbortHandle, JoinHandle};
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use tonic::codegen::tokio_stream::Stream;
+use tonic::transport::server::Connected;
+
+use super::connections::{ConnectionEntry, Connections};
+use super::handshakes::{Handshakes, MOST, MOST_OF_ONE, source};
+use crate::authorization::peer::{Peer, Stranger};
+use crate::authorization::rate_limit::RateLimit;
+use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::identity::Identities;
+
+/// The timeout for a handshake.
+const HANDSHAKE: Duration = Duration::from_secs(5);
+/// The most handshakes started before yielding to other tasks. Thousands at once would all time
+/// out, and connected agents would appear silent.
+const BEGUN_A_ROUND: usize = 8;
+/// The most connections that can wait for their handshake to start.
+const MOST_WAITING: usize = 16_384;
+/// A client that has waited longer is dropped before its handshake starts.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
+/// The kernel's accept backlog, and the queue of established connections that wait for tonic.
+const BACKLOG: u32 = 4_096;
+const THROUGH: usize = 256;
+/// The most handshakes per address and minute. An agent that is refused makes ten.
+const MOST_IN_A_MINUTE: u32 = 12_000;
+/// The pause after an `accept` error that affects all connections, such as a lack of file
+/// descriptors or memory.
+pub(crate) const PAUSE: Duration = Duration::from_millis(50);
+
+/// A connection that waits for its handshake, with its arrival time.
+type WaitingClient = (TcpStream, SocketAddr, Instant);
+
+/// A client that is allowed to connect.
+#[derive(Debug)]
+pub struct AdmittedClient<G> {
+    pub guest: G,
+    /// The key of the connection in the connection table.
+    pub owner: String,
+    /// The time at which the connection must end.
+    pub not_after: Option<Timestamp>,
+}
+
+/// The rejection of a client.
+#[derive(Debug)]
+pub struct Refusal {
+    pub reason: RefusalReason,
+    /// Details for the log. Can be empty.
+    pub more: String,
+}
+
+/// Decides which clients can connect, and for how long.
+pub trait Admission: Send + Sync + 'static {
+    type Guest: Clone + Send + Sync + 'static;
+
+    /// Identifies the client, or refuses it.
+    fn admit(
+        &self,
+        certificates: Option<&[CertificateDer<'_>]>,
+        address: SocketAddr,
+    ) -> Result<AdmittedClient<Self::Guest>, Refusal>;
+
+    /// The maximum lifetime of any connection.
+    fn longest(&self) -> Option<Duration>;
+}
+
+/// Admits agents and people by their certificates.
+#[derive(Debug)]
+pub struct PeerAdmission {
+    pub identities: Arc<Identities>,
+}
+
+impl Admission for PeerAdmission {
+    type Guest = Peer;
+
+    fn admit(
+        &self,
+        certificates: Option<&[CertificateDer<'_>]>,
+        address: SocketAddr,
+    ) -> Result<AdmittedClient<Peer>, Refusal> {
+        let shown = certificates.and_then(<[_]>::first);
+        let refused = |reason, more| Refusal { reason, more };
+        let shown = shown.ok_or_else(|| refused(RefusalReason::NoCertificate, String::new()))?;
+        let known = self.identities.certificate(shown);
+        let known =
+            known.map_err(|error| refused(RefusalReason::NotGivenOut, error_chain(&error)))?;
+        let known = known.ok_or_else(|| refused(RefusalReason::NotGivenOut, String::new()))?;
+        if known.revoked.is_some() {
+            return Err(refused(RefusalReason::Revoked, known.identity.to_string()));
+        }
+        let peer = Peer {
+            identity: known.identity,
+            serial: known.serial.clone(),
+            ca: known.ca,
+            address,
+        };
+        Ok(AdmittedClient {
+            guest: peer,
+            owner: known.serial,
+            not_after: Some(known.not_after),
+        })
+    }
+
+    fn longest(&self) -> Option<Duration> {
+        None
+    }
+}
+
+/// Admits unauthenticated clients, for enrolment.
+#[derive(Debug)]
+pub struct EnrolmentAdmission {
+    pub longest: Option<Duration>,
+}
+
+impl Admission for EnrolmentAdmission {
+    type Guest = Stranger;
+
+    fn admit(
+        &self,
+        _: Option<&[CertificateDer<'_>]>,
+        address: SocketAddr,
+    ) -> Result<AdmittedClient<Stranger>, Refusal> {
+        Ok(AdmittedClient {
+            guest: Stranger { address },
+            owner: source(address).to_string(),
+            not_after: None,
+        })
+    }
+
+    fn longest(&self) -> Option<Duration> {
+        self.longest
+    }
+}
+
+/// Binds with `SO_REUSEADDR`, so that leftover connections of a previous collector do not block the
+/// port.
+pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    bind_with_send_buffer(address, None)
+}
+
+/// As [`bind`]. Accepted connections inherit the size of the send buffer; `None` leaves it to the kernel.
+pub(crate) fn bind_with_send_buffer(
+    address: SocketAddr,
+    bytes: Option<u32>,
+) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv6() {
+        TcpSocket::new_v6()?
+    } else {
+        TcpSocket::new_v4()?
+    };
+    socket.set_reuseaddr(true)?;
+    if let Some(bytes) = bytes {
+        socket.set_send_buffer_size(bytes)?;
+    }
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+/// The stream of established connections, for `serve_with_incoming`. Dropping it closes the
+/// listener.
+#[derive(Debug)]
+pub struct Incoming<G> {
+    through: mpsc::Receiver<Connection<G>>,
+    accepting: JoinHandle<()>,
+}
+
+impl<G> Drop for Incoming<G> {
+    fn drop(&mut self) {
+        self.accepting.abort();
+    }
+}
+
+impl<G> Stream for Incoming<G> {
+    type Item = io::Result<Connection<G>>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.through.poll_recv(cx).map(|next| next.map(Ok))
+    }
+}
+
+/// The state that all handshakes of a listener share.
+struct TlsListener<H: Admission> {
+    host: H,
+    tls: TlsAcceptor,
+    connections: Arc<Connections>,
+    refusals: Arc<Refusals>,
+    handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
+    of_late: Mutex<RateLimit>,
+    through: mpsc::Sender<Connection<H::Guest>>,
+}
+
+/// Starts accepting connections on `listener`.
+pub fn open<H: Admission>(
+    listener: TcpListener,
+    tls: Arc<ServerConfig>,
+    host: H,
+    connections: Arc<Connections>,
+    refusals: Arc<Refusals>,
+) -> Incoming<H::Guest> {
+    let (sender, through) = mpsc::channel(THROUGH);
+    let door = Arc::new(TlsListener {
+        host,
+        tls: TlsAcceptor::from(tls),
+        connections,
+        refusals,
+        handshakes: Mutex::new(Handshakes::new(MOST, MOST_OF_ONE)),
+        of_late: Mutex::new(RateLimit::new(MOST_IN_A_MINUTE)),
+        through: sender,
+    });
+    Incoming {
+        through,
+        accepting: tokio::spawn(async move {
+            let (queue, waiting) = mpsc::channel(MOST_WAITING);
+            tokio::join!(door.accept(listener, queue), door.pace(waiting));
+        }),
+    }
+}
+
+impl<H: Admission> TlsListener<H> {
+    async fn accept(&self, listener: TcpListener, queue: mpsc::Sender<WaitingClient>) {
+        loop {
+            match listener.accept().await {
+                Ok((tcp, address)) => {
+                    if queue.try_send((tcp, address, Instant::now())).is_err() {
+                        self.refusals.refuse(RefusalReason::GaveWay, address, "");
+                    }
+                }
+                Err(error) if is_of_one_connection(&error) => {}
+                Err(error) => {
+                    tracing::error!("cannot accept a connection: {error}");
+                    let oldest = self.handshakes().drop_oldest();
+                    self.give_way(oldest);
+                    sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Starts the queued handshakes at a limited pace. Only handshakes that start count towards the
+    /// round and towards their address's rate limit.
+    async fn pace(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
+        let mut begun = 0;
+        // Bypass tokio's cooperative budget, which a connection flood uses up in `accept`.
+        while let Some((tcp, address, came)) = tokio::task::unconstrained(waiting.recv()).await {
+            if came.elapsed() > LONGEST_WAIT {
+                self.refusals.refuse(RefusalReason::GaveWay, address, "");
+            } else if self.is_too_often(address) {
+                self.refusals
+                    .refuse(RefusalReason::TooManyHandshakes, address, "");
+            } else {
+                self.begin(tcp, address);
+                begun = (begun + 1) % BEGUN_A_ROUND;
+                if begun == 0 {
+                    tokio::task::yield_now().await;
+                }
+            }
+        }
+    }
+
+    /// Whether the address is over its rate limit. If not, counts this handshake.
+    fn is_too_often(&self, address: SocketAddr) -> bool {
+        let (from, now) = (source(address), Instant::now());
+        let mut of_late = self.of_late.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_too_many = of_late.is_too_many(from, now);
+        if !is_too_many {
+            of_late.add(from, now);
+        }
+        is_too_many
+    }
+
+    fn begin(self: &Arc<Self>, tcp: TcpStream, address: SocketAddr) {
+        let victim = {
+            let mut handshakes = self.handshakes();
+            let number = handshakes.next();
+            let door = Arc::clone(self);
+            let task = tokio::spawn(async move {
+                door.shake(tcp, address).await;
+                door.handshakes().leave(number);
+            });
+            handshakes.enter(source(address), (task.abort_handle(), address))
+        };
+        self.give_way(victim);
+    }
+
+    fn give_way(&self, victim: Option<(AbortHandle, SocketAddr)>) {
+        if let Some((task, address)) = victim {
+            task.abort();
+            self.refusals.refuse(RefusalReason::GaveWay, address, "");
+        }
+    }
+
+    async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
+        // If this fails, the connection only has more latency.
+        let _ = tcp.set_nodelay(true);
+        let tls = match timeout(HANDSHAKE, Box::pin(self.tls.accept(tcp))).await {
+            Ok(Ok(tls)) => tls,
+            Ok(Err(error)) => {
+                let (reason, more) = why(&error);
+                return self.refusals.refuse(reason, address, more);
+            }
+            Err(_) => return self.refusals.refuse(RefusalReason::TooSlow, address, ""),
+        };
+        let Some(admitted) = self.admit(&tls, address) else {
+            return;
+        };
+        let (place, closed, victim) =
+            self.connections
+                .enter(admitted.owner, address, admitted.not_after);
+        if let Some(victim) = victim {
+            self.refusals
+                .refuse(RefusalReason::TooManyConnections, victim, "");
+        }
+        if let Some(longest) = self.host.longest() {
+            self.close_after(longest, place.number());
+        }
+        let connection = Connection {
+            tls,
+            guest: admitted.guest,
+            closed,
+            is_closed: false,
+            _place: place,
+        };
+        // Check again: a revocation before the connection was in the table would have missed it.
+        if self.admit(&connection.tls, address).is_none() {
+            return;
+        }
+        // An error means that the listener was closed meanwhile.
+        let _ = self.through.send(connection).await;
+    }
+
+    fn admit(
+        &self,
+        tls: &TlsStream<TcpStream>,
+        address: SocketAddr,
+    ) -> Option<AdmittedClient<H::Guest>> {
+        let certificates = tls.get_ref().1.peer_certificates();
+        match self.host.admit(certificates, address) {
+            Ok(admitted) => Some(admitted),
+            Err(Refusal { reason, more }) => {
+                self.refusals.refuse(reason, address, more);
+                None
+            }
+        }
+    }
+
+    fn close_after(&self, longest: Duration, number: u64) {
+        let connections = Arc::clone(&self.connections);
+        let refusals = Arc::clone(&self.refusals);
+        tokio::spawn(async move {
+            sleep(longest).await;
+            for address in connections.close_one(number) {
+                refusals.refuse(RefusalReason::TooLong, address, "");
+            }
+        });
+    }
+
+    fn handshakes(&self) -> MutexGuard<'_, Handshakes<(AbortHandle, SocketAddr)>> {
+        self.handshakes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether an accept(2) error concerns only the new connection and not the listener.
+pub(crate) fn is_of_one_connection(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionAborted
+            | io::ErrorKind::ConnectionReset
+            | io::ErrorKind::ConnectionRefused
+            | io::ErrorKind::Interrupted
+    )
+}
+
+/// Maps a handshake error to a refusal reason and details for the log.
+fn why(error: &io::Error) -> (RefusalReason, String) {
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    let Some(tls) = inner else {
+        return (RefusalReason::HungUp, String::new());
+    };
+    let reason = match tls {
+        rustls::Error::NoCertificatesPresented => RefusalReason::NoCertificate,
+        rustls::Error::InvalidCertificate(bad) => match bad {
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+                RefusalReason::Expired
+            }
+            CertificateError::Revoked => RefusalReason::Revoked,
+            CertificateError::ApplicationVerificationFailure => RefusalReason::NotGivenOut,
+            _ => RefusalReason::OtherCa,
+        },
+        rustls::Error::PeerIncompatible(_) => RefusalReason::TlsVersion,
+        rustls::Error::AlertReceived(_) => RefusalReason::NotTrusted,
+        _ => RefusalReason::NotTls,
+    };
+    let more = match reason {
+        RefusalReason::OtherCa
+        | RefusalReason::TlsVersion
+        | RefusalReason::NotTrusted
+        | RefusalReason::NotTls => tls.to_string(),
+        _ => String::new(),
+    };
+    (reason, more)
+}
+
+/// An established connection. Its I/O fails once it is closed in the connection table.
+#[derive(Debug)]
+pub struct Connection<G> {
+    tls: TlsStream<TcpStream>,
+    guest: G,
+    closed: oneshot::Receiver<()>,
+    is_closed: bool,
+    _place: ConnectionEntry,
+}
+
+impl<G> Connection<G> {
+    fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if !self.is_closed {
+            self.is_closed = Pin::new(&mut self.closed).poll(cx).is_ready();
+        }
+        if self.is_closed {
+            return Err(io::Error::new(
+                io::ErrorKind::ConnectionAborted,
+                "the collector ended this connection",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl<G: Unpin> AsyncRead for Connection<G> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.check_open(cx)?;
+        Pin::new(&mut self.tls).poll_read(cx, buffer)
+    }
+}
+
+impl<G: Unpin> AsyncWrite for Connection<G> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.check_open(cx)?;
+        Pin::new(&mut self.tls).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.check_open(cx)?;
+        Pin::new(&mut self.tls).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.tls).poll_shutdown(cx)
+    }
+}
+
+impl<G: Clone + Send + Sync + 'static> Connected for Connection<G> {
+    type ConnectInfo = G;
+
+    fn connect_info(&self) -> G {
+        self.guest.clone()
+    }
+}

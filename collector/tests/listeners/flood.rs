@@ -1,0 +1,103 @@
+//! Tests of the listeners under floods of idle and half-open connections.
+
+use std::io;
+use std::sync::Arc;
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use quorate_collector::authorization::refusal::RefusalReason;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use crate::house::{House, TIMEOUT};
+
+const HALF_OPEN: usize = 5_000;
+/// The start of a ClientHello that is never completed.
+const SLOW: &[u8] = &[0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
+
+#[tokio::test]
+async fn slow_handshake_times_out() {
+    let house = House::open().await;
+    let good = house.agent("pve-01").await;
+    let mut slow = TcpStream::connect(house.fleet).await.unwrap();
+    slow.write_all(SLOW).await.unwrap();
+    house.is_well_for(&good).await;
+    house.log.refused(RefusalReason::TooSlow).await;
+    assert!(is_over(&mut slow).await);
+    house.is_well_for(&good).await;
+}
+
+#[tokio::test]
+async fn half_open_connections_lock_nobody_out() {
+    // Raise the file limit, because both ends of each connection are in this process.
+    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
+    let house = House::open().await;
+    let good = house.agent("pve-01").await;
+    let mut talk = house.stream(&good).await.unwrap();
+    let mut open = Vec::new();
+    for number in 0..HALF_OPEN {
+        let mut tcp = TcpStream::connect(house.fleet).await.unwrap();
+        if number % 2 == 0 {
+            // The write fails if the connection was already evicted.
+            let _ = tcp.write_all(SLOW).await;
+        }
+        open.push(tcp);
+        if number % 1_000 == 999 {
+            house.is_well_for(&good).await;
+        }
+    }
+    house.is_well_for(&good).await;
+    talk.answers(2).await;
+    let line = RefusalReason::GaveWay.sentence();
+    house.log.line(line).await;
+    // All connections above the limit were dropped, without flooding the log.
+    let gone =
+        house.refusals.count(RefusalReason::GaveWay) + house.refusals.count(RefusalReason::TooSlow);
+    assert!(gone >= (HALF_OPEN - 3_072) as u64, "{gone}");
+    assert!(house.log.count("WARN") < 200);
+    assert!(is_over(&mut open[0]).await);
+}
+
+#[tokio::test]
+async fn handshake_rate_limit_spares_open_connections() {
+    let house = House::open().await;
+    let good = house.agent("pve-01").await;
+    let mut talk = house.stream(&good).await.unwrap();
+    while house.refusals.count(RefusalReason::TooManyHandshakes) == 0 {
+        let tcp = TcpStream::connect(house.fleet).await.unwrap();
+        // Avoid TIME_WAIT, which would use up this machine's ports.
+        tcp.set_zero_linger().unwrap();
+    }
+    let line = RefusalReason::TooManyHandshakes.sentence();
+    house.log.line(line).await;
+    talk.answers(2).await;
+}
+
+/// An unauthenticated client can complete a handshake on the enrolment listener and then stay
+/// silent.
+#[tokio::test]
+async fn idle_enrolment_connection_is_closed() {
+    let house = House::open().await;
+    let token = house.token(1).await;
+    let tls = proto::tls::stranger(token.ca()).unwrap();
+    let tcp = TcpStream::connect(house.enrolment).await.unwrap();
+    let name = proto::tls::SERVER_NAME.try_into().unwrap();
+    let mut silent = tokio_rustls::TlsConnector::from(Arc::new(tls))
+        .connect(name, tcp)
+        .await
+        .unwrap();
+    house.log.refused(RefusalReason::TooLong).await;
+    let mut rest = Vec::new();
+    let _ = tokio::time::timeout(TIMEOUT, silent.read_to_end(&mut rest))
+        .await
+        .expect("it is still open");
+    house.enrol(&token, "pve-01").await.unwrap();
+}
+
+async fn is_over(tcp: &mut TcpStream) -> bool {
+    let read = tokio::time::timeout(TIMEOUT, tcp.read(&mut [0; 64])).await;
+    match read.expect("it is still open") {
+        Ok(count) => count == 0,
+        Err(error) => error.kind() == io::ErrorKind::ConnectionReset,
+    }
+}

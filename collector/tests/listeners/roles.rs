@@ -1,0 +1,243 @@
+//! Tests that the role table in the code matches the docs and is enforced by the listener.
+
+use expect_test::expect;
+use facts::identity::Role;
+use proto::role::ON_BEHALF_OF;
+use proto::v1;
+use proto::v1::query_client::QueryClient;
+use quorate_collector::authorization::quota;
+use quorate_collector::authorization::refusal::RefusalReason;
+use quorate_collector::authorization::role::{Caller, MATRIX};
+use tonic::{Code, Request};
+
+use crate::house::House;
+
+const COLLECTOR: &str = include_str!("../../../docs/collector.md");
+const ARCHITECTURE: &str = include_str!("../../../docs/architecture.md");
+
+#[test]
+fn role_table_matches_the_docs() {
+    let head = format!(
+        "| method | {} |",
+        Caller::ALL.map(Caller::as_str).join(" | ")
+    );
+    let rows = ARCHITECTURE.lines().skip_while(|line| *line != head);
+    let rows: Vec<&str> = rows
+        .skip(2)
+        .take_while(|line| line.starts_with('|'))
+        .collect();
+    let expect: Vec<String> = MATRIX
+        .iter()
+        .map(|(method, scopes)| {
+            let cells = scopes.map(|scope| scope.as_str()).join(" | ");
+            format!("| `{method}` | {cells} |")
+        })
+        .collect();
+    assert_eq!(rows, expect, "docs/architecture.md, below {head}");
+}
+
+#[test]
+fn quotas_match_the_docs() {
+    let row = |(method, at_once, a_minute): &quota::Row| {
+        format!("| `{method}` | {at_once} | {a_minute} |")
+    };
+    let rows: Vec<String> = quota::QUOTAS.iter().map(row).collect();
+    for (method, _) in quorate_collector::authorization::role::MATRIX {
+        assert!(
+            quota::QUOTAS.iter().any(|row| row.0 == *method),
+            "{method} has no quota"
+        );
+    }
+    let head = "| method | at the same time | a minute |\n| --- | --- | --- |\n";
+    assert!(COLLECTOR.contains(&format!("{head}{}\n\n", rows.join("\n"))));
+}
+
+/// A method without a row is denied to everybody, which would be noticed late.
+#[test]
+fn every_grpc_method_has_a_role_row() {
+    let files = [
+        (
+            "Alerts",
+            include_str!("../../../proto/proto/quorate/v1/alerts.proto"),
+        ),
+        (
+            "Fleet",
+            include_str!("../../../proto/proto/quorate/v1/fleet.proto"),
+        ),
+        (
+            "Gate",
+            include_str!("../../../proto/proto/quorate/v1/gate.proto"),
+        ),
+        (
+            "Page",
+            include_str!("../../../proto/proto/quorate/v1/page.proto"),
+        ),
+        (
+            "Query",
+            include_str!("../../../proto/proto/quorate/v1/query.proto"),
+        ),
+    ];
+    let mut methods = Vec::new();
+    for (service, text) in files {
+        let rpcs = text
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("rpc "));
+        let names = rpcs.filter_map(|rpc| rpc.split('(').next());
+        methods.extend(names.map(|name| format!("quorate.v1.{service}/{name}")));
+    }
+    let rows = MATRIX.iter().map(|(method, _)| *method);
+    let rows: Vec<&str> = rows.filter(|method| method.contains('/')).collect();
+    methods.sort_unstable();
+    let mut sorted = rows.clone();
+    sorted.sort_unstable();
+    assert_eq!(sorted, methods);
+}
+
+fn as_root<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    let root = "root".parse().unwrap();
+    request.metadata_mut().insert(ON_BEHALF_OF, root);
+    request
+}
+
+fn check(nodes: &[&str]) -> v1::CheckRequest {
+    v1::CheckRequest {
+        nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
+        action: v1::Action::Reboot.into(),
+        ..v1::CheckRequest::default()
+    }
+}
+
+fn begin(nodes: &[&str]) -> v1::BeginRequest {
+    v1::BeginRequest {
+        check: Some(check(nodes)),
+        reason: "kernel".to_owned(),
+        ..v1::BeginRequest::default()
+    }
+}
+
+#[tokio::test]
+async fn node_root_checks_all_but_leases_only_itself() {
+    let house = House::open().await;
+    let badge = house.agent("pve-01").await;
+    let mut gate = house.gate(&badge).await;
+
+    let verdict = gate.check(as_root(check(&["pve-02"]))).await.unwrap();
+    let verdict = verdict.into_inner();
+    assert_eq!(verdict.answer(), v1::Answer::Unknown);
+    assert!(verdict.sentence.starts_with("UNKNOWN - "));
+    let own = gate.begin(as_root(begin(&["pve-01"]))).await.unwrap();
+    let own = own.into_inner();
+    assert_eq!(own.verdict.unwrap().answer(), v1::Answer::Unknown);
+    assert_eq!(own.lease, None);
+    house.log.line("root@pve-01 at ").await;
+
+    let mut why = String::new();
+    for nodes in [&["pve-02"][..], &["pve-01", "pve-02"]] {
+        let refused = gate.begin(as_root(begin(nodes))).await.unwrap_err();
+        assert_eq!(refused.code(), Code::PermissionDenied);
+        refused.message().clone_into(&mut why);
+    }
+    expect!["pve-01 can do this only for itself, not for pve-02"].assert_eq(&why);
+    house.log.line(&format!("root@pve-01: {why}")).await;
+    let end = v1::EndRequest {
+        node: "pve-02".to_owned(),
+        ..v1::EndRequest::default()
+    };
+    let refused = gate.end(as_root(end)).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    let refused = gate.r#break(as_root(v1::BreakRequest::default())).await;
+    assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
+    house.log.not_allowed("Gate/Break", "node-operator").await;
+    house.is_well_for(&badge).await;
+}
+
+#[tokio::test]
+async fn agent_cannot_call_the_gate() {
+    let house = House::open().await;
+    let badge = house.agent("pve-01").await;
+    let mut gate = house.gate(&badge).await;
+    let refused = gate.check(check(&["pve-01"])).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    let mut other = Request::new(check(&["pve-01"]));
+    let somebody = "somebody".parse().unwrap();
+    other.metadata_mut().insert(ON_BEHALF_OF, somebody);
+    let refused = gate.check(other).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    house.log.not_allowed("Gate/Check", "agent").await;
+}
+
+#[tokio::test]
+async fn viewer_is_read_only() {
+    let house = House::open().await;
+    let badge = house.agent("pve-01").await;
+    let viewer = house.person(Role::Viewer, "grafana");
+    let mut gate = house.gate(&viewer).await;
+    gate.check(check(&["pve-01"])).await.unwrap();
+    let leases = v1::ListLeasesRequest::default();
+    gate.list_leases(leases).await.unwrap();
+    let refused = gate.begin(begin(&["pve-01"])).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    let line = house.log.not_allowed("Gate/Begin", "viewer").await;
+    assert!(line.contains("quorate://all/viewer/grafana"), "{line}");
+    let refused = gate.check(as_root(check(&["pve-01"]))).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    let refused = house.stream(&viewer).await.err().unwrap();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    house.is_well_for(&badge).await;
+}
+
+#[tokio::test]
+async fn operator_can_break_leases_but_not_stream() {
+    let house = House::open().await;
+    let badge = house.agent("pve-01").await;
+    let operator = house.person(Role::Operator, "anna");
+    let mut gate = house.gate(&operator).await;
+    let asked = v1::BreakRequest {
+        node: "pve-01".to_owned(),
+        reason: "gone for good".to_owned(),
+        ..v1::BreakRequest::default()
+    };
+    let answer = gate.r#break(asked).await.unwrap().into_inner();
+    // The node has not reported yet.
+    assert_eq!(answer.verdict, None);
+    expect!["UNKNOWN - the collector knows no node pve-01 in this cluster"]
+        .assert_eq(&answer.outcome.unwrap().to_string());
+    house.log.line("quorate://all/operator/anna at ").await;
+    let refused = house.stream(&operator).await.err().unwrap();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    let unknown = v1::CheckRequest {
+        cluster: "elsewhere".to_owned(),
+        ..check(&["pve-01"])
+    };
+    let refused = gate.check(unknown).await.unwrap_err();
+    assert_eq!(refused.code(), Code::NotFound);
+    let nobody = gate.check(check(&[])).await.unwrap_err();
+    assert_eq!(nobody.code(), Code::InvalidArgument);
+    house.is_well_for(&badge).await;
+}
+
+#[tokio::test]
+async fn quota_limits_only_the_busy_viewer() {
+    let house = House::whole().await;
+    let (viewer, other) = (
+        house.person(Role::Viewer, "grafana"),
+        house.person(Role::Viewer, "anna"),
+    );
+    let ask = async |badge| {
+        let channel = house.connect(badge).await;
+        let request = v1::ListRisksRequest::default();
+        QueryClient::new(channel).list_risks(request).await
+    };
+    let mut refused = 0;
+    for _ in 0..40 {
+        let answer = ask(&viewer).await.unwrap_err();
+        refused += usize::from(answer.code() == Code::ResourceExhausted);
+    }
+    assert_eq!(refused, 10);
+    assert_ne!(
+        ask(&other).await.unwrap_err().code(),
+        Code::ResourceExhausted
+    );
+    house.log.refused(RefusalReason::TooManyQuestions).await;
+}

@@ -1,0 +1,278 @@
+//! Tests of the real Fleet service over TLS: an agent can act only for the node in its certificate.
+
+use proto::v1;
+use proto::v1::agent_message::Message;
+use proto::v1::fleet_client::FleetClient;
+use proto::v1::query_client::QueryClient;
+use quorate_collector::authorization::refusal::RefusalReason;
+use quorate_collector::keeper::refusal::StreamRefusal;
+use tokio::sync::mpsc;
+use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Status, Streaming};
+
+use crate::ca::renewed;
+use crate::house::{Badge, CLUSTER, House, OTHER, VERSION};
+
+pub(crate) fn hello(node: &str, version: &str) -> v1::Hello {
+    v1::Hello {
+        cluster: Some(v1::Cluster {
+            id: CLUSTER.to_owned(),
+            name: "pve".to_owned(),
+        }),
+        node: node.to_owned(),
+        agent: Some(v1::Software {
+            version: version.to_owned(),
+            capabilities: Vec::new(),
+        }),
+        boot_id: OTHER.to_owned(),
+        spool_id: vec![9; 16],
+        spool_first: 1,
+        spool_next: 100,
+        authority: None,
+        instance: vec![1],
+        trust: Vec::new(),
+    }
+}
+
+/// An open agent stream, with a sender and a receiver for its messages.
+pub(crate) struct Line {
+    say: mpsc::Sender<v1::AgentMessage>,
+    pub(crate) heard: Streaming<v1::CollectorMessage>,
+}
+
+impl Line {
+    pub(crate) async fn open(
+        house: &House,
+        badge: &Badge,
+        hello: v1::Hello,
+    ) -> Result<Self, Status> {
+        let (say, said) = mpsc::channel(8);
+        let mut line = Self {
+            heard: FleetClient::new(house.connect(badge).await)
+                .stream(ReceiverStream::new(said))
+                .await?
+                .into_inner(),
+            say,
+        };
+        line.say(Message::Hello(hello)).await;
+        line.heard.message().await?;
+        Ok(line)
+    }
+
+    pub(crate) async fn say(&self, message: Message) {
+        let message = v1::AgentMessage {
+            boottime_ms: 1_000,
+            message: Some(message),
+        };
+        self.say.send(message).await.unwrap();
+    }
+
+    async fn ended(&mut self) -> Status {
+        loop {
+            match self.heard.message().await {
+                Ok(message) => assert!(message.is_some(), "it ended without a word"),
+                Err(why) => return why,
+            }
+        }
+    }
+}
+
+/// Asserts that the Hello is refused with this code, and that the refusal is counted and logged.
+async fn refused(
+    house: &House,
+    badge: &Badge,
+    hello: v1::Hello,
+    code: Code,
+    reason: RefusalReason,
+) {
+    let before = house.refusals.count(reason);
+    let why = Line::open(house, badge, hello).await.err().unwrap();
+    assert_eq!(why.code(), code, "{why:?}");
+    let line = house.log.line(why.message()).await;
+    let begin = format!("{}: quorate://{CLUSTER}/node/", reason.sentence());
+    assert!(
+        line.contains(&begin) && line.contains("127.0.0.1:"),
+        "{line}"
+    );
+    assert_eq!(house.refusals.count(reason), before + 1);
+}
+
+#[tokio::test]
+async fn impersonating_a_node_or_cluster_is_refused() {
+    let house = House::whole().await;
+    let good = house.agent("pve-01").await;
+    let bad = house.agent("pve-02").await;
+    let mut open = Line::open(&house, &good, hello("pve-01", VERSION))
+        .await
+        .unwrap();
+    let hello_as = hello("pve-01", VERSION);
+    refused(
+        &house,
+        &bad,
+        hello_as,
+        Code::PermissionDenied,
+        RefusalReason::OtherNode,
+    )
+    .await;
+    let mut elsewhere = hello("pve-02", VERSION);
+    elsewhere.cluster.as_mut().unwrap().id = OTHER.to_owned();
+    refused(
+        &house,
+        &bad,
+        elsewhere,
+        Code::PermissionDenied,
+        RefusalReason::OtherCluster,
+    )
+    .await;
+    // The impersonated node is not affected.
+    open.say(Message::Heartbeat(v1::Heartbeat {
+        number: 1,
+        ..v1::Heartbeat::default()
+    }))
+    .await;
+    open.heard.message().await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn incompatible_agent_versions_are_refused() {
+    let house = House::whole().await;
+    let badge = house.agent("pve-01").await;
+    for version in ["1.2.0", "1.3.9", "1.4.0", "1.5.0"] {
+        let open = Line::open(&house, &badge, hello("pve-01", version)).await;
+        assert!(open.is_ok(), "{version}: {:?}", open.err());
+    }
+    for (version, code, reason) in [
+        ("1.1.9", Code::FailedPrecondition, RefusalReason::Version),
+        ("1.6.0", Code::FailedPrecondition, RefusalReason::Version),
+        ("newest", Code::InvalidArgument, RefusalReason::BadRequest),
+    ] {
+        let hello = hello("pve-01", version);
+        refused(&house, &badge, hello, code, reason).await;
+    }
+}
+
+#[tokio::test]
+async fn invalid_or_oversized_message_ends_the_stream() {
+    let house = House::whole().await;
+    let badge = house.agent("pve-01").await;
+    let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
+        .await
+        .unwrap();
+    line.say(Message::Hello(hello("pve-01", VERSION))).await;
+    assert_eq!(line.ended().await.code(), Code::InvalidArgument);
+    house
+        .log
+        .line(&StreamRefusal::SecondHello.to_string())
+        .await;
+    assert_eq!(house.refusals.count(RefusalReason::BadRequest), 1);
+
+    let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
+        .await
+        .unwrap();
+    line.say(Message::Events(v1::Events {
+        spool_id: vec![0; 17 << 20],
+        events: Vec::new(),
+    }))
+    .await;
+    assert_eq!(line.ended().await.code(), Code::OutOfRange);
+    let said = house.log.refused(RefusalReason::TooLarge).await;
+    assert!(said.contains("/node/pve-01"), "{said}");
+    assert_eq!(house.refusals.count(RefusalReason::TooLarge), 1);
+}
+
+#[tokio::test]
+async fn enrolment_at_a_second_collector_is_refused() {
+    let house = House::whole().await;
+    let token = house.token(1).await;
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut request = crate::house::request(&token, "pve-01", &key);
+    request.authority = Some(v1::Authority {
+        collector: OTHER.to_owned(),
+        epoch: 1,
+    });
+    let why = house
+        .ask_to_enrol(&token, request.clone())
+        .await
+        .unwrap_err();
+    assert_eq!(why.code(), Code::FailedPrecondition);
+    let said = house.log.line(RefusalReason::Authority.sentence()).await;
+    for text in [why.message(), &said] {
+        for word in [OTHER, house.identities.id(), "quorate-agent leave"] {
+            assert!(text.contains(word), "{word:?} is not in: {text}");
+        }
+    }
+    // The token was not used up: it works once the request names no other collector.
+    request.authority = None;
+    house.ask_to_enrol(&token, request).await.unwrap();
+}
+
+#[tokio::test]
+async fn contested_gate_answers_unknown_until_settled() {
+    use facts::identity::Role;
+
+    let house = House::whole().await;
+    let badge = house.agent("pve-01").await;
+    let operator = house.person(Role::Operator, "anna");
+    let mut gate = house.gate(&operator).await;
+    let check = || v1::CheckRequest {
+        nodes: vec!["pve-01".to_owned()],
+        ..v1::CheckRequest::default()
+    };
+    let mut told = hello("pve-01", VERSION);
+    told.authority = Some(v1::Authority {
+        collector: OTHER.to_owned(),
+        epoch: 7,
+    });
+    let _open = Line::open(&house, &badge, told).await.unwrap();
+    let verdict = gate.check(check()).await.unwrap().into_inner();
+    assert_eq!(verdict.answer(), v1::Answer::Unknown);
+    assert_eq!(verdict.reasons[0].kind, "authority");
+    let _again = Line::open(&house, &badge, hello("pve-01", VERSION))
+        .await
+        .unwrap();
+    let verdict = gate.check(check()).await.unwrap().into_inner();
+    assert!(
+        verdict
+            .reasons
+            .iter()
+            .all(|reason| reason.kind != "authority"),
+        "{}",
+        verdict.sentence
+    );
+}
+
+/// Root on a node can query its whole cluster through the agent. The agent itself cannot query
+/// anything.
+#[tokio::test]
+async fn node_root_can_query_but_agent_cannot() {
+    let house = House::whole().await;
+    let badge = house.agent("pve-01").await;
+    let mut query = QueryClient::new(house.connect(&badge).await);
+    let asked = v1::GetStatusRequest::default;
+    let refused = query.get_status(asked()).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    house.log.not_allowed("Query/GetStatus", "agent").await;
+    let mut as_root = tonic::Request::new(asked());
+    let root = "root".parse().unwrap();
+    let header = proto::role::ON_BEHALF_OF;
+    as_root.metadata_mut().insert(header, root);
+    query.get_status(as_root).await.unwrap();
+}
+
+#[tokio::test]
+async fn using_renewed_certificate_revokes_the_old_one() {
+    let house = House::whole().await;
+    let old = house.agent("pve-01").await;
+    let stolen = house.connect(&old).await;
+    let new = renewed(&house, &old).await;
+    // The old certificate still works, because the new one might not have reached the agent.
+    let hello = || hello("pve-01", VERSION);
+    Line::open(&house, &old, hello()).await.unwrap();
+    Line::open(&house, &new, hello()).await.unwrap();
+    let refused = Line::open(&house, &old, hello()).await;
+    assert!(refused.is_err(), "it is good still");
+    house.log.refused(RefusalReason::Revoked).await;
+    let renewal = v1::RenewRequest::default();
+    FleetClient::new(stolen).renew(renewal).await.unwrap_err();
+    Line::open(&house, &new, hello()).await.unwrap();
+}

@@ -1,0 +1,12 @@
+//! Reads configuration files. A program declares its keys in one table. All unknown keys and
+//! invalid values are reported at once, each with file, line, key and the allowed values.
+//!
+//! Each program defines and documents its own keys.
+
+mod file;
+mod key;
+pub mod value;
+
+pub use file::{SettingsError, parse, read};
+pub use key::{Inner, KeyConflict, Settings, TableKeys, in_text, nearest};
+pub use value::{Taken, Value};

@@ -1,0 +1,35 @@
+//! Parsers from text to facts, one module per format. They take a `&str` and open no files. They
+//! are based on the programs' sources and manual pages, and on the captures in `crates/facts/fixtures/`.
+
+mod assignments;
+pub mod bonding;
+pub mod bridge_vlan;
+pub mod ceph;
+pub mod chronyc;
+pub mod cmapctl;
+pub mod corosync_conf;
+pub mod dpkg_status;
+pub mod guests;
+pub mod ha_config;
+pub mod interfaces;
+pub mod ip;
+pub mod journal;
+mod json;
+pub mod lldpcli;
+pub mod lrm_status;
+pub mod members;
+pub mod mounts;
+pub mod net_class;
+pub mod openssl_x509;
+pub mod ovs_bond;
+pub mod ovsdb;
+pub mod own_cost;
+pub mod proc;
+pub mod pve_version;
+pub mod quorumtool;
+mod section_config;
+pub mod shutdown;
+pub mod storage;
+pub mod systemctl;
+pub mod tasks;
+pub mod timedatectl;

@@ -1,0 +1,115 @@
+//! Finds bonds that carry no traffic because none of their ports is up.
+//!
+//! The kernel keeps `MII Status: up` for a bond that was taken down by hand, so the rule checks the
+//! ports, not the bond.
+
+use super::{NodeThresholds, stack};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::bond::{Bond, MiiStatus};
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-no-active-port",
+    page: include_str!("../../../../docs/rules/bond-no-active-port.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the bond has an active port again",
+});
+
+pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let bonds = node.bonds().into_iter().flatten();
+    bonds.filter_map(|bond| dead(node, bond)).collect()
+}
+
+fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+    let is_down = |status: Option<&MiiStatus>| status.is_some_and(|is| *is == MiiStatus::Down);
+    let all_down = bond
+        .slaves
+        .iter()
+        .all(|port| is_down(port.mii_status.as_ref()));
+    if !all_down {
+        return None;
+    }
+    let name = node.name();
+    let subject = Thing::Iface(name.clone(), bond.name.clone());
+    let text = match bond.slaves.len() {
+        0 => Text::new(
+            format!("{} of {name} has no port at all", bond.name),
+            "no traffic passes",
+        ),
+        1 => Text::new(
+            format!("the only port of {} of {name} is down", bond.name),
+            "no traffic passes",
+        ),
+        ports => Text::new(
+            format!("all {ports} ports of {} of {name} are down", bond.name),
+            "no traffic passes",
+        ),
+    };
+    let ports = bond
+        .slaves
+        .iter()
+        .map(|port| Thing::Iface(name.clone(), port.name.clone()));
+    let mut symptoms: Vec<Thing> = ports.collect();
+    if symptoms.is_empty() {
+        symptoms.push(subject.clone());
+    }
+    let found = Finding::new(Severity::Critical, subject, text)
+        .is_loss_of(symptoms)
+        .takes(stack::taken_with(node, &bond.name))
+        .remedy(format!(
+            "Check the cables and switch ports of {}: `ip -s link show master {}` on {name} says which ports have carrier.",
+            bond.name, bond.name
+        ));
+    let words = |found: Finding, port: &facts::bond::BondPort| {
+        found.seen_in(
+            name,
+            Family::Bonds,
+            format!("{}: MII status down", port.name),
+        )
+    };
+    Some(bond.slaves.iter().fold(found, words))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::testing::{World, value};
+    use expect_test::expect;
+
+    #[test]
+    fn all_ports_down_overrides_the_bond_status() {
+        let mut world = World::healthy();
+        world.edit("pve-03", |report| {
+            for port in &mut value(&mut report.bonds)[0].slaves {
+                port.mii_status = Some(MiiStatus::Down);
+            }
+        });
+        expect![
+            "critical pve-03/bond0: all 2 ports of bond0 of pve-03 are down: no traffic passes"
+        ]
+        .assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn unknown_port_is_not_down() {
+        let mut world = World::healthy();
+        assert!(world.found(RULE).is_empty());
+        world.edit("pve-03", |report| {
+            let ports = &mut value(&mut report.bonds)[0].slaves;
+            ports[0].mii_status = Some(MiiStatus::Down);
+            ports[1].mii_status = None;
+        });
+        assert!(world.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,179 @@
+//! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a group,
+//! or the group is static.
+
+use super::{NodeThresholds, lacp};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::bond::{Bond, BondPort};
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "bond-no-lacp-partner",
+    page: include_str!("../../../../docs/rules/bond-no-lacp-partner.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "LACP is answered again",
+});
+
+/// A returning switch answers one bond after another, and at the slow rate only every 30 s.
+const SETTLES_MS: u64 = 35_000;
+
+pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let bonds = node.bonds().into_iter().flatten();
+    bonds
+        .filter(|bond| lacp::is_lacp(bond))
+        .flat_map(|bond| unanswered(node, bond))
+        .map(|found| found.settles_in(SETTLES_MS))
+        .collect()
+}
+
+fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
+    let up: Vec<&BondPort> = lacp::up(bond).collect();
+    let alone: Vec<&BondPort> = up
+        .iter()
+        .copied()
+        .filter(|port| lacp::is_unanswered(port))
+        .collect();
+    // Without CAP_NET_ADMIN, a reader sees the bond's partner but not the partners of its ports.
+    let are_ports_told = up.iter().any(|port| port.partner_mac.is_some());
+    let is_bond_alone =
+        !are_ports_told && bond.partner_mac.as_ref().is_some_and(|mac| mac.is_zero());
+    if up.is_empty() {
+        Vec::new()
+    } else if is_bond_alone || alone.len() == up.len() {
+        vec![bond_alone(node, bond, &up)]
+    } else {
+        alone
+            .into_iter()
+            .map(|port| port_alone(node, bond, port))
+            .collect()
+    }
+}
+
+fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
+    let name = node.name();
+    let text = match up {
+        [_] => Text::new(
+            format!("the switch does not answer LACP on {} of {name}", bond.name),
+            "its one working port is not aggregated",
+        ),
+        _ => Text::new(
+            format!("the switch does not answer LACP on {} of {name}", bond.name),
+            format!(
+                "of its {} ports that are up only one carries traffic",
+                up.len()
+            ),
+        ),
+    };
+    let ports = lacp::things(name, up);
+    let found = Finding::new(
+        Severity::Warning,
+        Thing::Iface(name.clone(), bond.name.clone()),
+        text,
+    )
+    .is_loss_of(ports.clone())
+    .takes(ports)
+    .remedy(format!(
+        "On the switch, put the ports of {} into one LACP group; a static group does not answer. `cat \
+         /proc/net/bonding/{}` shows the partner as soon as the switch answers.",
+        lacp::names(up),
+        bond.name
+    ))
+    .undo("Take the switch ports out of the group again.");
+    found.seen_in(
+        name,
+        Family::Bonds,
+        format!("{}: partner 00:00:00:00:00:00", bond.name),
+    )
+}
+
+fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
+    let (name, port) = (node.name(), &port.name);
+    let text = Text::new(
+        format!("the switch does not answer LACP on {port} of {name}"),
+        format!(
+            "its link is up, and other ports of {} are answered, so {port} carries nothing",
+            bond.name
+        ),
+    );
+    let thing = Thing::Iface(name.clone(), port.clone());
+    Finding::new(Severity::Warning, thing.clone(), text)
+        .takes([thing])
+        .seen_in(name, Family::Bonds, format!("{port}: partner 00:00:00:00:00:00"))
+        .remedy(format!(
+            "Check the switch port of {port}: it must be in the same LACP group as the other ports of {}, and the cable in the right port.",
+            bond.name
+        ))
+        .undo("Take the switch port out of the group again.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, mac, value};
+    use expect_test::expect;
+    use facts::bond::{BondMode, Churn, MiiStatus};
+
+    const NOBODY: &str = "00:00:00:00:00:00";
+
+    #[test]
+    fn reports_single_unanswered_port() {
+        let mut world = World::healthy();
+        assert!(world.found(RULE).is_empty());
+        world.edit("pve-03", |report| {
+            value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac(NOBODY));
+        });
+        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03: its link is up, and other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_unanswered_bond_once() {
+        let mut world = World::healthy();
+        world.edit("pve-03", |report| {
+            for port in &mut value(&mut report.bonds)[0].slaves {
+                port.partner_mac = Some(mac(NOBODY));
+            }
+        });
+        expect!["warning pve-03/bond0: the switch does not answer LACP on bond0 of pve-03: of its 2 ports that are up only one carries traffic"].assert_eq(&world.sentences(RULE));
+        world.edit("pve-03", |report| {
+            let bond = &mut value(&mut report.bonds)[0];
+            bond.partner_mac = Some(mac(NOBODY));
+            for port in &mut bond.slaves {
+                port.partner_mac = None;
+            }
+        });
+        assert_eq!(world.found(RULE), ["warning pve-03/bond0"]);
+    }
+
+    #[test]
+    fn ignores_down_settling_and_non_lacp_ports() {
+        let mut world = World::healthy();
+        world.edit("pve-03", |report| {
+            let port = &mut value(&mut report.bonds)[0].slaves[1];
+            port.partner_mac = Some(mac(NOBODY));
+            port.actor_churn = Some(Churn::Monitoring);
+        });
+        assert!(world.found(RULE).is_empty());
+        world.edit("pve-03", |report| {
+            let port = &mut value(&mut report.bonds)[0].slaves[1];
+            port.actor_churn = Some(Churn::Churned);
+            port.mii_status = Some(MiiStatus::Down);
+        });
+        assert!(world.found(RULE).is_empty());
+        world.edit("pve-03", |report| {
+            let bond = &mut value(&mut report.bonds)[0];
+            bond.mode = Some(BondMode::ActiveBackup);
+            bond.slaves[1].mii_status = Some(MiiStatus::Up);
+        });
+        assert!(world.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,81 @@
+//! Reports that all agents are silent. The collector or its network is a likelier cause than a
+//! failure of all nodes at once.
+
+use super::Scene;
+use super::node_silent::{SETTLES_MS, is_silent};
+use crate::cluster::Node;
+use crate::finding::{Finding, Severity, Thing};
+use crate::fleet::Hearing;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "cluster-out-of-sight",
+    page: include_str!("../../../../docs/rules/cluster-out-of-sight.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the cluster is watched again",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes = scene.cluster.nodes.values();
+    let expected: Vec<&Node> = nodes
+        .filter(|node| node.seen.hearing != Hearing::Revoked)
+        .map(AsRef::as_ref)
+        .collect();
+    let is_alone = expected.len() < 2;
+    if is_alone || !expected.iter().all(|node| is_silent(scene, node)) {
+        return Vec::new();
+    }
+    let text = Text::new(
+        "Quorate sees no node",
+        format!("none of {} agents reaches the collector", expected.len()),
+    );
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text)
+        .recovers_as("the cluster is watched again")
+        .takes(expected.iter().map(|node| Thing::Node(node.name.clone())))
+        .remedy(
+            "Check the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
+             does not need the collector.",
+        );
+    let evidence = |found: Finding, node: &&Node| {
+        found.seen_in(&node.name, Family::Agent, "its agent stopped reporting")
+    };
+    // The incident ends as soon as any agent reports again.
+    let found = found.settles_in(SETTLES_MS).is_over_by_any();
+    vec![expected.iter().fold(found, evidence)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::World;
+    use crate::fleet::Hearing;
+    use expect_test::expect;
+
+    #[test]
+    fn all_agents_silent_is_one_finding() {
+        let mut world = World::with_nodes(3);
+        for node in ["pve-01", "pve-02", "pve-03"] {
+            assert!(world.found(RULE).is_empty());
+            world.hearing(node, Hearing::Silent);
+        }
+        world.advance_s(40);
+        expect![
+            "critical the cluster: Quorate sees no node: none of 3 agents reaches the collector"
+        ]
+        .assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_a_single_node() {
+        let mut world = World::with_nodes(1);
+        world.hearing("pve-01", Hearing::Silent);
+        assert!(world.found(RULE).is_empty());
+    }
+}

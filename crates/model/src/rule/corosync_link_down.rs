@@ -1,0 +1,281 @@
+//! Finds corosync links that are down on both sides while the rest of their network is up. Links
+//! that share a node are one finding.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Scene;
+use super::membership::{
+    FaultGroup, NodePair, counted, groups, is_any_down, listed, pairs, reforming_ms, things_of,
+};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use crate::topology::dark_ports;
+use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-link-down",
+    page: include_str!("../../../../docs/rules/corosync-link-down.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: true,
+    recovery: "the corosync link is up again",
+});
+
+/// Corosync's pings detect a failure one pair at a time. Only after this time is it clear whether
+/// all links of a node or of a network are down.
+pub(super) const SETTLES_MS: u64 = 7_000;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let dark = dark_links(&nodes);
+    if dark.is_empty() && !is_any_down(&nodes) {
+        return Vec::new();
+    }
+    let pairs = pairs(&nodes);
+    let known: BTreeSet<NodePair> = pairs.keys().cloned().collect();
+    let down: BTreeSet<NodePair> = pairs
+        .iter()
+        .filter(|(pair, is_down)| {
+            **is_down
+                || [&pair.one, &pair.other]
+                    .iter()
+                    .any(|end| dark.contains_key(&(end, pair.link)))
+        })
+        .map(|(pair, _)| pair.clone())
+        .collect();
+    let waits_ms = SETTLES_MS.saturating_add(reforming_ms(&nodes));
+    let found = groups(&down, &known).into_iter().filter_map(|group| {
+        // A node without any link is about to leave the membership. Wait, so that this is reported
+        // instead.
+        let is_cut_off =
+            matches!(&group, FaultGroup::Node(node, links) if has_no_more(node, links.len(), &known));
+        let (found, about) = finding(group, &known, &dark)?;
+        Some((
+            if is_cut_off {
+                found.settles_in(waits_ms)
+            } else {
+                found
+            },
+            about,
+        ))
+    });
+    found
+        .map(|(found, about)| with_evidence(found, &about, &nodes))
+        .collect()
+}
+
+/// A corosync link of a node whose ports have all lost their carrier.
+struct DarkLink {
+    ports: Vec<IfaceName>,
+    /// The carrier was lost just now. The cause is certain, so there is no need to wait for
+    /// corosync.
+    is_news: bool,
+}
+
+type DarkLinks<'a> = BTreeMap<(&'a NodeName, LinkNumber), DarkLink>;
+
+fn dark_links<'a>(nodes: &[FreshNode<'a>]) -> DarkLinks<'a> {
+    let mut dark = DarkLinks::new();
+    for node in nodes {
+        let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
+        for link in links.into_iter().flatten() {
+            let Some(ports) = dark_ports(node, link) else {
+                continue;
+            };
+            let lost_ms = ports
+                .iter()
+                .filter_map(|port| node.node.past.ports.get(port)?.lost_carrier_ms)
+                .max();
+            let is_news = lost_ms.is_some_and(|lost_ms| node.now.mono_ms < lost_ms + SETTLES_MS);
+            dark.insert((node.name(), link.link), DarkLink { ports, is_news });
+        }
+    }
+    dark
+}
+
+fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool {
+    let of_node = known
+        .iter()
+        .filter(|pair| pair.one == *node || pair.other == *node);
+    let links: BTreeSet<LinkNumber> = of_node.map(|pair| pair.link).collect();
+    links.len() == down
+}
+
+/// Returns the finding and the links that it covers.
+fn finding(
+    group: FaultGroup,
+    known: &BTreeSet<NodePair>,
+    dark: &DarkLinks<'_>,
+) -> Option<(Finding, BTreeSet<Thing>)> {
+    let mut settles_ms = SETTLES_MS;
+    let mut remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
+                      switch ports, VLANs and the firewall (UDP 5405 and up)."
+        .to_owned();
+    let (subject, text, about) = match group {
+        // A whole network that is down has its own rule.
+        FaultGroup::Network(_) => return None,
+        FaultGroup::Node(node, links) => {
+            let dark: Vec<&DarkLink> = links
+                .keys()
+                .filter_map(|link| dark.get(&(&node, *link)))
+                .collect();
+            if dark.iter().any(|link| link.is_news) {
+                settles_ms = 0;
+            }
+            let dark_ports: BTreeSet<_> = dark.iter().flat_map(|link| &link.ports).collect();
+            let text = links_down(&node, &Vec::from_iter(links.keys().copied()), &dark_ports);
+            if !dark_ports.is_empty() {
+                remedy = format!(
+                    "Check the cable and the switch port of {} on {node}.",
+                    listed(dark_ports)
+                );
+            }
+            let about = things_of(&node, &links);
+            (Thing::Node(node), text, about)
+        }
+        FaultGroup::Part(link, pairs) => {
+            let all = known.iter().filter(|pair| pair.link == link).count();
+            let headline = format!(
+                "corosync network {link} is down between {} of {all} pairs of nodes",
+                pairs.len()
+            );
+            let first = listed(
+                pairs
+                    .iter()
+                    .take(3)
+                    .map(|pair| format!("{} and {}", pair.one, pair.other)),
+            );
+            let more = if pairs.len() > 3 {
+                format!(" and {} more", pairs.len() - 3)
+            } else {
+                String::new()
+            };
+            let about = pairs.iter().map(NodePair::thing).collect();
+            (
+                Thing::Network(link),
+                Text::new(headline, first + &more),
+                about,
+            )
+        }
+        FaultGroup::Pair(pair) => {
+            let text = format!(
+                "corosync link {} between {} and {} is down",
+                pair.link, pair.one, pair.other
+            );
+            (pair.thing(), text.into(), BTreeSet::from([pair.thing()]))
+        }
+    };
+    let found = Finding::new(Severity::Warning, subject, text)
+        .settles_in(settles_ms)
+        .is_loss_of(about.clone())
+        .remedy(remedy);
+    Some((found, about))
+}
+
+/// Describes the links of one node that are down. `dark_ports` are their ports without carrier.
+fn links_down(node: &NodeName, links: &[LinkNumber], dark_ports: &BTreeSet<&IfaceName>) -> Text {
+    let ports = listed(dark_ports);
+    match (links, dark_ports.is_empty()) {
+        ([link], true) => format!("corosync link {link} of {node} is down").into(),
+        ([link], false) => {
+            format!("{ports} of {node} lost carrier, so its corosync link {link} is down").into()
+        }
+        (_, has_carrier) => Text::new(
+            format!("corosync links {} of {node} are down", listed(links)),
+            if has_carrier {
+                String::new()
+            } else {
+                format!("{ports} lost carrier")
+            },
+        ),
+    }
+}
+
+fn with_evidence(mut found: Finding, about: &BTreeSet<Thing>, nodes: &[FreshNode<'_>]) -> Finding {
+    for node in nodes {
+        let is_part = |thing: &&Thing| match thing {
+            Thing::Knet { from, to, .. } => from == node.name() || to == node.name(),
+            _ => false,
+        };
+        let count = about.iter().filter(is_part).count();
+        if count > 0
+            && node
+                .corosync()
+                .is_some_and(|corosync| corosync.links.is_some())
+        {
+            let words = format!("{} down", counted(count as u64, "corosync connection"));
+            found = found.seen_in(node.name(), Family::Corosync, words);
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use expect_test::expect;
+
+    fn cut(world: &mut World, one: u32, other: u32) {
+        for (from, to) in [(one, other), (other, one)] {
+            world.edit(&format!("pve-{from:02}"), |report| {
+                let links = value(&mut report.corosync).links.as_mut().unwrap();
+                let peers = links[1].peers.as_mut().unwrap();
+                peers
+                    .iter_mut()
+                    .find(|peer| peer.node_id == to)
+                    .unwrap()
+                    .connected = Some(false);
+            });
+        }
+    }
+
+    #[test]
+    fn reports_single_link_for_its_pair() {
+        let mut world = World::healthy();
+        assert!(world.found(RULE).is_empty());
+        cut(&mut world, 2, 5);
+        expect!["warning pve-02 to pve-05 over link 1: corosync link 1 between pve-02 and pve-05 is down"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn all_links_of_a_node_are_one_finding() {
+        let mut world = World::healthy();
+        for other in [1, 2, 4, 5, 6, 7, 8] {
+            cut(&mut world, 3, other);
+        }
+        expect!["warning pve-03: corosync link 1 of pve-03 is down"]
+            .assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn split_network_is_one_finding() {
+        let mut world = World::with_nodes(4);
+        for (one, other) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
+            cut(&mut world, one, other);
+        }
+        expect!["warning corosync network 1: corosync network 1 is down between 4 of 6 pairs of nodes: pve-01 and pve-03, pve-01 and pve-04, pve-02 and pve-03 and 1 more"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_one_way_link() {
+        let mut world = World::healthy();
+        world.edit("pve-01", |report| {
+            value(&mut report.corosync).links.as_mut().unwrap()[1]
+                .peers
+                .as_mut()
+                .unwrap()[0]
+                .connected = Some(false);
+        });
+        assert!(world.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,134 @@
+//! Finds nodes whose corosync links all use the same ports or the same switch, and so give no
+//! redundancy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Scene;
+use super::membership::listed;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use crate::topology::{Site, Stack, stacks_of_links, switch_label};
+use facts::name::NodeName;
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-links-together",
+    page: include_str!("../../../../docs/rules/corosync-links-together.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync's links take separate paths",
+});
+
+/// The part that all links of a node share.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Common {
+    Ports,
+    Switch(String),
+}
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut of: BTreeMap<Common, Vec<NodeName>> = BTreeMap::new();
+    for node in scene.nodes() {
+        if let Some(common) = common(&node, scene.site) {
+            of.entry(common).or_default().push(node.name().clone());
+        }
+    }
+    of.into_iter()
+        .map(|(common, nodes)| finding(&common, &nodes))
+        .collect()
+}
+
+/// Returns `None` if the links share nothing, or if the path of one of them is unknown.
+fn common(node: &FreshNode<'_>, site: &Site) -> Option<Common> {
+    let stacks = stacks_of_links(node)?;
+    let [first, others @ ..] = stacks.as_slice() else {
+        return None;
+    };
+    if others.is_empty() {
+        return None;
+    }
+    let ports = |stack: &Stack| stack.ports.iter().cloned().collect::<BTreeSet<_>>();
+    if others.iter().all(|other| ports(other) == ports(first)) {
+        return Some(Common::Ports);
+    }
+    let mut switches = BTreeSet::new();
+    for port in stacks.iter().flat_map(|stack| &stack.ports) {
+        switches.insert(switch_label(node, site, port)?);
+    }
+    let mut switches = switches.into_iter();
+    switches
+        .next()
+        .filter(|_| switches.next().is_none())
+        .map(Common::Switch)
+}
+
+fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
+    let (what, subject) = match common {
+        Common::Ports => ("the same ports".to_owned(), Thing::Cluster),
+        Common::Switch(name) => (format!("switch {name}"), Thing::Switch(name.clone())),
+    };
+    let text = Text::new(
+        format!("all corosync links of {} go over {what}", listed(nodes)),
+        "one failure there cuts them all",
+    );
+    let found = Finding::new(Severity::Warning, subject, text).remedy(
+        "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
+         switch. Change its ringN_addr in /etc/pve/corosync.conf and raise config_version.",
+    );
+    let seen = |found: Finding, node: &NodeName| {
+        found.seen_in(
+            node,
+            Family::Corosync,
+            format!("every link goes over {what}"),
+        )
+    };
+    nodes
+        .iter()
+        .fold(found, seen)
+        .undo("Put the former ringN_addr back and raise config_version.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, iface, value};
+    use expect_test::expect;
+
+    #[test]
+    fn ignores_links_on_two_switches() {
+        assert!(World::healthy().found(RULE).is_empty());
+    }
+
+    #[test]
+    fn links_on_one_switch_are_one_finding() {
+        let mut world = World::with_nodes(3);
+        world.edit_all(|_, report| {
+            let seen = value(&mut report.lldp);
+            let chassis = seen[0].chassis.clone();
+            seen.iter_mut()
+                .for_each(|seen| seen.chassis = chassis.clone());
+        });
+        expect!["warning switch sw-a: all corosync links of pve-01..03 go over switch sw-a: one failure there cuts them all"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_shared_bond_but_not_unknown_switches() {
+        let mut world = World::with_nodes(3);
+        world.edit("pve-02", |report| {
+            let links = value(&mut report.links);
+            let address = links[2].addresses.as_mut().unwrap().pop().unwrap();
+            links[4].addresses.as_mut().unwrap().push(address);
+        });
+        expect!["warning the cluster: all corosync links of pve-02 go over the same ports: one failure there cuts them all"].assert_eq(&world.sentences(RULE));
+        let mut world = World::with_nodes(3);
+        world.edit_all(|_, report| {
+            value(&mut report.lldp).retain(|seen| seen.interface == Some(iface("eno3")));
+        });
+        assert!(world.found(RULE).is_empty());
+    }
+}

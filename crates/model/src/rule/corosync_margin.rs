@@ -1,0 +1,89 @@
+//! Finds clusters that by design need every vote. A margin reduced by a failure is reported with
+//! that failure instead.
+
+use super::Scene;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-margin",
+    page: include_str!("../../../../docs/rules/corosync-margin.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "the cluster has a spare vote",
+});
+
+/// While nodes join, they update their vote counts one after another.
+const SETTLES_MS: u64 = 10_000;
+
+/// The votes and the margin that one quorate node reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct VoteMargin {
+    /// The number of votes that can be lost.
+    pub(super) margin: u32,
+    pub(super) total: u32,
+    needed: u32,
+    pub(super) expected: u32,
+}
+
+impl VoteMargin {
+    pub(super) fn from_node(node: &FreshNode<'_>) -> Option<Self> {
+        let corosync = node
+            .corosync()
+            .filter(|corosync| corosync.quorate == Some(true))?;
+        let (total, needed) = (corosync.total_votes?, corosync.quorum?);
+        Some(Self {
+            margin: total.saturating_sub(needed),
+            total,
+            needed,
+            expected: corosync.expected_votes?,
+        })
+    }
+}
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let told: Vec<(VoteMargin, &FreshNode<'_>)> = nodes
+        .iter()
+        .filter_map(|node| Some((VoteMargin::from_node(node)?, node)))
+        .collect();
+    let Some(votes) = told.iter().map(|(votes, _)| *votes).min() else {
+        return Vec::new();
+    };
+    if votes.margin > 0 || votes.total < votes.expected || votes.expected <= 1 {
+        return Vec::new();
+    }
+    let text = Text::new(
+        "no node can fail without an outage",
+        format!("all {} votes are needed", votes.total),
+    );
+    let found = Finding::new(Severity::Info, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+        .settles_in(SETTLES_MS)
+        .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
+    let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {
+        let words = format!("Total votes: {}, Quorum: {}", of.total, of.needed);
+        found.seen_in(node.name(), Family::Corosync, words)
+    };
+    vec![told.iter().fold(found, words)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::World;
+    use expect_test::expect;
+
+    #[test]
+    fn reports_complete_cluster_without_a_spare_vote() {
+        assert!(World::with_nodes(1).found(RULE).is_empty());
+        assert!(World::with_nodes(3).found(RULE).is_empty());
+        expect!["info the cluster: no node can fail without an outage: all 2 votes are needed"]
+            .assert_eq(&World::with_nodes(2).sentences(RULE));
+    }
+}

@@ -1,0 +1,167 @@
+//! Finds nodes of the nodelist that are missing from their peers' membership. The rule relies on
+//! the peers, because a node that is off reports nothing.
+
+use std::collections::BTreeSet;
+
+use super::Scene;
+use super::membership::{between, has_member, is_quorate, names, nodelist};
+use super::outage::{guests_of, guests_without_room, resets, votes_left};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-node-left",
+    page: include_str!("../../../../docs/rules/corosync-node-left.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "back in the cluster",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((_, conf)) = nodelist(&nodes) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    for (id, name) in names(conf) {
+        let peers = nodes.iter().filter(|node| *node.name() != name);
+        let told: Vec<(&FreshNode<'_>, bool)> = peers
+            .filter_map(|node| Some((node, has_member(node, id)?)))
+            .collect();
+        let is_any_quorate = told.iter().any(|(node, _)| is_quorate(node));
+        let voices: Vec<&(&FreshNode<'_>, bool)> = told
+            .iter()
+            .filter(|(node, _)| !is_any_quorate || is_quorate(node))
+            .collect();
+        if voices.is_empty() || voices.iter().any(|(_, has)| *has) {
+            continue;
+        }
+        let peers: Vec<&NodeName> = voices.iter().map(|(node, _)| node.name()).collect();
+        let left = left(scene, &name, &peers, &nodes);
+        let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
+            found.push(left.takes([Thing::Node(name)]));
+            continue;
+        };
+        // The node still runs, so its other findings may be the cause and must stay visible. Claim
+        // only its links to the peers that miss it: it may share a partition with others.
+        let is_missed = |link: &Thing| matches!(link, Thing::Knet { from, to, .. } if peers.contains(&from) || peers.contains(&to));
+        let mut links = between(conf, &BTreeSet::from([name.clone()]));
+        links.retain(is_missed);
+        let symptoms = if links.is_empty() {
+            BTreeSet::from([Thing::Node(name)])
+        } else {
+            links.clone()
+        };
+        // If the node itself reports no quorum, its links belong to that finding.
+        let tells_itself = itself
+            .corosync()
+            .is_some_and(|corosync| corosync.quorate == Some(false));
+        let left = left.is_loss_of(symptoms);
+        found.push(if tells_itself {
+            left
+        } else {
+            left.takes(links)
+        });
+    }
+    found
+}
+
+fn left(
+    scene: &Scene<'_>,
+    name: &NodeName,
+    peers: &[&NodeName],
+    nodes: &[FreshNode<'_>],
+) -> Finding {
+    let itself = nodes.iter().find(|node| node.name() == name);
+    let what = match itself {
+        None => "is down or cut off",
+        Some(node) if node.corosync().is_none() => "runs without corosync, and has no vote",
+        Some(_) => "runs, but is cut off from the others",
+    };
+    let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
+    let more = match no_room {
+        Some(_) => [resets(scene, itself), no_room, votes_left(nodes)],
+        None => [
+            resets(scene, itself),
+            votes_left(nodes),
+            guests_of(nodes, name),
+        ],
+    };
+    let more: Vec<String> = more.into_iter().flatten().collect();
+    let text = Text::new(format!("{name} {what}"), more.join("; "));
+    let remedy = match itself {
+        None => format!(
+            "Check the console and the power of {name}. Do not reboot another node before {name} is back."
+        ),
+        Some(node) if node.corosync().is_none() => {
+            format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`.")
+        }
+        Some(_) => format!(
+            "Check the cables and switch ports of {name}'s corosync networks; `corosync-cfgtool -s` there shows which are down."
+        ),
+    };
+    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+        .recovers_as(format!("{name} is back in the cluster"))
+        .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
+    let words = |found: Finding, peer: &&NodeName| {
+        found.seen_in(
+            peer,
+            Family::Corosync,
+            format!("{name} is not among the members"),
+        )
+    };
+    peers.iter().fold(found, words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use crate::fleet::Hearing;
+    use expect_test::expect;
+
+    fn leaves(world: &mut World, id: u32) {
+        let gone = format!("pve-{id:02}");
+        world.edit_all(|name, report| {
+            if name.as_str() != gone {
+                value(&mut report.corosync)
+                    .members
+                    .as_mut()
+                    .unwrap()
+                    .retain(|member| member.node_id != id);
+            }
+        });
+    }
+
+    #[test]
+    fn reports_node_missing_from_all_peers() {
+        let mut world = World::with_nodes(3);
+        leaves(&mut world, 3);
+        world.hearing("pve-03", Hearing::Silent);
+        expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"]
+            .assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_node_that_is_still_a_member() {
+        let mut world = World::healthy();
+        world.hearing("pve-03", Hearing::Silent);
+        assert!(world.found(RULE).is_empty());
+        world.edit("pve-01", |report| {
+            value(&mut report.corosync)
+                .members
+                .as_mut()
+                .unwrap()
+                .retain(|member| member.node_id != 3);
+        });
+        assert!(world.found(RULE).is_empty());
+    }
+}

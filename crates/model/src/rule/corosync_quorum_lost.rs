@@ -1,0 +1,300 @@
+//! Finds a cluster or a partition without quorum.
+//!
+//! If the rest of the cluster may be quorate, each partition without quorum is one finding. If no
+//! partition is quorate, there is one finding for the whole cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Scene;
+use super::membership::{between, counted, listed, name_of, names, nodelist};
+use super::outage::resets;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-quorum-lost",
+    page: include_str!("../../../../docs/rules/corosync-quorum-lost.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate counts the votes itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "quorum is back",
+});
+
+/// The nodes do not all report the loss at the same moment.
+const SETTLES_MS: u64 = 1_000;
+/// A restarted corosync leaves, is alone for a while, and joins again.
+const REJOINS_MS: u64 = 10_000;
+/// After a boot, spanning tree and LACP can block the corosync ports for longer than that.
+const BOOT_JOINS_MS: u64 = 120_000;
+
+/// The membership and votes that nodes of one partition report alike.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ReportedPartition {
+    members: Vec<u32>,
+    votes: Option<u32>,
+    needed: Option<u32>,
+}
+
+impl ReportedPartition {
+    /// `3 votes, 5 needed`
+    fn says(&self, place: &str) -> String {
+        match (self.votes, self.needed) {
+            (Some(votes), Some(needed)) => {
+                format!("{}{place}, {needed} needed", counted(votes, "vote"))
+            }
+            _ => String::new(),
+        }
+    }
+}
+
+type Partitions<'a> = BTreeMap<ReportedPartition, Vec<&'a NodeName>>;
+
+/// The state of the nodes that do not report a loss of quorum.
+enum OtherNodes<'a> {
+    Quorate,
+    /// Corosync does not answer on these nodes, and they have enough votes for quorum.
+    Unknown(Vec<&'a NodeName>),
+    Nobody,
+}
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let mut partitions: Partitions<'_> = BTreeMap::new();
+    for node in nodes.iter().filter(|node| quorate(node) == Some(false)) {
+        if let Some(partition) = partition(node) {
+            partitions.entry(partition).or_default().push(node.name());
+        }
+    }
+    let rest = match elsewhere(&nodes, &partitions) {
+        _ if partitions.is_empty() => return Vec::new(),
+        OtherNodes::Nobody => return vec![of_all(scene, &nodes, &partitions)],
+        OtherNodes::Quorate => "the others keep running".to_owned(),
+        OtherNodes::Unknown(names) => format!(
+            "cannot tell if the others keep running: corosync does not answer on {}",
+            listed(names)
+        ),
+    };
+    let part = |(partition, heard): (ReportedPartition, Vec<&NodeName>)| {
+        let first = (*heard.first()?).clone();
+        let whose = if heard.len() == 1 { "has" } else { "have" };
+        let votes = partition.says("");
+        let text = Text::new(format!("{} {whose} no quorum", listed(&heard)), votes).and(&rest);
+        let of_part = nodes.iter().filter(|node| heard.contains(&node.name()));
+        let has_booted =
+            |node: &FreshNode<'_>| node.node.past.boots.within(BOOT_JOINS_MS, scene.now) > 0;
+        let is_joining =
+            of_part.clone().all(has_booted) && resets(scene, of_part.clone()).is_none();
+        let text = with_resets(scene, text, of_part);
+        // Wait, because a restarted corosync is alone at first, and a partition that has just gone
+        // silent last reported that it was quorate.
+        let silent = silent(&nodes, &partition);
+        let found = lost(Thing::Node(first), text, &heard)
+            .settles_in(if is_joining {
+                BOOT_JOINS_MS
+            } else {
+                REJOINS_MS
+            })
+            .affects(heard)
+            .affects(silent.iter().flat_map(Thing::nodes));
+        let links = cut_links(&nodes, [&partition]);
+        Some(because_of(found, &links).takes(links).takes(silent))
+    };
+    partitions.into_iter().filter_map(part).collect()
+}
+
+fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_>) -> Finding {
+    let largest = partitions.keys().max_by_key(|partition| partition.votes);
+    let parts = match partitions.len() {
+        1 => String::new(),
+        parts => format!(" in the largest of {parts} parts"),
+    };
+    let votes = largest
+        .map(|largest| largest.says(&parts))
+        .unwrap_or_default();
+    let text = with_resets(scene, Text::new("no quorum", votes), nodes);
+    let heard: Vec<&NodeName> = partitions.values().flatten().copied().collect();
+    let links = cut_links(nodes, partitions.keys());
+    let found = because_of(lost(Thing::Cluster, text, &heard), &links).settles_in(SETTLES_MS);
+    found.takes(links).takes(outside(nodes))
+}
+
+fn with_resets<'a>(
+    scene: &Scene<'_>,
+    text: Text,
+    nodes: impl IntoIterator<Item = &'a FreshNode<'a>>,
+) -> Text {
+    match resets(scene, nodes) {
+        Some(resets) => text.and(&resets),
+        None => text,
+    }
+}
+
+fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
+    if nodes.iter().any(|node| quorate(node) == Some(true)) {
+        return OtherNodes::Quorate;
+    }
+    let names = || nodes.iter().filter(|node| quorate(node).is_none());
+    let votes: u64 = names().map(|node| votes_of(nodes, node.name())).sum();
+    let needed = partitions.keys().filter_map(|partition| partition.needed);
+    match needed.min() {
+        Some(needed) if votes < needed.into() => OtherNodes::Nobody,
+        _ if votes == 0 => OtherNodes::Nobody,
+        _ => OtherNodes::Unknown(names().map(FreshNode::name).collect()),
+    }
+}
+
+fn quorate(node: &FreshNode<'_>) -> Option<bool> {
+    node.corosync()?.quorate
+}
+
+/// Returns a node's votes from the nodelist, or the default of one.
+fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
+    let entry = nodelist(nodes).and_then(|(_, conf)| {
+        let mut entries = conf.nodes.iter();
+        entries.find(|entry| entry.name.as_deref() == Some(name.as_str()))
+    });
+    entry.and_then(|entry| entry.votes).unwrap_or(1).into()
+}
+
+/// Marks the finding as a symptom of whatever took down all links between the partitions.
+fn because_of(found: Finding, links: &BTreeSet<Thing>) -> Finding {
+    if links.is_empty() {
+        found
+    } else {
+        found.is_loss_of(links.iter().cloned())
+    }
+}
+
+fn partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
+    let corosync = node.corosync()?;
+    let members = corosync.members.iter().flatten();
+    Some(ReportedPartition {
+        members: members.map(|member| member.node_id).collect(),
+        votes: corosync.total_votes,
+        needed: corosync.quorum,
+    })
+}
+
+/// Returns the links between these partitions and all other nodes.
+fn cut_links<'a>(
+    nodes: &[FreshNode<'_>],
+    partitions: impl IntoIterator<Item = &'a ReportedPartition>,
+) -> BTreeSet<Thing> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return BTreeSet::new();
+    };
+    let inside = |partition: &ReportedPartition| -> BTreeSet<NodeName> {
+        partition
+            .members
+            .iter()
+            .filter_map(|id| name_of(conf, *id))
+            .collect()
+    };
+    partitions
+        .into_iter()
+        .flat_map(|partition| between(conf, &inside(partition)))
+        .collect()
+}
+
+/// Returns the silent members of a partition. They have lost quorum too.
+fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Thing> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return Vec::new();
+    };
+    let members = partition.members.iter().filter_map(|id| name_of(conf, *id));
+    members
+        .filter(|name| !is_heard(nodes, name))
+        .map(Thing::Node)
+        .collect()
+}
+
+/// Returns the silent nodes. Their absence is why the others have no quorum.
+fn outside(nodes: &[FreshNode<'_>]) -> Vec<Thing> {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return Vec::new();
+    };
+    let all = names(conf).map(|(_, name)| name);
+    all.filter(|name| !is_heard(nodes, name))
+        .map(Thing::Node)
+        .collect()
+}
+
+fn is_heard(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
+    nodes.iter().any(|node| node.name() == name)
+}
+
+fn lost(subject: Thing, text: Text, nodes: &[&NodeName]) -> Finding {
+    let found = Finding::new(Severity::Critical, subject, text).recovers_as("quorum is back").remedy(
+        "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
+         links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
+    );
+    let words = |found: Finding, node: &&NodeName| {
+        found.seen_in(node, Family::Corosync, "Quorate: No".to_owned())
+    };
+    nodes.iter().fold(found, words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use expect_test::expect;
+
+    fn without_quorum(world: &mut World, nodes: &[u32]) {
+        for id in nodes {
+            world.edit(&format!("pve-{id:02}"), |report| {
+                let corosync = value(&mut report.corosync);
+                corosync.quorate = Some(false);
+                corosync.total_votes = Some(u32::try_from(nodes.len()).unwrap());
+                let members = corosync.members.as_mut().unwrap();
+                members.retain(|member| nodes.contains(&member.node_id));
+            });
+        }
+    }
+
+    #[test]
+    fn reports_minority_partition_once() {
+        let mut world = World::healthy();
+        assert!(world.found(RULE).is_empty());
+        without_quorum(&mut world, &[7, 8]);
+        expect!["critical pve-07: pve-07, pve-08 have no quorum: 2 votes, 5 needed; the others keep running"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn rebooted_node_gets_time_to_join() {
+        let mut world = World::with_nodes(3);
+        world.reboot("pve-03");
+        without_quorum(&mut world, &[3]);
+        let settles_ms =
+            |world: &World| crate::rule::findings_of(RULE, &world.scene())[0].settles_ms;
+        assert_eq!(settles_ms(&world), super::BOOT_JOINS_MS);
+        world.advance_s(121);
+        assert_eq!(settles_ms(&world), super::REJOINS_MS);
+    }
+
+    #[test]
+    fn makes_no_claim_about_unresponsive_nodes() {
+        let mut world = World::with_nodes(4);
+        without_quorum(&mut world, &[3]);
+        for node in ["pve-01", "pve-02", "pve-04"] {
+            world.edit(node, |report| value(&mut report.corosync).quorate = None);
+        }
+        expect!["critical pve-03: pve-03 has no quorum: 1 vote, 3 needed; cannot tell if the others keep running: corosync does not answer on pve-01, pve-02, pve-04"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn no_quorum_anywhere_is_one_finding() {
+        let mut world = World::with_nodes(2);
+        without_quorum(&mut world, &[1]);
+        without_quorum(&mut world, &[2]);
+        expect!["critical the cluster: no quorum: 1 vote in the largest of 2 parts, 2 needed"]
+            .assert_eq(&world.sentences(RULE));
+    }
+}

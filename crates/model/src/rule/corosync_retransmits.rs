@@ -1,0 +1,86 @@
+//! Finds totem retransmits, which mean that messages are lost or late. They can be harmless for
+//! months and then break a membership.
+
+use super::Scene;
+use super::membership::listed;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-retransmits",
+    page: include_str!("../../../../docs/rules/corosync-retransmits.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "corosync's retransmits have stopped",
+});
+
+const WINDOW_MS: u64 = 600_000;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let told = nodes.iter().filter_map(|node| {
+        node.cmap()?.count("stats.srp.mcast_retx")?;
+        let rose = node.node.past.retransmits.rose_within(WINDOW_MS, scene.now);
+        (rose >= u64::from(scene.tuned(node.name()).retransmits())).then_some((node, rose))
+    });
+    let told: Vec<(&FreshNode<'_>, u64)> = told.collect();
+    if told.is_empty() {
+        return Vec::new();
+    }
+    let counts = told
+        .iter()
+        .map(|(node, rose)| format!("{} {rose}", node.name()));
+    let text = Text::new(
+        "corosync retransmitted messages within the last 10 minutes",
+        listed(counts),
+    );
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).remedy(
+        "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
+         latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the \
+         network.",
+    );
+    let words = |found: Finding, (node, rose): &(&FreshNode<'_>, u64)| {
+        found.seen_in(
+            node.name(),
+            Family::Cmap,
+            format!("stats.srp.mcast_retx rose by {rose}"),
+        )
+    };
+    vec![told.iter().fold(found, words)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, known};
+    use expect_test::expect;
+    use facts::cmap::{Cmap, CmapValue};
+
+    fn sent_again(world: &mut World, count: u64) {
+        let keys = [("stats.srp.mcast_retx".to_owned(), CmapValue::U64(count))];
+        world.edit("pve-01", |report| {
+            report.cmap = known(Cmap::from_iter(keys))
+        });
+        world.advance_s(60);
+    }
+
+    #[test]
+    fn reports_rising_counter_but_not_a_high_one() {
+        let mut world = World::with_nodes(3);
+        sent_again(&mut world, 90_000);
+        sent_again(&mut world, 90_050);
+        assert!(world.found(RULE).is_empty());
+        sent_again(&mut world, 90_150);
+        expect!["warning the cluster: corosync retransmitted messages within the last 10 minutes: pve-01 150"].assert_eq(&world.sentences(RULE));
+    }
+}

@@ -1,0 +1,84 @@
+//! Finds clusters that regroup slowly after a crash, from the running token and consensus timeouts.
+//!
+//! Nothing can be written to `/etc/pve` during that time, and two crashes in a row can outlast the
+//! watchdogs.
+
+use super::Scene;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-slow-reforming",
+    page: include_str!("../../../../docs/rules/corosync-slow-reforming.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::WeakPoint,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    acceptable: false,
+    recovery: "corosync's timeouts are short enough",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let times = nodes.iter().filter_map(|node| {
+        let cmap = node.cmap()?;
+        let token = cmap.count("runtime.config.totem.token")?;
+        let consensus = cmap.count("runtime.config.totem.consensus")?;
+        Some((token.saturating_add(consensus), token, consensus, node))
+    });
+    let Some((sum, token, consensus, node)) = times.max_by_key(|(sum, ..)| *sum) else {
+        return Vec::new();
+    };
+    let limit = scene.tuned(node.name()).reforming_warning_ms();
+    if sum <= u64::from(limit) {
+        return Vec::new();
+    }
+    let text = Text::new(
+        format!(
+            "the cluster needs {}.{} s to regroup after a crash",
+            sum / 1_000,
+            sum % 1_000 / 100
+        ),
+        format!(
+            "two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset \
+             despite quorum (token {token} ms, consensus {consensus} ms)"
+        ),
+    );
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+        .seen_in(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
+        .remedy(
+            "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have it, and \
+             raise config_version; corosync applies it without a restart.",
+        )
+        .undo("Remove the line and raise config_version.");
+    vec![found]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, known};
+    use expect_test::expect;
+    use facts::cmap::{Cmap, CmapValue};
+
+    fn runs_with(world: &mut World, token: u32, consensus: u32) {
+        let keys = [("token", token), ("consensus", consensus)]
+            .map(|(key, ms)| (format!("runtime.config.totem.{key}"), CmapValue::U32(ms)));
+        world.edit("pve-01", |report| {
+            report.cmap = known(Cmap::from_iter(keys))
+        });
+    }
+
+    #[test]
+    fn reports_large_cluster_with_the_old_coefficient() {
+        let mut world = World::healthy();
+        assert!(world.found(RULE).is_empty());
+        runs_with(&mut world, 6_900, 8_280);
+        assert!(world.found(RULE).is_empty());
+        runs_with(&mut world, 22_500, 27_000);
+        expect!["warning the cluster: the cluster needs 49.5 s to regroup after a crash: two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum (token 22500 ms, consensus 27000 ms)"].assert_eq(&world.sentences(RULE));
+    }
+}

@@ -1,0 +1,94 @@
+//! Finds nodes where `corosync-quorumtool` and corosync's libraries report different votes. One of
+//! the two is wrong.
+
+use std::collections::BTreeSet;
+
+use super::NodeThresholds;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::corosync::Corosync;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-tool-disagrees",
+    page: include_str!("../../../../docs/rules/corosync-tool-disagrees.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Fault,
+        on_target: Weigh::WarnIfItLasts(When::Always),
+        elsewhere: Weigh::WarnIfItLasts(When::Always),
+    },
+    acceptable: false,
+    recovery: "pvecm and corosync agree again",
+});
+
+/// The tool runs once a minute, while the libraries report changes at once.
+const SETTLES_MS: u64 = 180_000;
+
+pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let libraries = node.corosync().and_then(words);
+    let tool = node.quorumtool().and_then(words);
+    let Some((libraries, tool)) = libraries.zip(tool).filter(|(one, other)| one != other) else {
+        return Vec::new();
+    };
+    let name = node.name();
+    let text = Text::new(
+        format!("corosync on {name} contradicts itself"),
+        format!("{tool} for `pvecm status`, {libraries} for the agent"),
+    );
+    let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+        .settles_in(SETTLES_MS)
+        .seen_in(name, Family::Quorumtool, tool)
+        .seen_in(name, Family::Corosync, libraries)
+        .remedy(format!(
+            "Compare `pvecm status` on {name} with another node's. If it is {name} that differs, restart its agent \
+             (`systemctl restart quorate-agent`), and if that changes nothing, corosync."
+        ));
+    vec![found]
+}
+
+/// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
+fn words(said: &Corosync) -> Option<String> {
+    let members = said.members.as_ref()?.iter();
+    let members: BTreeSet<u32> = members.map(|member| member.node_id).collect();
+    let members: Vec<String> = members.iter().map(u32::to_string).collect();
+    Some(format!(
+        "{} of {} votes, {} needed, members {}",
+        said.total_votes?,
+        said.expected_votes?,
+        said.quorum?,
+        members.join(" ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, known, value};
+    use expect_test::expect;
+
+    #[test]
+    fn reports_tool_that_misses_a_member() {
+        let mut world = World::with_nodes(3);
+        assert!(world.found(RULE).is_empty());
+        world.edit("pve-02", |report| {
+            let said = value(&mut report.corosync).clone();
+            report.quorumtool = known(said);
+        });
+        assert!(world.found(RULE).is_empty());
+        world.edit("pve-02", |report| {
+            let said = value(&mut report.quorumtool);
+            said.total_votes = Some(2);
+            said.members.as_mut().unwrap().pop();
+        });
+        expect!["warning pve-02: corosync on pve-02 contradicts itself: 2 of 3 votes, 2 needed, members 1 2 for `pvecm status`, 3 of 3 votes, 2 needed, members 1 2 3 for the agent"].assert_eq(&world.sentences(RULE));
+        world.edit("pve-02", |report| {
+            value(&mut report.quorumtool).total_votes = None
+        });
+        assert!(world.found(RULE).is_empty(), "unknown is no other number");
+    }
+}

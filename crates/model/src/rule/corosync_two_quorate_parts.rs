@@ -1,0 +1,102 @@
+//! Finds a split brain: two quorate nodes with no member in common, so both halves write.
+
+use std::collections::BTreeSet;
+
+use super::Scene;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "corosync-two-quorate-parts",
+    page: include_str!("../../../../docs/rules/corosync-two-quorate-parts.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the split brain ended",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let parts: Vec<(&NodeName, BTreeSet<u32>)> = nodes.iter().filter_map(part).collect();
+    // While a membership changes, an older report still lists the other side's members. So only
+    // partitions without a common member count.
+    let apart = parts
+        .iter()
+        .enumerate()
+        .find_map(|(place, (one, members))| {
+            let mut others = parts.iter().skip(place + 1);
+            let (other, theirs) = others.find(|(_, theirs)| members.is_disjoint(theirs))?;
+            Some(((*one, members.len()), (*other, theirs.len())))
+        });
+    let Some(((one, ours), (other, theirs))) = apart else {
+        return Vec::new();
+    };
+    let text = Text::new(
+        "two parts of the cluster are both quorate",
+        format!(
+            "{one} with {ours} members and {other} with {theirs}, none in common; both \
+             write to /etc/pve and start guests"
+        ),
+    );
+    let words = "Quorate: Yes, and the other is not a member";
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+        .seen_in(one, Family::Corosync, words)
+        .seen_in(other, Family::Corosync, words)
+        .remedy(
+            "Stop the HA services and the guests that run twice on the smaller part, then `systemctl stop pve-cluster \
+             corosync` there, before the network is repaired. `pvecm expected` or two separate clusters of one name \
+             are the usual cause.",
+        );
+    vec![found]
+}
+
+fn part<'a>(node: &'a FreshNode<'_>) -> Option<(&'a NodeName, BTreeSet<u32>)> {
+    let corosync = node
+        .corosync()
+        .filter(|corosync| corosync.quorate == Some(true))?;
+    let members: BTreeSet<u32> = corosync
+        .members
+        .as_ref()?
+        .iter()
+        .map(|member| member.node_id)
+        .collect();
+    (!members.is_empty()).then_some((node.name(), members))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use expect_test::expect;
+
+    #[test]
+    fn reports_split_brain_but_not_a_membership_change() {
+        let mut world = World::with_nodes(4);
+        let sees = |world: &mut World, node: &str, ids: &[u32]| {
+            let ids = ids.to_vec();
+            world.edit(node, |report| {
+                value(&mut report.corosync)
+                    .members
+                    .as_mut()
+                    .unwrap()
+                    .retain(|member| ids.contains(&member.node_id));
+            });
+        };
+        sees(&mut world, "pve-01", &[1, 2]);
+        sees(&mut world, "pve-02", &[1, 2]);
+        assert!(world.found(RULE).is_empty());
+        sees(&mut world, "pve-03", &[3, 4]);
+        sees(&mut world, "pve-04", &[3, 4]);
+        expect!["critical the cluster: two parts of the cluster are both quorate: pve-01 with 2 members and pve-03 with 2, none in common; both write to /etc/pve and start guests"].assert_eq(&world.sentences(RULE));
+    }
+}

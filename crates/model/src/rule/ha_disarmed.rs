@@ -1,0 +1,63 @@
+//! Reports that HA is disarmed in the whole cluster, which is easy to forget.
+
+use super::Scene;
+use super::ha_view::best;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-disarmed",
+    page: include_str!("../../../../docs/rules/ha-disarmed.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "HA is armed again",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((reader, ha)) = best(&nodes) else {
+        return Vec::new();
+    };
+    if !ha.has_services() || !ha.is_disarmed() {
+        return Vec::new();
+    }
+    let text = Text::new("HA is disarmed", "no guest is recovered when a node fails");
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text)
+        .affects(scene.cluster.nodes.keys())
+        .seen_in(reader, Family::Ha, "manager_status: disarm")
+        .remedy("`ha-manager crm-command arm-ha`")
+        .undo("`ha-manager crm-command disarm-ha freeze`");
+    vec![found]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+    use facts::ha::{Disarm, FencingState};
+
+    #[test]
+    fn reports_disarmed_cluster() {
+        let mut world = World::with_nodes(3);
+        with_ha(&mut world);
+        assert!(world.found(RULE).is_empty());
+        world.edit_all(|_, report| {
+            let manager = value(&mut report.ha).manager.as_mut().unwrap();
+            manager.disarm = Some(Disarm {
+                mode: Some("freeze".to_owned()),
+                state: Some(FencingState::Disarmed),
+            });
+        });
+        expect!["warning the cluster: HA is disarmed: no guest is recovered when a node fails"]
+            .assert_eq(&world.sentences(RULE));
+    }
+}

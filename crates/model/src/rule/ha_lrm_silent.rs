@@ -1,0 +1,116 @@
+//! Finds a local resource manager (LRM) that has stopped writing its status while its node is
+//! quorate. Its services are not monitored, and its watchdog may expire.
+
+use super::NodeThresholds;
+use super::membership::is_quorate;
+use super::outage::{as_fencing, resets_at};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::ha::Armed;
+use facts::power::PowerState;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-lrm-silent",
+    page: include_str!("../../../../docs/rules/ha-lrm-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "the HA manager runs again",
+});
+
+/// Uses the node's own report and clock. Without pmxcfs there is no status, which is another
+/// finding.
+pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let name = node.name();
+    let Some(ha) = node.ha().filter(|ha| ha.has_services()) else {
+        return Vec::new();
+    };
+    let is_old = ha.lrm.get(name).and_then(|lrm| lrm.is_old) == Some(true);
+    // No LRM writes without quorum, and after a boot the old status remains until the LRM starts.
+    let boots = node
+        .power()
+        .is_some_and(|power| power.state == PowerState::Booting);
+    if !is_old || boots || !is_quorate(node) {
+        return Vec::new();
+    }
+    let is_disarmed = ha.armed(name) == Armed::No;
+    let text = if is_disarmed {
+        Text::new(
+            format!("the HA manager on {name} has stopped"),
+            "its guests are not watched",
+        )
+    } else {
+        let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
+        let resets = resets_at(name, written.map(jiff::Timestamp::as_millisecond), 60);
+        Text::new(
+            resets,
+            "its HA manager has stopped, and the watchdog is armed",
+        )
+    };
+    let found = Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+        .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")
+        .remedy(format!(
+            "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \
+             kill the LRM while it is armed: that lets its watchdog run out."
+        ));
+    vec![if is_disarmed {
+        found
+    } else {
+        as_fencing(found, node)
+    }]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, known, name, value};
+    use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+    use facts::power::{Power, PowerState};
+    use facts::report::NodeReport;
+
+    fn stops(world: &mut World) {
+        world.edit("pve-02", |report| {
+            let lrm = value(&mut report.ha).lrm.get_mut(&name("pve-02")).unwrap();
+            lrm.is_old = Some(true);
+        });
+    }
+
+    #[test]
+    fn reports_stopped_lrm_with_its_reset_time() {
+        let mut world = World::with_nodes(3);
+        with_ha(&mut world);
+        assert!(world.found(RULE).is_empty());
+        stops(&mut world);
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: its HA manager has stopped, and the watchdog is armed"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn ignores_inquorate_or_booting_node() {
+        for edit in [
+            (|report| value(&mut report.corosync).quorate = Some(false)) as fn(&mut NodeReport),
+            |report| {
+                report.power = known(Power {
+                    state: PowerState::Booting,
+                    ..Power::default()
+                });
+            },
+        ] {
+            let mut world = World::with_nodes(3);
+            with_ha(&mut world);
+            stops(&mut world);
+            world.edit("pve-02", edit);
+            assert!(world.found(RULE).is_empty());
+        }
+    }
+}

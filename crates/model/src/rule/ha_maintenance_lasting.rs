@@ -1,0 +1,112 @@
+//! Finds HA left disarmed, or a node left in HA maintenance, for longer than is plausible without a
+//! lease.
+
+use super::Scene;
+use super::ha_view::best;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-maintenance-lasting",
+    page: include_str!("../../../../docs/rules/ha-maintenance-lasting.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "HA's maintenance mode has ended",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    // If the start was not observed, the duration counts from the first observation.
+    let Some((reader, _)) = best(&nodes) else {
+        return Vec::new();
+    };
+    let Some(past) = nodes
+        .iter()
+        .find(|node| node.name() == reader)
+        .map(|node| &node.node.past)
+    else {
+        return Vec::new();
+    };
+    let limit_ms = u64::from(scene.thresholds.maintenance_without_lease_s) * 1_000;
+    let lasts = |since_ms: &u64| {
+        let ms = scene.now.mono_ms.saturating_sub(*since_ms);
+        (ms > limit_ms).then_some(ms / 60_000)
+    };
+    let disarmed = past
+        .disarmed_since_ms
+        .as_ref()
+        .and_then(lasts)
+        .map(|minutes| {
+            let text = Text::new(
+                format!("HA has been disarmed in the whole cluster for {minutes} min"),
+                "no guest is recovered if its node dies",
+            );
+            Finding::new(Severity::Warning, Thing::Cluster, text)
+                .affects(scene.cluster.nodes.keys())
+                .seen_in(reader, Family::Ha, "manager_status: disarm")
+                .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
+                .undo("`ha-manager crm-command disarm-ha freeze`")
+        });
+    let in_maintenance = past.maintenance_since_ms.iter().filter_map(|(name, since_ms)| {
+        let text = Text::new(format!("{name} has been in HA maintenance for {} min", lasts(since_ms)?), "it takes no HA services");
+        let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text)
+            .seen_in(reader, Family::Ha, format!("manager_status: {name} maintenance"))
+            .remedy(format!("When the work is done, run `ha-manager crm-command node-maintenance disable {name}`. A reboot does not end it."))
+            .undo(format!("`ha-manager crm-command node-maintenance enable {name}`"));
+        Some(found)
+    });
+    disarmed.into_iter().chain(in_maintenance).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, name, value};
+    use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+    use facts::ha::{Disarm, FencingState, HaNodeState};
+
+    #[test]
+    fn reports_maintenance_after_an_hour() {
+        let mut world = World::with_nodes(3);
+        with_ha(&mut world);
+        let state = |world: &mut World, state: HaNodeState| {
+            world.edit_all(|_, report| {
+                let manager = value(&mut report.ha).manager.as_mut().unwrap();
+                manager.node_status.insert(name("pve-02"), state.clone());
+            });
+        };
+        state(&mut world, HaNodeState::Maintenance);
+        world.advance_s(3_600);
+        assert!(world.found(RULE).is_empty());
+        world.advance_s(60);
+        expect![
+            "warning pve-02: pve-02 has been in HA maintenance for 61 min: it takes no HA services"
+        ]
+        .assert_eq(&world.sentences(RULE));
+        state(&mut world, HaNodeState::Online);
+        assert!(world.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn reports_disarmed_cluster_after_an_hour() {
+        let mut world = World::with_nodes(3);
+        with_ha(&mut world);
+        world.edit_all(|_, report| {
+            value(&mut report.ha).manager.as_mut().unwrap().disarm = Some(Disarm {
+                state: Some(FencingState::Disarmed),
+                ..Disarm::default()
+            });
+        });
+        assert!(world.found(RULE).is_empty());
+        world.advance_s(7_200);
+        expect!["warning the cluster: HA has been disarmed in the whole cluster for 120 min: no guest is recovered if its node dies"].assert_eq(&world.sentences(RULE));
+    }
+}

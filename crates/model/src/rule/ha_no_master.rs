@@ -1,0 +1,75 @@
+//! Finds a cluster without an HA master. Services still show as started, but nothing moves, starts
+//! or recovers them.
+
+use super::Scene;
+use super::ha_view::{best, has_master};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-no-master",
+    page: include_str!("../../../../docs/rules/ha-no-master.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "HA has a master again",
+});
+
+/// After a crash of the master, or a power cut of all nodes, another node takes over when the lock
+/// expires, which takes two minutes.
+const TAKEN_OVER_WITHIN_MS: u64 = 180_000;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((reader, ha)) = best(&nodes) else {
+        return Vec::new();
+    };
+    if !ha.has_services() || has_master(&nodes) != Some(false) {
+        return Vec::new();
+    }
+    let text = Text::new(
+        "no HA manager leads the cluster",
+        "guests are not recovered when a node fails",
+    );
+    let found = Finding::new(Severity::Critical, Thing::Cluster, text).affects(scene.cluster.nodes.keys())
+        .settles_in(TAKEN_OVER_WITHIN_MS)
+        .seen_in(reader, Family::Ha, "manager_status is no longer updated")
+        .remedy(
+            "`systemctl restart pve-ha-crm` on one node after the other, until `ha-manager status` shows an active master.",
+        );
+    vec![found]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+
+    #[test]
+    fn reports_stale_manager_status_only_with_services() {
+        let mut world = World::with_nodes(3);
+        let grow_old = |world: &mut World| {
+            world.edit_all(|_, report| {
+                let manager = value(&mut report.ha).manager.as_mut().unwrap();
+                manager.is_old = Some(true);
+            });
+        };
+        with_ha(&mut world);
+        assert!(world.found(RULE).is_empty());
+        grow_old(&mut world);
+        expect!["critical the cluster: no HA manager leads the cluster: guests are not recovered when a node fails"].assert_eq(&world.sentences(RULE));
+        world.edit_all(|_, report| {
+            let manager = value(&mut report.ha).manager.as_mut().unwrap();
+            manager.service_status = Some([].into());
+        });
+        assert!(world.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,78 @@
+//! Finds HA services in the error state. The HA manager ignores them until somebody clears the
+//! error.
+
+use super::Scene;
+use super::ha_view::best;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::ha::{HaService, ServiceState};
+use facts::name::NodeName;
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-service-error",
+    page: include_str!("../../../../docs/rules/ha-service-error.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::NeverExpected,
+    // The gate reads HA's state itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the HA error is gone",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((reader, ha)) = best(&nodes) else {
+        return Vec::new();
+    };
+    let in_error = ha
+        .services()
+        .filter(|(_, service)| service.state == Some(ServiceState::Error));
+    in_error
+        .map(|(id, service)| finding(reader, id, service))
+        .collect()
+}
+
+fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
+    let on = service
+        .node
+        .as_ref()
+        .map(|node| format!(" on {node}"))
+        .unwrap_or_default();
+    let text = Text::new(
+        format!("HA has given up on {id}{on}"),
+        "it is in state error, and is not restarted or moved any more",
+    );
+    Finding::new(Severity::Critical, Thing::Service(id.to_owned()), text).affects(&service.node)
+        .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
+        .remedy(format!(
+            "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then `ha-manager set \
+             {id} --state disabled` and `ha-manager set {id} --state started`."
+        ))
+        .undo(format!("`ha-manager set {id} --state disabled` leaves it stopped."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use crate::rule::ha_testing::with_ha;
+    use expect_test::expect;
+    use facts::ha::ServiceState;
+
+    #[test]
+    fn reports_service_in_error_once() {
+        let mut world = World::with_nodes(3);
+        with_ha(&mut world);
+        assert!(world.found(RULE).is_empty());
+        world.edit_all(|_, report| {
+            let manager = value(&mut report.ha).manager.as_mut().unwrap();
+            let services = manager.service_status.as_mut().unwrap();
+            services.get_mut("vm:101").unwrap().state = Some(ServiceState::Error);
+        });
+        expect!["critical vm:101: HA has given up on vm:101 on pve-02: it is in state error, and is not restarted or moved any more"].assert_eq(&world.sentences(RULE));
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds nodes that are about to reset because watchdog-mux logged that a client is almost or
+//! already too late. The last such message of the current boot counts.
+
+use super::NodeThresholds;
+use super::ha_view::pmxcfs_failure;
+use super::outage::resets_at;
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::journal::{JournalEvent, Meaning};
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "ha-watchdog-expiring",
+    page: include_str!("../../../../docs/rules/ha-watchdog-expiring.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "the HA watchdog alarm ended",
+});
+
+/// A node that still runs this long after the alarm will not reset, even allowing for clock skew.
+const OVER_AFTER_MS: i64 = 600_000;
+
+pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
+    let Some(journal) = node.journal() else {
+        return Vec::new();
+    };
+    // Another finding already reports why and when the watchdog expires.
+    if node.node.past.lost_quorum_ms.is_some() || pmxcfs_failure(node).is_some() {
+        return Vec::new();
+    }
+    let standing = journal.standing();
+    let Some(last) = standing.into_iter().rfind(|event| event.is_alarm()) else {
+        return Vec::new();
+    };
+    if let Some(at) = last.time
+        && node.now.unix_ms.saturating_sub(at.as_millisecond()) > OVER_AFTER_MS
+    {
+        return Vec::new();
+    }
+    let name = node.name();
+    let resets = |seconds| {
+        resets_at(
+            name,
+            last.time.map(jiff::Timestamp::as_millisecond),
+            seconds,
+        )
+    };
+    let text = match &last.meaning {
+        Some(Meaning::WatchdogNear) => Text::new(
+            resets(20),
+            "its HA manager must answer the watchdog before that",
+        ),
+        _ => Text::new(resets(10), "its watchdog has expired"),
+    };
+    vec![finding(node, text, last)]
+}
+
+fn finding(node: &FreshNode<'_>, text: Text, last: &JournalEvent) -> Finding {
+    let name = node.name();
+    Finding::new(Severity::Critical, Thing::Node(name.clone()), text)
+        .seen_in(name, Family::Journal, last.message.clone())
+        .remedy(format!(
+            "There is no time to fix it. When {name} is back: `journalctl -b -1 -u pve-ha-lrm -u watchdog-mux -u \
+             corosync` says what held the HA manager up."
+        ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, known};
+    use expect_test::expect;
+    use facts::journal::Journal;
+
+    fn says(world: &mut World, lines: &[&str]) {
+        let events = lines.iter().map(|line| {
+            let json = format!(
+                r#"{{"time": null, "identifier": "watchdog-mux", "message": "said", {line}}}"#
+            );
+            serde_json::from_str(&json).unwrap()
+        });
+        let journal = Journal {
+            events: events.collect(),
+            ..Journal::default()
+        };
+        world.edit("pve-02", |report| report.journal = known(journal));
+    }
+
+    #[test]
+    fn last_watchdog_message_counts() {
+        let mut world = World::with_nodes(3);
+        assert!(world.found(RULE).is_empty());
+        let late = r#""meaning": "watchdog_near""#;
+        says(&mut world, &[late]);
+        assert_eq!(world.found(RULE).len(), 1);
+        says(&mut world, &[late, r#""meaning": "watchdog_is_fed""#]);
+        assert!(world.found(RULE).is_empty());
+        says(&mut world, &[late, r#""meaning": "watchdog_ran_out""#]);
+        expect!["critical pve-02: pve-02 resets itself within 10 s: its watchdog has expired"]
+            .assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn alarm_expires_if_the_node_keeps_running() {
+        let mut world = World::with_nodes(3);
+        let now = jiff::Timestamp::from_millisecond(world.now.unix_ms).unwrap();
+        let json = format!(
+            r#"{{"time": "{now}", "identifier": "watchdog-mux", "message": "x", "meaning": "watchdog_ran_out"}}"#
+        );
+        let events = vec![serde_json::from_str(&json).unwrap()];
+        let journal = Journal {
+            events,
+            ..Journal::default()
+        };
+        world.edit("pve-02", |report| report.journal = known(journal));
+        assert_eq!(world.found(RULE).len(), 1);
+        world.advance_s(601);
+        assert!(world.found(RULE).is_empty());
+    }
+}

@@ -1,0 +1,23 @@
+//! Reports what happened while the collector was not receiving.
+//!
+//! Facts describe only the present, so this rule finds nothing itself. [`crate::incident::late`]
+//! builds its findings from journal lines as they arrive.
+
+use super::Scene;
+use crate::finding::Finding;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "late-history",
+    page: include_str!("../../../../docs/rules/late-history.md"),
+    input: RuleInput::LateEvents,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "all late events have arrived",
+});
+
+pub(super) fn evaluate(_: &Scene<'_>) -> Vec<Finding> {
+    Vec::new()
+}

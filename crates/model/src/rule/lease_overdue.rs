@@ -1,0 +1,66 @@
+//! Reports a maintenance that takes longer than planned. Its lease still blocks everybody else.
+
+use super::Scene;
+use super::membership::{between, nodelist};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::lease::LeaseState;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "lease-overdue",
+    page: include_str!("../../../../docs/rules/lease-overdue.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the overdue maintenance ended",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let lease = scene.leases.and_then(|leases| leases.current());
+    let Some(lease) = lease.filter(|lease| lease.is_overdue && lease.state != LeaseState::Settled)
+    else {
+        return Vec::new();
+    };
+    let names = lease.names();
+    let text = lease.describe(
+        format!("the maintenance of {names} takes longer than planned"),
+        "it blocks other maintenance",
+    );
+    // The absence of the leased nodes stays part of this one finding.
+    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let links = nodelist(&heard).map(|(_, conf)| between(conf, &lease.grant.nodes));
+    let nodes = lease.grant.nodes.iter().cloned().map(Thing::Node);
+    let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
+        .is_loss_of([])
+        .takes(links.unwrap_or_default())
+        .takes(nodes)
+        .settles_in(0)
+        .remedy(format!(
+            "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: \
+             `quorate maintenance break {} --reason TEXT`.",
+            lease.word()
+        ));
+    vec![found]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::World;
+    use crate::lease::LeaseStep;
+    use crate::lease::testing::{step, take};
+    use expect_test::expect;
+
+    #[test]
+    fn reports_overdue_lease() {
+        let mut world = World::with_nodes(3);
+        take(&mut world, "pve-02");
+        assert!(world.found(RULE).is_empty());
+        step(&mut world, LeaseStep::Overdue);
+        expect!["warning the cluster: the maintenance of pve-02 takes longer than planned: it blocks other maintenance; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
+    }
+}

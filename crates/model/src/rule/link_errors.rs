@@ -1,0 +1,120 @@
+//! Finds ports with receive or transmit errors while the link stays up: a bad cable, transceiver or
+//! port.
+//!
+//! `rx_dropped` is ignored, because frames of unknown protocols raise it on healthy ports.
+
+use super::{NodeThresholds, link_flapping, stack};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::link::Link;
+use facts::report::{Facts as _, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "link-errors",
+    page: include_str!("../../../../docs/rules/link-errors.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: Weigh::Warn(When::NetworkChanges),
+        elsewhere: Weigh::Warn(When::Always),
+    },
+    acceptable: false,
+    recovery: "the errors have stopped",
+});
+
+const WINDOW_MS: u64 = 600_000;
+
+pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
+    let links = node.links().into_iter().flatten();
+    let nics = links.filter(|link| stack::is_nic(link));
+    nics.filter_map(|link| bad(node, link, &tuned.interface(&link.name)))
+        .collect()
+}
+
+fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
+    let past = node.node.past.ports.get(&link.name)?;
+    // A flapping link also loses frames, and has its own rule.
+    if link_flapping::times(node, link, tuned).is_some() {
+        return None;
+    }
+    let counters = [
+        (&past.damaged, "frames arrived damaged"),
+        (&past.tx_errors, "frames could not be sent"),
+    ];
+    let rising = counters.into_iter().filter_map(|(counter, what)| {
+        let rose = counter.rose_within(WINDOW_MS, node.now);
+        (rose >= u64::from(tuned.port_errors())).then(|| format!("{rose} {what}"))
+    });
+    let rising: Vec<String> = rising.collect();
+    if rising.is_empty() {
+        return None;
+    }
+    let (name, port) = (node.name(), &link.name);
+    let said = rising.join(" and ");
+    let text = Text::new(
+        format!("{port} of {name} has errors"),
+        format!("{said} within 10 minutes"),
+    );
+    let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
+        .seen_in(name, Family::Links, format!("{port}: {said}"))
+        .remedy(format!(
+            "Replace the cable or the transceiver of {port}, then the switch port; check the switch's counters of the \
+             other side too. `ip -s -s link show {port}` on {name} shows what is counted."
+        ))
+        .undo("Put the old cable or transceiver back.");
+    Some(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, value};
+    use expect_test::expect;
+    use facts::link::Statistics;
+
+    fn count(world: &mut World, statistics: &Statistics) {
+        world.edit("pve-03", |report| {
+            value(&mut report.links)[0].statistics = Some(statistics.clone());
+        });
+    }
+
+    #[test]
+    fn reports_errors_while_the_counter_rises() {
+        let mut world = World::healthy();
+        let mut statistics = Statistics {
+            rx_crc_errors: Some(4_000),
+            ..Statistics::default()
+        };
+        count(&mut world, &statistics);
+        assert!(
+            world.found(RULE).is_empty(),
+            "what was counted before is not news"
+        );
+        world.advance_s(30);
+        statistics.rx_crc_errors = Some(4_025);
+        count(&mut world, &statistics);
+        expect!["warning pve-03/eno1: eno1 of pve-03 has errors: 25 frames arrived damaged within 10 minutes"].assert_eq(&world.sentences(RULE));
+        world.advance_s(700);
+        assert!(world.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_few_errors_and_a_counter_reset() {
+        let mut world = World::healthy();
+        let mut statistics = Statistics {
+            rx_crc_errors: Some(90),
+            tx_errors: Some(0),
+            ..Statistics::default()
+        };
+        count(&mut world, &statistics);
+        world.advance_s(120);
+        statistics.tx_errors = Some(3);
+        statistics.rx_crc_errors = Some(50);
+        count(&mut world, &statistics);
+        assert!(world.found(RULE).is_empty());
+    }
+}

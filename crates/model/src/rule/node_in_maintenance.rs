@@ -1,0 +1,98 @@
+//! Reports nodes under a lease. Their absence and its consequences are planned.
+
+use std::collections::BTreeSet;
+
+use super::Scene;
+use super::membership::{between, nodelist};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::lease::Lease;
+use crate::rule_spec::*;
+use facts::name::NodeName;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-in-maintenance",
+    page: include_str!("../../../../docs/rules/node-in-maintenance.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the maintenance ended",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let lease = scene.leases.and_then(|leases| leases.current());
+    let Some(lease) = lease.filter(|lease| lease.excuses()) else {
+        return Vec::new();
+    };
+    let nodes = lease.grant.nodes.iter();
+    nodes.map(|node| planned(scene, lease, node)).collect()
+}
+
+fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
+    let text = lease.describe(format!("{node} is in maintenance"), "");
+    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let links = nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
+    Finding::new(Severity::Info, Thing::Node(node.clone()), text)
+        .is_loss_of([])
+        .takes(links.unwrap_or_default())
+        .takes([Thing::Node(node.clone())])
+        .settles_in(0)
+        .remedy("Work on no other node meanwhile. `quorate maintenance list` shows the progress.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, name};
+    use crate::finding::Thing;
+    use crate::lease::testing::{step, take};
+    use crate::lease::{LeaseState, LeaseStep};
+    use crate::rule;
+    use expect_test::expect;
+
+    #[test]
+    fn reports_lease_while_it_excuses_the_node() {
+        let mut world = World::with_nodes(3);
+        assert!(world.found(RULE).is_empty());
+        take(&mut world, "pve-02");
+        expect!["info pve-02: pve-02 is in maintenance: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&world.sentences(RULE));
+        step(&mut world, LeaseStep::Departed);
+        assert_eq!(world.found(RULE), ["info pve-02"]);
+    }
+
+    #[test]
+    fn withdrawn_lease_excuses_nothing() {
+        let mut world = World::with_nodes(3);
+        take(&mut world, "pve-02");
+        let why = "pve-03 left".to_owned();
+        step(&mut world, LeaseStep::Withdrawn { why });
+        let lease = world.leases.as_ref().unwrap().current();
+        assert_eq!(lease.unwrap().state, LeaseState::Withdrawn);
+        assert!(world.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn explains_only_the_leased_node_leaving() {
+        let mut world = World::with_nodes(5);
+        take(&mut world, "pve-02");
+        world.leave(2).leave(4);
+        let found = rule::findings(&world.scene());
+        let planned = found.iter().find(|found| found.rule == RULE).unwrap();
+        let explained: Vec<&Thing> = found
+            .iter()
+            .filter(|other| planned.explains(other))
+            .map(|other| &other.subject)
+            .collect();
+        assert!(
+            explained.contains(&&Thing::Node(name("pve-02"))),
+            "{explained:?}"
+        );
+        assert!(
+            !explained.contains(&&Thing::Node(name("pve-04"))),
+            "{explained:?}"
+        );
+    }
+}

@@ -1,0 +1,290 @@
+//! Finds nodes that are shutting down or have a shutdown scheduled. Such a node keeps its vote
+//! until corosync stops.
+
+use std::collections::BTreeSet;
+
+use super::Scene;
+use super::membership::{all_have, between, listed, names, nodelist};
+use super::outage::votes_left;
+use crate::cluster::{FreshNode, Node, RememberedValue};
+use crate::finding::{Finding, Severity, Thing};
+use crate::lease::{Lease, clock};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::name::NodeName;
+use facts::power::{Power, PowerState, ShutdownKind};
+use facts::report::{Fact, Family};
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-shutting-down",
+    page: include_str!("../../../../docs/rules/node-shutting-down.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the shutdown is over",
+});
+
+/// The longest time that a shutdown and a boot take. After that, the node's absence is unexpected.
+const RETURNS_WITHIN_MS: u64 = 900_000;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    scene
+        .cluster
+        .nodes
+        .values()
+        .filter_map(|node| going(scene, node))
+        .collect()
+}
+
+fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
+    // For a node that is off, use its last report or the shutdown restored from the ledger.
+    let power = power(node);
+    let down = node.going_down();
+    let state = match power {
+        Some(power) => power.state,
+        None => down.map(|_| PowerState::ShuttingDown)?,
+    };
+    let (name, lease) = (&node.name, lease_of(scene, node));
+    let (severity, text) = match state {
+        PowerState::ShuttingDown => {
+            let text = text(scene, node)?;
+            let away = away(scene, node);
+            if away.is_empty() {
+                (Severity::Info, text)
+            } else {
+                let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
+                let votes = votes_left(&heard).unwrap_or_else(|| "no quorum".to_owned());
+                let text = Text::new(
+                    format!("{name} shuts down while {} is still down", listed(away)),
+                    votes,
+                );
+                (Severity::Critical, text)
+            }
+        }
+        PowerState::ShutdownScheduled if node.is_speaking(scene.now) => {
+            let scheduled = power.and_then(|power| power.scheduled.as_ref());
+            let at = scheduled.and_then(|scheduled| scheduled.at);
+            let at = at.map(|at| format!(" for {at:.0}")).unwrap_or_default();
+            (
+                Severity::Info,
+                format!("a shutdown of {name} is scheduled{at}").into(),
+            )
+        }
+        PowerState::Running
+        | PowerState::Booting
+        | PowerState::Unknown
+        | PowerState::ShutdownScheduled => return None,
+    };
+    let mut found = Finding::new(severity, Thing::Node(name.clone()), text)
+        .seen_in(name, Family::Power, state.to_string())
+        .remedy(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
+        .undo("`shutdown -c` cancels a scheduled shutdown.");
+    if let Some(down) = down {
+        found = found.recalls(name, RememberedValue::GoingDown(down.clone()));
+    }
+    if is_announced(power) {
+        // The shutdown is certain, and the node will soon be unable to report it.
+        found = found.settles_in(0);
+    }
+    if state == PowerState::ShuttingDown {
+        // The shutdown explains that the node leaves its peers and goes silent.
+        let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
+        let links =
+            nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([name.clone()])));
+        // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
+        if !lease.is_some_and(Lease::excuses) {
+            found = found.is_loss_of([]);
+        }
+        found = found
+            .takes(links.unwrap_or_default())
+            .takes([Thing::Node(name.clone())]);
+    }
+    Some(found)
+}
+
+/// Returns the nodes that the quorate partition had already lost before this shutdown.
+fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
+    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((_, conf)) = nodelist(&heard) else {
+        return Vec::new();
+    };
+    let since = |node: &Node| node.going_down().map(|down| down.since_unix_ms);
+    let is_away = |(id, name): &(u32, NodeName)| {
+        let other = scene.cluster.nodes.get(name).and_then(|other| since(other));
+        *name != node.name && other < since(node) && all_have(&heard, *id) == Some(false)
+    };
+    names(conf).filter(is_away).map(|(_, name)| name).collect()
+}
+
+/// Describes a shutdown, or returns `None` once the node has been away too long for one.
+fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
+    let (name, down) = (&node.name, node.going_down());
+    let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
+    let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
+    let has_lease = lease_of(scene, node).is_some_and(|lease| lease.covers(name, kind));
+    // If the leases cannot be read, do not claim that the node has none.
+    let is_unplanned = scene.leases.is_some() && !has_lease && is_announced(power(node));
+    let kind = match kind {
+        ShutdownKind::Unknown => String::new(),
+        kind => format!("{kind}, "),
+    };
+    let announced = format!("({kind}announced at {})", clock(since_ms));
+    if node.is_speaking(scene.now) {
+        let going = if is_unplanned {
+            format!("{name} is going down outside maintenance {announced}")
+        } else {
+            format!("{name} is shutting down")
+        };
+        return Some(Text::new(going, "its vote still counts"));
+    }
+    // If the node has not reported since the collector started, count from the recorded shutdown.
+    let silent_ms = node.silent_for_ms(scene.now).unwrap_or_else(|| {
+        u64::try_from(scene.now.unix_ms.saturating_sub(since_ms)).unwrap_or_default()
+    });
+    if silent_ms >= RETURNS_WITHIN_MS {
+        return None;
+    }
+    let went = if is_unplanned {
+        format!("{name} went down outside maintenance {announced}")
+    } else {
+        format!("{name} was shutting down at its last report")
+    };
+    Some(Text::new(went, "it is not back yet"))
+}
+
+fn lease_of<'a>(scene: &Scene<'a>, node: &Node) -> Option<&'a Lease> {
+    scene.leases?.lease_of(&node.name)
+}
+
+fn is_announced(power: Option<&Power>) -> bool {
+    power.is_some_and(|power| power.announced.is_some())
+}
+
+fn power(node: &Node) -> Option<&Power> {
+    match &*node.held(Family::Power)?.fact {
+        Fact::Power(power) => power.known(),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use expect_test::expect;
+    use jiff::Timestamp;
+
+    use crate::cluster::testing::{World, known, name};
+    use crate::cluster::{Cluster, RememberedValue};
+    use crate::fleet::Hearing;
+    use crate::incident::{IncidentWatch, Incidents};
+    use crate::lease::testing::take;
+    use crate::maintenance::UnplannedShutdown;
+    use crate::rule;
+    use facts::power::{AnnouncedShutdown, Power, PowerState, ShutdownKind, ShutdownMode};
+
+    fn power(world: &mut World, state: PowerState) {
+        world.edit("pve-02", |report| {
+            report.power = known(Power {
+                state,
+                ..Power::default()
+            })
+        });
+    }
+
+    fn announce(world: &mut World, mode: ShutdownMode) {
+        world.edit("pve-02", |report| {
+            let mut power = Power::default();
+            power.announce(Some(AnnouncedShutdown {
+                at: Timestamp::UNIX_EPOCH,
+                mode: Some(mode),
+            }));
+            report.power = known(power);
+        });
+    }
+
+    #[test]
+    fn reports_shutdown_but_not_a_running_node() {
+        let mut world = World::with_nodes(3);
+        power(&mut world, PowerState::Running);
+        assert!(world.found(RULE).is_empty());
+        power(&mut world, PowerState::ShuttingDown);
+        expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
+            .assert_eq(&world.sentences(RULE));
+        power(&mut world, PowerState::ShutdownScheduled);
+        expect!["info pve-02: a shutdown of pve-02 is scheduled"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn reports_announced_shutdown_without_a_lease() {
+        let mut world = World::with_nodes(3);
+        announce(&mut world, ShutdownMode::Reboot);
+        expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
+        world.hearing("pve-02", Hearing::Silent);
+        expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): it is not back yet"].assert_eq(&world.sentences(RULE));
+    }
+
+    #[test]
+    fn shutdown_covered_by_a_lease_is_planned() {
+        let mut world = World::with_nodes(3);
+        take(&mut world, "pve-02");
+        announce(&mut world, ShutdownMode::Reboot);
+        expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
+            .assert_eq(&world.sentences(RULE));
+        // A lease for a reboot does not cover a power-off.
+        announce(&mut world, ShutdownMode::PowerOff);
+        expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&world.sentences(RULE));
+    }
+
+    /// Records the current findings as incidents, and returns what the maintenance list shows.
+    fn unplanned(
+        world: &World,
+        watch: &mut IncidentWatch,
+        incidents: &mut Incidents,
+    ) -> Vec<UnplannedShutdown> {
+        let found = rule::findings(&world.scene());
+        for step in watch.update(incidents, &found, &world.scene()) {
+            incidents.fold(&step);
+        }
+        let leases = world.leases.as_ref().unwrap();
+        UnplannedShutdown::all(incidents, leases, &world.cluster, world.now)
+    }
+
+    #[test]
+    fn stays_listed_across_collector_restart_until_reboot() {
+        let (mut world, mut incidents) = (World::with_nodes(3), Incidents::default());
+        let mut watch = IncidentWatch::waiting(0);
+        power(&mut world, PowerState::Running);
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), []);
+        announce(&mut world, ShutdownMode::PowerOff);
+        let listed = unplanned(&world, &mut watch, &mut incidents);
+        assert_eq!(listed.len(), 1);
+        assert_eq!(listed[0].kind, ShutdownKind::Shutdown);
+        expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
+            .assert_eq(&listed[0].sentence);
+
+        world.leave(2).hearing("pve-02", Hearing::Silent);
+        world.advance_s(7_200);
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), listed);
+
+        // Simulate a collector restart: only the ledger's contents remain.
+        world.cluster = Cluster::default();
+        world.hearing("pve-02", Hearing::NeverHeard);
+        world.cluster.nodes.remove(&name("pve-02"));
+        world.cluster.recall(incidents.recalls());
+        world.advance_s(1);
+        let mut watch = IncidentWatch::default();
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), listed);
+
+        world.hearing("pve-02", Hearing::Connected).reboot("pve-02");
+        power(&mut world, PowerState::Running);
+        world.all_are_members();
+        assert_eq!(unplanned(&world, &mut watch, &mut incidents), []);
+        let going = &world.cluster.nodes[&name("pve-02")].past.going_down;
+        assert!(going.is_none());
+        let mut recalls = incidents.recalls();
+        assert!(recalls.any(|(_, recall)| matches!(recall, RememberedValue::GoingDown(_))));
+    }
+}

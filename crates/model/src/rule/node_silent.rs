@@ -1,0 +1,144 @@
+//! Finds nodes whose agent is silent while their peers still have them as members. A node that the
+//! peers miss is down or cut off, which is another finding.
+
+use super::Scene;
+use super::membership::{all_have, id_of, nodelist, reforming_ms};
+use crate::cluster::{FreshNode, Node};
+use crate::finding::{Finding, Severity, Thing};
+use crate::fleet::Hearing;
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "node-silent",
+    page: include_str!("../../../../docs/rules/node-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    // The gate checks every member itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "its agent reports again",
+});
+
+/// The time that agents have to connect after the collector starts.
+const START_MS: u64 = 120_000;
+
+/// An agent that is upgraded, or that reconnects over another path, is back within this time.
+pub(super) const SETTLES_MS: u64 = 10_000;
+/// The minimum time assumed for corosync to drop a dead node, also if its timeouts are unknown.
+const REFORMS_MS: u64 = 9_000;
+/// Additional time for the peers to report the loss.
+const MISSED_MS: u64 = 5_000;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let fresh: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let silent = scene
+        .cluster
+        .nodes
+        .values()
+        .filter(|node| is_silent(scene, node));
+    silent
+        .filter_map(|node| silence(scene, node, &fresh))
+        .collect()
+}
+
+pub(super) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
+    match node.seen.hearing {
+        Hearing::Silent => true,
+        Hearing::NeverHeard => scene.now.mono_ms >= START_MS,
+        Hearing::Connected | Hearing::Revoked => false,
+    }
+}
+
+fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Finding> {
+    let name = &node.name;
+    let is_alone = scene.cluster.nodes.len() == 1;
+    let (severity, text) = if is_alone {
+        let text = Text::new(
+            format!("{name} does not answer"),
+            "the node, its network or its agent is down",
+        );
+        (Severity::Critical, text)
+    } else {
+        let (_, conf) = nodelist(fresh)?;
+        // A peer's report proves nothing if it is from before the peer could have missed the node.
+        let missed_ms = reforming_ms(fresh).max(REFORMS_MS) + MISSED_MS;
+        let heard_at_ms = node.seen.heard_at_ms;
+        let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
+        let peers = fresh.iter().copied();
+        let peers: Vec<_> = peers
+            .filter(|peer| has_told_since(peer, missed_at_ms))
+            .collect();
+        if all_have(&peers, id_of(conf, name)?) != Some(true) {
+            return None;
+        }
+        let text = Text::new(
+            format!("the agent on {name} stopped reporting"),
+            "the node itself runs",
+        );
+        (Severity::Warning, text)
+    };
+    let found = Finding::new(severity, Thing::Node(name.clone()), text)
+        .recovers_as(format!("{name} reports again"))
+        .seen_in(name, Family::Agent, "its agent stopped reporting")
+        .remedy(format!(
+            "`systemctl status quorate-agent` and `journalctl -u quorate-agent` on {name}; from there, does the \
+             collector's port 7460 answer?"
+        ));
+    Some(found)
+}
+
+/// Returns whether the peer's corosync state was read at or after `at_ms`.
+fn has_told_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
+    let held = peer.node.held(Family::Corosync);
+    held.and_then(|held| u64::try_from(held.read_at_ms).ok())
+        .is_some_and(|read_ms| read_ms >= at_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::World;
+    use crate::fleet::Hearing;
+    use expect_test::expect;
+
+    #[test]
+    fn reports_silent_agent_once_peers_confirm_the_node() {
+        let mut world = World::healthy();
+        assert!(world.found(RULE).is_empty());
+        world.hearing("pve-04", Hearing::Silent);
+        assert!(world.found(RULE).is_empty());
+        world.advance_s(15);
+        expect!["warning pve-04: the agent on pve-04 stopped reporting: the node itself runs"]
+            .assert_eq(&world.sentences(RULE));
+        world.leave(4);
+        assert!(world.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn finds_nothing_if_all_agents_are_silent() {
+        let mut world = World::healthy();
+        world.hearing("pve-04", Hearing::Silent);
+        world.now.mono_ms += 15_000;
+        assert!(world.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_a_revoked_node() {
+        let mut world = World::healthy();
+        world.hearing("pve-04", Hearing::Revoked);
+        assert!(world.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn silent_standalone_node_is_critical() {
+        let mut world = World::with_nodes(1);
+        world.hearing("pve-01", Hearing::Silent);
+        expect![
+            "critical pve-01: pve-01 does not answer: the node, its network or its agent is down"
+        ]
+        .assert_eq(&world.sentences(RULE));
+    }
+}

@@ -1,0 +1,175 @@
+//! Finds nodes whose pmxcfs hangs or has died. Nothing on such a node can read or write `/etc/pve`,
+//! including its HA manager.
+
+use super::Scene;
+use super::ha_view::{best, pmxcfs_failure, pmxcfs_hangs};
+use super::outage::{as_fencing, resets_at};
+use crate::cluster::FreshNode;
+use crate::finding::{Finding, Severity, Thing};
+use crate::rule_spec::*;
+use crate::text::Text;
+use facts::ha::Armed;
+use facts::name::NodeName;
+use facts::read_error::{ReadError, ReadErrorKind};
+use facts::report::Family;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "pmxcfs-silent",
+    page: include_str!("../../../../docs/rules/pmxcfs-silent.md"),
+    input: RuleInput::Facts,
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::ExpectedOnTarget,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::NodeGoing,
+        // A shutdown needs pmxcfs and the HA manager to stop or move the guests.
+        on_target: Weigh::Warn(When::Always),
+        elsewhere: Weigh::BlockIfCritical(When::Always),
+    },
+    acceptable: false,
+    recovery: "pmxcfs answers again",
+});
+
+/// An upgrade restarts pmxcfs within a second or two.
+const RESTARTS_WITHIN_MS: u64 = 8_000;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    // Read the node's last LRM status from the other nodes.
+    let armed = |node: &FreshNode<'_>| best(&nodes).map(|(_, ha)| ha.armed(node.name()));
+    nodes
+        .iter()
+        .filter_map(|node| Some(finding(node, pmxcfs_failure(node)?, armed(node))))
+        .collect()
+}
+
+/// Builds the finding for a caller whose probe of pmxcfs just failed. The node may not have
+/// reported the hang yet.
+pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
+    super::complete(RULE, hangs(node, error))
+}
+
+/// Builds the finding for a caller that just probed the node and got no answer at all.
+pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
+    let text = Text::new(
+        format!("{node} does not answer at this moment"),
+        "it may just have gone down",
+    );
+    let found = Finding::new(Severity::Critical, Thing::Node(node.clone()), text)
+        .seen_in(node, Family::Members, why)
+        .remedy(format!(
+            "Check if {node} is up; `quorate status` shows it within seconds."
+        ));
+    super::complete(RULE, found)
+}
+
+fn hangs(name: &NodeName, error: &ReadError) -> Finding {
+    // Seen on a real cluster: one node was rebooted meanwhile, and a minute later another one reset
+    // itself.
+    let text = Text::new(
+        format!("pmxcfs on {name} hangs, so do not reboot any node"),
+        "/etc/pve would block everywhere, and HA would fence every node where it is \
+             active",
+    );
+    described(name, error, Severity::Critical, text)
+}
+
+fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Option<Armed>) -> Finding {
+    let name = node.name();
+    if armed == Some(Armed::Yes) {
+        let resets = resets_at(name, node.node.past.lost_pmxcfs_unix_ms, 60);
+        let text = Text::new(
+            resets,
+            "pmxcfs does not answer, and the HA watchdog is armed",
+        );
+        return as_fencing(described(name, error, Severity::Critical, text), node);
+    }
+    if pmxcfs_hangs(node) {
+        return as_fencing(hangs(name, error), node);
+    }
+    let text = Text::new(
+        format!("pmxcfs on {name} does not answer"),
+        "guests keep running, but nothing can be changed there",
+    );
+    described(name, error, Severity::Warning, text)
+}
+
+fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text) -> Finding {
+    // Which file the agent tried, or skipped, does not matter.
+    let why = if error.kind == ReadErrorKind::Timeout {
+        "/etc/pve does not answer"
+    } else {
+        &error.detail
+    };
+    Finding::new(severity, Thing::Node(name.clone()), text)
+        .settles_in(RESTARTS_WITHIN_MS)
+        .seen_in(name, Family::Members, why)
+        .remedy_in_steps([
+        format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),
+            "If that takes more than 15 s, press Ctrl-C and run: `systemctl kill -s KILL pve-cluster; umount -l /etc/pve; systemctl start pve-cluster`".to_owned(),
+            "Run `ls /etc/pve/nodes`. If it lists the nodes, the danger is over.".to_owned(),
+            "If it hangs or fails, find the cause in `journalctl -u pve-cluster` (a full or failing disk?), and repeat step 1. Do not restart corosync or HA services.".to_owned(),
+        ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RULE;
+    use crate::cluster::testing::{World, finding_of, known, name};
+    use crate::finding::{Severity, Thing};
+    use crate::rule::ha_testing::with_ha;
+    use crate::rule::{findings_of, node_in_maintenance};
+    use expect_test::expect;
+    use facts::power::{Power, PowerState};
+    use facts::read_error::ReadError;
+    use facts::reading::Reading;
+
+    #[test]
+    fn maintenance_does_not_cover_the_fencing_of_a_running_node() {
+        let mut world = World::with_nodes(3);
+        world.edit("pve-02", |report| {
+            report.members = Reading::Failed(ReadError::timeout("no answer"));
+        });
+        let node = Thing::Node(name("pve-02"));
+        let plan = finding_of(
+            node_in_maintenance::RULE,
+            Severity::Info,
+            node.clone(),
+            "a plan",
+        );
+        let plan = plan.is_loss_of([]).takes([node]);
+        let is_planned = |world: &World| plan.explains(&findings_of(RULE, &world.scene())[0]);
+        assert!(!is_planned(&world));
+        world.edit("pve-02", |report| {
+            report.power = known(Power {
+                state: PowerState::ShuttingDown,
+                ..Power::default()
+            });
+        });
+        assert!(is_planned(&world));
+    }
+
+    #[test]
+    fn reports_dead_or_hung_pmxcfs_and_its_effect() {
+        let mut world = World::with_nodes(3);
+        assert!(world.found(RULE).is_empty());
+        let dies = |world: &mut World| {
+            world.edit("pve-02", |report| {
+                // Only the error kind distinguishes a dead pmxcfs from a hanging one, not the
+                // detail.
+                let error = ReadError::other("it did not answer");
+                report.members = Reading::Failed(error.clone());
+                report.ha = Reading::Failed(error);
+            });
+        };
+        dies(&mut world);
+        expect!["warning pve-02: pmxcfs on pve-02 does not answer: guests keep running, but nothing can be changed there"].assert_eq(&world.sentences(RULE));
+        world.edit("pve-02", |report| {
+            let error = ReadError::timeout("any wording");
+            report.members = Reading::Failed(error);
+        });
+        expect!["critical pve-02: pmxcfs on pve-02 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active"].assert_eq(&world.sentences(RULE));
+        with_ha(&mut world);
+        dies(&mut world);
+        expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: pmxcfs does not answer, and the HA watchdog is armed"].assert_eq(&world.sentences(RULE));
+    }
+}

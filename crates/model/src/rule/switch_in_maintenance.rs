@@ -1,0 +1,103 @@
+//! Reports a switch under a lease. Its outage and the consequences are planned.
+
+use std::collections::BTreeSet;
+
+use super::Scene;
+use super::switch_down::taken_at;
+use crate::finding::{Finding, Severity, Thing};
+use crate::lease::LeasedSwitch;
+use crate::rule_spec::*;
+
+pub const RULE: RuleId = RuleId::new(&Rule {
+    name: "switch-in-maintenance",
+    page: include_str!("../../../../docs/rules/switch-in-maintenance.md"),
+    input: RuleInput::Leases,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Plan,
+    // The gate reads the leases itself.
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    recovery: "the maintenance ended",
+});
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let lease = scene.leases.and_then(|leases| leases.current());
+    let Some(lease) = lease.filter(|lease| lease.excuses()) else {
+        return Vec::new();
+    };
+    let Some(switch) = &lease.grant.switch else {
+        return Vec::new();
+    };
+    let text = lease.describe(format!("{} is in maintenance", lease.names()), "");
+    let found = Finding::new(Severity::Info, lease.subject(), text)
+        .is_loss_of([])
+        .takes(losses(scene, switch))
+        .settles_in(0)
+        .remedy(
+            "Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.",
+        );
+    vec![found]
+}
+
+/// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
+/// a silent node is never part of the plan.
+pub(super) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Thing> {
+    let mut things = BTreeSet::from([Thing::Switch(switch.name.clone())]);
+    for name in switch.nodes() {
+        let Some(node) = scene.node(name) else {
+            continue;
+        };
+        let ports = switch.ports.iter().filter(|(of, _)| of == name);
+        things.extend(taken_at(&node, ports.map(|(_, iface)| iface)));
+    }
+    things
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{RULE, RuleId};
+    use crate::cluster::testing::{World, value};
+    use crate::finding::Finding;
+    use crate::fleet::Hearing;
+    use crate::lease::testing::take_switch;
+    use crate::rule;
+    use expect_test::expect;
+
+    fn is_planned(world: &World, rule: RuleId) -> bool {
+        let found = rule::findings(&world.scene());
+        let named = |name: RuleId| -> Vec<Finding> {
+            let found = found.iter().filter(|found| found.rule == name);
+            found.cloned().collect()
+        };
+        let (plan, others) = (named(RULE), named(rule));
+        assert!(!others.is_empty(), "{rule} finds nothing");
+        others.iter().all(|other| plan[0].explains(other))
+    }
+
+    fn goes_dark(world: &mut World) {
+        world.edit_all(|_, report| {
+            for place in [1, 2] {
+                value(&mut report.links)[place].carrier = Some(false);
+            }
+        });
+    }
+
+    #[test]
+    fn lease_explains_the_switch_outage() {
+        let mut world = World::healthy();
+        assert!(world.found(RULE).is_empty());
+        take_switch(&mut world, "sw-b");
+        expect!["info switch sw-b: switch sw-b is in maintenance: reserved, planned 2027-01-15 08:00 to 08:10 UTC; begun by operator anna (new firmware)"].assert_eq(&world.sentences(RULE));
+        goes_dark(&mut world);
+        assert!(is_planned(&world, crate::rule::switch_down::RULE));
+    }
+
+    #[test]
+    fn lease_does_not_explain_a_silent_node() {
+        let mut world = World::healthy();
+        take_switch(&mut world, "sw-b");
+        goes_dark(&mut world);
+        world.hearing("pve-04", Hearing::Silent);
+        assert!(!is_planned(&world, crate::rule::switch_down::RULE));
+    }
+}

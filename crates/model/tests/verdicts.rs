@@ -1,0 +1,61 @@
+//! Verdicts for a real Proxmox VE cluster in states that are hard to judge.
+//!
+//! `crates/model/testdata/verdicts/STATE.json` holds the nodes' facts at the time of a `quorate check`, as
+//! saved by `quorate replay ID --save`. `expect.txt` holds the findings and the verdict.
+#![allow(
+    clippy::unwrap_used,
+    clippy::disallowed_methods,
+    reason = "a file that cannot be read ends the test"
+)]
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use model::gate::Basis;
+use model::rule;
+use model::scene::Scene;
+use serde_json::Value;
+
+#[derive(serde::Deserialize)]
+struct Kept {
+    basis: Value,
+}
+
+#[test]
+fn real_clusters_are_judged_as_expected() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
+    let entries = fs::read_dir(&folder).unwrap();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    let is_state = |path: &PathBuf| path.extension().is_some_and(|end| end == "json");
+    let mut states: Vec<PathBuf> = paths.filter(is_state).collect();
+    states.sort();
+    let told: String = states.iter().map(|state| judged(state)).collect();
+    expect_test::expect_file![folder.join("expect.txt")].assert_eq(&told);
+}
+
+/// Judges the saved facts with the current rules.
+fn judged(state: &Path) -> String {
+    let text = fs::read_to_string(state).unwrap();
+    let kept: Kept = serde_json::from_str(&text).unwrap();
+    let mut basis = Basis::from_json(kept.basis).unwrap();
+    let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site)
+        .with_leases(basis.leases.as_deref());
+    let found = rule::findings(&scene);
+    let state = state.file_stem().unwrap().to_string_lossy();
+    let mut told = format!("== {state}\n");
+    for finding in &found {
+        let name = finding.rule;
+        writeln!(told, "found {name}: {}", finding.text).unwrap();
+    }
+    basis.found = Arc::new(found);
+    let verdict = basis.judge();
+    writeln!(told, "{}", verdict.sentence()).unwrap();
+    for reason in &verdict.reasons {
+        let (weight, kind) = (reason.weight, reason.kind.name());
+        writeln!(told, "  {weight:?} {kind}: {}", reason.text).unwrap();
+    }
+    told.push('\n');
+    told
+}
