@@ -8,6 +8,7 @@
 
 mod id_token;
 mod provider;
+mod ring_provider;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

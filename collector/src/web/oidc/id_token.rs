@@ -1,30 +1,27 @@
-//! Verifies the ID token that tells who logged in. See OpenID Connect Core 1.0, section 3.1.3.7,
-//! and RFC 7515 and 7518 for the signature.
+//! Verifies the ID token of a login (OpenID Connect Core 1.0, section 3.1.3.7).
+//!
+//! `jsonwebtoken` checks the signature and the registered claims. This module selects the key and
+//! checks the claims that OpenID Connect adds.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jiff::Timestamp;
-use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
-    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256,
-    RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512, RsaParameters, RsaPublicKeyComponents,
-    UnparsedPublicKey, VerificationAlgorithm,
-};
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use jsonwebtoken::{DecodingKey, Validation};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use super::ring_provider;
+
 /// The allowed clock skew.
-const LEEWAY_S: i64 = 60;
+const LEEWAY_S: u64 = 60;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum IdTokenError {
     #[error("cannot read the ID token")]
     Unreadable,
-    #[error("none of the provider's keys signed the ID token ({0})")]
-    Signature(String),
-    #[error("the ID token is from another issuer, {0:?}")]
-    Issuer(String),
+    #[error("none of the provider's keys signed the ID token")]
+    Signature,
+    #[error("the ID token is from another issuer")]
+    Issuer,
     #[error("the ID token is for another client")]
     Audience,
     #[error("the ID token has expired: compare the clocks")]
@@ -39,52 +36,23 @@ pub(super) struct ExpectedToken<'a> {
     pub(super) issuer: &'a str,
     pub(super) client: &'a str,
     pub(super) nonce: &'a str,
-    pub(super) now: Timestamp,
 }
 
 /// Public keys of a provider (RFC 7517).
 #[derive(Debug, Deserialize)]
 pub(super) struct ProviderKeys {
-    keys: Vec<ProviderKey>,
-}
-
-/// The supported fields of a key. Keys of other types have other fields and verify nothing here.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct ProviderKey {
-    kid: Option<String>,
-    r#use: Option<String>,
-    n: String,
-    e: String,
-    x: String,
-    y: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct TokenHeader {
-    alg: String,
-    kid: Option<String>,
-    /// Critical extensions. None are supported, so a token that has any is rejected.
-    crit: Option<Value>,
+    /// Parsed one by one, so that an unsupported key does not invalidate the others.
+    keys: Vec<Value>,
 }
 
 #[derive(Debug, Deserialize)]
 pub(super) struct TokenClaims {
-    iss: String,
     pub(super) sub: String,
-    aud: Audience,
+    aud: Value,
     azp: Option<String>,
-    exp: i64,
     nonce: Option<String>,
     #[serde(flatten)]
     pub(super) others: Map<String, Value>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(untagged)]
-enum Audience {
-    One(String),
-    Several(Vec<String>),
 }
 
 /// Verifies the token and returns its claims.
@@ -93,97 +61,77 @@ pub(super) fn verify(
     keys: &ProviderKeys,
     expected: ExpectedToken<'_>,
 ) -> Result<TokenClaims, IdTokenError> {
-    let unreadable = || IdTokenError::Unreadable;
-    let (message, signature) = token.rsplit_once('.').ok_or_else(unreadable)?;
-    let (header, claims) = message.split_once('.').ok_or_else(unreadable)?;
-    let header: TokenHeader = parse(header).ok_or_else(unreadable)?;
-    let signature = decode(signature).ok_or_else(unreadable)?;
-    let may_sign = |key: &&ProviderKey| {
-        let is_meant = header.kid.is_none() || header.kid == key.kid;
-        is_meant && key.r#use.as_deref().is_none_or(|it| it == "sig")
-    };
-    let mut keys = keys.keys.iter().filter(may_sign);
-    let is_signed = keys.any(|key| key.has_signed(&header.alg, message.as_bytes(), &signature));
-    if !is_signed || header.crit.is_some() {
-        return Err(IdTokenError::Signature(header.alg));
+    ring_provider::install();
+    let header = jsonwebtoken::decode_header(token).map_err(|_| IdTokenError::Signature)?;
+    // No critical extension is supported.
+    if header.crit.is_some() {
+        return Err(IdTokenError::Signature);
     }
-    let claims: TokenClaims = parse(claims).ok_or_else(unreadable)?;
-    claims.check(expected)?;
-    Ok(claims)
+    let mut validation = Validation::new(header.alg);
+    validation.leeway = LEEWAY_S;
+    validation.set_issuer(&[expected.issuer]);
+    validation.set_audience(&[expected.client]);
+    validation.set_required_spec_claims(&["iss", "sub", "aud", "exp"]);
+    for key in keys.candidates(header.kid.as_ref()) {
+        let error = match jsonwebtoken::decode::<TokenClaims>(token, &key, &validation) {
+            Ok(token) => return token.claims.check(expected),
+            Err(error) => error,
+        };
+        return Err(match error.kind() {
+            ErrorKind::InvalidSignature | ErrorKind::InvalidKeyFormat => continue,
+            ErrorKind::InvalidIssuer => IdTokenError::Issuer,
+            ErrorKind::InvalidAudience => IdTokenError::Audience,
+            ErrorKind::ExpiredSignature => IdTokenError::Expired,
+            _ => IdTokenError::Unreadable,
+        });
+    }
+    Err(IdTokenError::Signature)
+}
+
+impl ProviderKeys {
+    /// Returns the signing keys with this id, or all of them if the token names none.
+    fn candidates(&self, id: Option<&String>) -> impl Iterator<Item = DecodingKey> {
+        self.keys
+            .iter()
+            .filter_map(|key| Jwk::deserialize(key).ok())
+            .filter(move |key| id.is_none() || id == key.common.key_id.as_ref())
+            .filter(|key| {
+                matches!(
+                    key.common.public_key_use,
+                    None | Some(PublicKeyUse::Signature)
+                )
+            })
+            .filter_map(|key| DecodingKey::from_jwk(&key).ok())
+    }
 }
 
 impl TokenClaims {
-    fn check(&self, expected: ExpectedToken<'_>) -> Result<(), IdTokenError> {
-        let client = expected.client;
-        let is_for_client = match &self.aud {
-            Audience::One(one) => one == client,
-            // With several audiences, `azp` must name the requesting client.
-            Audience::Several(all) => {
-                let is_one = all.iter().any(|one| one == client);
-                is_one && (all.len() == 1 || self.azp.is_some())
-            }
+    fn check(self, expected: ExpectedToken<'_>) -> Result<Self, IdTokenError> {
+        // With several audiences, `azp` must name the requesting client.
+        let is_for_client = match &self.azp {
+            Some(party) => party == expected.client,
+            None => self.aud.as_array().is_none_or(|all| all.len() == 1),
         };
-        if self.iss != expected.issuer {
-            Err(IdTokenError::Issuer(self.iss.clone()))
-        } else if !is_for_client || self.azp.as_deref().is_some_and(|azp| azp != client) {
+        if !is_for_client {
             Err(IdTokenError::Audience)
-        } else if self.exp.saturating_add(LEEWAY_S) <= expected.now.as_second() {
-            Err(IdTokenError::Expired)
         } else if self.nonce.as_deref() != Some(expected.nonce) {
             Err(IdTokenError::Nonce)
         } else {
-            Ok(())
+            Ok(self)
         }
     }
-}
-
-impl ProviderKey {
-    /// Verifies a signature. `algorithm` is a name from RFC 7518. Unsigned tokens and shared-secret
-    /// algorithms always fail.
-    fn has_signed(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
-        let part = |text: &str| decode(text).unwrap_or_default();
-        let rsa = |parameters: &RsaParameters| {
-            let (n, e) = (part(&self.n), part(&self.e));
-            let key = RsaPublicKeyComponents { n, e };
-            key.verify(parameters, message, signature).is_ok()
-        };
-        let curve = |algorithm: &'static dyn VerificationAlgorithm, key: Vec<u8>| {
-            let key = UnparsedPublicKey::new(algorithm, key);
-            key.verify(message, signature).is_ok()
-        };
-        let point = || [vec![4], part(&self.x), part(&self.y)].concat();
-        match algorithm {
-            "RS256" => rsa(&RSA_PKCS1_2048_8192_SHA256),
-            "RS384" => rsa(&RSA_PKCS1_2048_8192_SHA384),
-            "RS512" => rsa(&RSA_PKCS1_2048_8192_SHA512),
-            "PS256" => rsa(&RSA_PSS_2048_8192_SHA256),
-            "PS384" => rsa(&RSA_PSS_2048_8192_SHA384),
-            "PS512" => rsa(&RSA_PSS_2048_8192_SHA512),
-            "ES256" => curve(&ECDSA_P256_SHA256_FIXED, point()),
-            "ES384" => curve(&ECDSA_P384_SHA384_FIXED, point()),
-            "EdDSA" => curve(&ED25519, part(&self.x)),
-            _ => false,
-        }
-    }
-}
-
-fn decode(text: &str) -> Option<Vec<u8>> {
-    URL_SAFE_NO_PAD.decode(text).ok()
-}
-
-fn parse<T: DeserializeOwned>(text: &str) -> Option<T> {
-    serde_json::from_slice(&decode(text)?).ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+    use jsonwebtoken::get_current_timestamp as now;
     use ring::rand::SystemRandom;
     use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
     use serde_json::json;
 
     use super::*;
-
-    const NOW: i64 = 1_800_000_000;
 
     fn encode(bytes: &[u8]) -> String {
         URL_SAFE_NO_PAD.encode(bytes)
@@ -218,7 +166,7 @@ mod tests {
 
     fn good() -> Value {
         json!({
-            "iss": "https://login.example", "sub": "42", "aud": "quorate", "exp": NOW + 300,
+            "iss": "https://login.example", "sub": "42", "aud": "quorate", "exp": now() + 300,
             "nonce": "n", "preferred_username": "anna"
         })
     }
@@ -229,7 +177,6 @@ mod tests {
             issuer: "https://login.example",
             client: "quorate",
             nonce: "n",
-            now: Timestamp::from_second(NOW).unwrap(),
         };
         let claims = verify(&signer.token(header, claims), &signer.keys(), expected)?;
         Ok(claims.others["preferred_username"]
@@ -243,15 +190,11 @@ mod tests {
         let header = || json!({ "alg": "ES256", "kid": "a" });
         assert_eq!(check(&header(), &good()).unwrap(), "anna");
         for (claim, value, expected) in [
-            (
-                "iss",
-                json!("https://evil.example"),
-                IdTokenError::Issuer("https://evil.example".to_owned()),
-            ),
+            ("iss", json!("https://evil.example"), IdTokenError::Issuer),
             ("aud", json!("other"), IdTokenError::Audience),
             ("aud", json!(["quorate", "other"]), IdTokenError::Audience),
             ("azp", json!("other"), IdTokenError::Audience),
-            ("exp", json!(NOW - 61), IdTokenError::Expired),
+            ("exp", json!(now() - 61), IdTokenError::Expired),
             ("nonce", json!("m"), IdTokenError::Nonce),
             ("nonce", Value::Null, IdTokenError::Nonce),
             ("sub", Value::Null, IdTokenError::Unreadable),
@@ -273,7 +216,7 @@ mod tests {
             json!({ "alg": "ES256", "kid": "a", "crit": ["exp"] }),
         ] {
             let refused = check(&header, &good()).unwrap_err();
-            assert!(matches!(refused, IdTokenError::Signature(_)), "{header}");
+            assert_eq!(refused, IdTokenError::Signature, "{header}");
         }
         let (signer, other) = (Signer::new(), Signer::new());
         let token = signer.token(&json!({ "alg": "ES256" }), &good());
@@ -281,7 +224,6 @@ mod tests {
             issuer: "https://login.example",
             client: "quorate",
             nonce: "n",
-            now: Timestamp::from_second(NOW).unwrap(),
         };
         assert!(verify(&token, &signer.keys(), expected).is_ok());
         assert!(verify(&token, &other.keys(), expected).is_err());

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use form_urlencoded::Serializer;
-use jiff::Timestamp;
 use proto::token::fingerprint;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -140,7 +139,6 @@ impl Provider {
             issuer: &settings.issuer,
             client: &settings.client,
             nonce: &attempt.nonce,
-            now: Timestamp::now(),
         };
         let mut claims = verify(&answer.id_token, &keys, expected)?;
         // Some providers keep the token small and return the other claims from the userinfo
