@@ -1,34 +1,41 @@
 #!/bin/sh
-# Runs `cargo xtask test --all` in a plain Debian that has nothing but Rust, gcc, Python and ca-certificates. A tool that was found
-# by luck elsewhere is missing here.
+# Runs a command on a fresh clone, in a minimal Debian that has only Rust, gcc, Python, sudo and ca-certificates. This finds tools
+# that the project uses without installing them.
 #
-#   plain.sh ROOT
+#   plain-debian.sh DIR USER COMMAND
 #
-# ROOT becomes the Debian, with a clone of this repository in it. Needs root.
+# DIR becomes the Debian. USER is root, or the name of a new user with sudo. Needs root.
 set -eu
 
-root=${1:?usage: plain.sh ROOT}
-# shellcheck disable=SC1091 # of this machine
+usage="usage: plain-debian.sh DIR USER COMMAND"
+root=${1:?$usage} user=${2:?$usage} command=${3:?$usage}
+# shellcheck disable=SC1091 # a file of the host
 suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
 
 rm -rf --one-file-system "$root"
 mkdir -p "$root"
-# In a mount namespace of its own: whatever is mounted into the root goes away with it, also when it is killed.
+# The private mount namespace removes all mounts even if this script is killed.
 unshare --mount --propagation private mmdebstrap --quiet --variant=minbase \
-  --include=gcc,libc6-dev,python3,ca-certificates "$suite" "$root"
-# As in every container: what is installed is not started.
-printf '#!/bin/sh\nexit 101\n' > "$root/usr/sbin/policy-rc.d"
-chmod 755 "$root/usr/sbin/policy-rc.d"
+  --include=gcc,libc6-dev,python3,sudo,ca-certificates "$suite" "$root"
 cp -L /etc/resolv.conf /etc/hosts "$root/etc/"
-# Those whom this machine trusts besides.
 cp -a /usr/local/share/ca-certificates "$root/usr/local/share/"
 chroot "$root" update-ca-certificates >/dev/null
 cp -a "$(rustc --print sysroot)" "$root/opt/rust"
-git clone --quiet . "$root/root/quorate"
 
-# It becomes the root of its mount namespace: in a chroot nobody may make a container or a namespace of users. The shell stays, as
-# its first process: one that takes leave of orphans, without which no cluster's namespace would ever end.
-# shellcheck disable=SC2016 # it is the inner shell's
+home=/root path=/opt/rust/bin:/usr/bin:/bin
+if [ "$user" = root ]; then
+  path=$path:/usr/sbin:/sbin
+else
+  home=/home/$user
+  chroot "$root" useradd --create-home "$user"
+  echo "$user ALL=(ALL) NOPASSWD: ALL" > "$root/etc/sudoers.d/$user"
+fi
+git clone --quiet --no-hardlinks . "$root$home/quorate"
+chroot "$root" chown -R "$user:" "$home"
+
+# pivot_root is used because a chroot cannot create user namespaces. The shell stays as PID 1 to reap orphans; otherwise the
+# namespaces of a test cluster would never end.
+# shellcheck disable=SC2016 # expanded by the inner shell
 exec unshare --mount --propagation private --pid --fork --kill-child sh -ec '
   mount --bind "$0" "$0"
   for dir in dev sys; do mount --rbind "/$dir" "$0/$dir"; done
@@ -36,7 +43,7 @@ exec unshare --mount --propagation private --pid --fork --kill-child sh -ec '
   mount -t tmpfs -o mode=755 run "$0/run"
   cd "$0"
   pivot_root . mnt
-  cd /root/quorate
+  cd "$2/quorate"
   umount --lazy /mnt
-  env -u CARGO_HOME -u RUSTUP_HOME HOME=/root PATH=/opt/rust/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
-    cargo xtask test --all || exit' "$root"
+  setpriv --reuid "$1" --regid "$1" --init-groups \
+    env -u CARGO_HOME -u RUSTUP_HOME HOME="$2" USER="$1" PATH="$3" bash -c "$4" || exit' "$root" "$user" "$home" "$path" "$command"

@@ -1,8 +1,9 @@
-//! Locates the programs for a rack: by default, those built together with these tests.
+//! Locates the programs for a rack: by default, those built from the current sources.
 
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 /// Returns the agent's binary from this program's target directory, or from `QUORATE_AGENT`.
 pub fn agent_binary() -> Result<PathBuf> {
@@ -39,6 +40,8 @@ fn binary(name: &str, variable: &str) -> Result<PathBuf> {
 }
 
 fn beside(name: &str, package: &str) -> Result<PathBuf> {
+    static IS_CURRENT: LazyLock<bool> = LazyLock::new(rebuild);
+    ensure!(*IS_CURRENT, "cannot build the programs under test");
     // Test binaries are in `deps`, one level below the programs.
     let this = std::env::current_exe().context("this program's own path is not known")?;
     this.ancestors()
@@ -50,4 +53,20 @@ fn beside(name: &str, package: &str) -> Result<PathBuf> {
             let this = this.display();
             format!("there is no {name} near {this}: run `cargo build -p {package}`")
         })
+}
+
+/// Brings the programs up to date, and returns whether that worked.
+///
+/// `cargo test -p quorate-tests` does not rebuild the binaries of other packages, so a test could
+/// otherwise pass on old code. `cargo xtask` builds them itself before it starts any test.
+fn rebuild() -> bool {
+    if std::env::var_os("CARGO_PKG_NAME").is_none_or(|package| package == "xtask") {
+        return true;
+    }
+    let mut cargo = xtask::shell::cargo();
+    cargo.args(["build", "--quiet", "--locked", "--workspace", "--bins"]);
+    if !cfg!(debug_assertions) {
+        cargo.arg("--release");
+    }
+    cargo.status().is_ok_and(|status| status.success())
 }

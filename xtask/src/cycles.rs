@@ -4,39 +4,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 
 /// A crate's top-level modules, and the modules that each uses.
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
-/// Checks for cycles. `files` holds all workspace files except tests.
-pub(crate) fn check(files: &[(&Path, &str)]) -> Result<()> {
-    let mut crates: BTreeMap<&Path, Uses> = BTreeMap::new();
+/// Checks one crate. `files` holds its code without tests, with paths relative to `src`.
+pub(crate) fn check(files: &[(&Path, impl AsRef<str>)]) -> Result<()> {
+    let mut uses = Uses::new();
     for (path, text) in files {
-        let mut parts = path.iter().map(|part| part.to_string_lossy());
-        let (Some(_), Some(src), Some(top)) = (parts.next(), parts.next(), parts.next()) else {
-            continue;
-        };
-        let module = top.trim_end_matches(".rs").to_owned();
-        if src == "src" && !["lib", "main"].contains(&module.as_str()) {
-            let name = path
-                .iter()
-                .next()
-                .map(Path::new)
-                .context("a path without a crate")?;
-            let uses = crates.entry(name).or_default().entry(module).or_default();
-            uses.extend(used(text));
+        let top = path.iter().next().unwrap_or_default().to_string_lossy();
+        let module = top.trim_end_matches(".rs");
+        if !["lib", "main"].contains(&module) {
+            let entry = uses.entry(module.to_owned()).or_default();
+            entry.extend(used(text.as_ref()));
         }
     }
-    for (name, uses) in &crates {
-        let circle = circle(uses);
-        ensure!(
-            circle.is_empty(),
-            "{}: these modules use each other in a circle: {}",
-            name.display(),
-            circle.join(", ")
-        );
-    }
+    let cycle = cycle(&uses).join(", ");
+    ensure!(cycle.is_empty(), "these modules form a cycle: {cycle}");
     Ok(())
 }
 
@@ -53,14 +38,14 @@ fn used(text: &str) -> BTreeSet<String> {
         text.trim_start().chars().take_while(is_letter).collect()
     };
     let mut found = BTreeSet::new();
-    for behind in code.split("crate::").skip(1) {
-        match behind
+    for rest in code.split("crate::").skip(1) {
+        match rest
             .strip_prefix('{')
             .and_then(|list| list.split('}').next())
         {
             Some(list) => found.extend(list.split(',').map(name)),
             None => {
-                found.insert(name(behind));
+                found.insert(name(rest));
             }
         }
     }
@@ -68,7 +53,7 @@ fn used(text: &str) -> BTreeSet<String> {
 }
 
 /// Returns the modules that are part of a cycle.
-fn circle(uses: &Uses) -> Vec<String> {
+fn cycle(uses: &Uses) -> Vec<String> {
     let leads_back = |from: &String| {
         let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
         while let Some(module) = next.pop() {
@@ -96,18 +81,18 @@ mod tests {
     #[test]
     fn reports_cycles_and_accepts_layers() {
         let down = [
-            (Path::new("a/src/top.rs"), "use crate::{middle::X, low};"),
+            (Path::new("top.rs"), "use crate::{middle::X, low};"),
             (
-                Path::new("a/src/middle/x.rs"),
+                Path::new("middle/x.rs"),
                 "use crate::low::Y;\n// crate::top",
             ),
-            (Path::new("a/src/low.rs"), "use crate::low::own;"),
+            (Path::new("low.rs"), "use crate::low::own;"),
         ];
         check(&down).unwrap();
-        let back = (Path::new("a/src/low.rs"), "let x = crate::top::x();");
+        let back = (Path::new("low.rs"), "let x = crate::top::x();");
         let error = check(&[&down[..], &[back]].concat()).unwrap_err();
         assert!(
-            error.to_string().ends_with("circle: low, middle, top"),
+            error.to_string().ends_with("cycle: low, middle, top"),
             "{error}"
         );
     }

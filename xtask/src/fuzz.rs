@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Fuzz) -> Result<()> {
         .join(host.trim())
         .join(dir)
         .join("quorate-fuzz");
-    let mut build = Command::new("cargo");
+    let mut build = shell::cargo();
     build.args(["build", "--locked", "--profile", profile]);
     build.args(["--manifest-path", "tests/fuzz/Cargo.toml"]);
     // With an explicit target, the flags do not apply to build scripts.

@@ -8,8 +8,7 @@ use std::process;
 
 use anyhow::{Context as _, Result};
 
-use crate::command::Command;
-
+use crate::command::{Command, demo};
 use crate::programs::build;
 use crate::shell;
 
@@ -20,30 +19,37 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
         ("dev", "target/debug")
     };
     let lab = Path::new(dir).join("quorate-lab");
-    println!("{}", announcement(command, lab.is_file()));
-    build(profile, needs_agent(command))?;
+    if !lab.is_file() {
+        println!("Building Quorate first. This takes about 5 minutes, once.");
+    }
+    let real_demo = matches!(command, Command::Demo(demo) if !demo.recorded) && demo_can_be_root();
+    let needs_agent = match command {
+        Command::Demo(_) => real_demo,
+        Command::Oracle(_) | Command::Pictures(_) => false,
+        _ => true,
+    };
+    if real_demo {
+        // Install before the build, while sudo still remembers the password.
+        shell::need(demo::PROGRAMS)?;
+    }
+    build(profile, needs_agent)?;
+    let mut run = if real_demo {
+        shell::as_root(&lab)
+    } else {
+        process::Command::new(&lab)
+    };
     // `quorate-lab` parses the same arguments with the same definition.
-    let error = process::Command::new(&lab).args(args_os().skip(1)).exec();
+    let error = run.args(args_os().skip(1)).exec();
     Err(error).with_context(|| format!("cannot run {}", lab.display()))
 }
 
-fn announcement(command: &Command, is_built: bool) -> &'static str {
-    match (command, is_built) {
-        (Command::Demo(_), false) => {
-            "A cluster on this machine, and a switch that dies. First Quorate is built: about 5 minutes, this once."
-        }
-        (Command::Demo(_), true) => "A cluster on this machine, and a switch that dies.",
-        (_, false) => "First Quorate is built: about 5 minutes, this once.",
-        (_, true) => "Quorate is built if anything changed.",
+/// Returns whether the demo can create real nodes. Otherwise it falls back to recorded ones.
+fn demo_can_be_root() -> bool {
+    if !shell::is_root() {
+        println!(
+            "The demo runs through sudo, because its nodes are network namespaces. \
+             `cargo xtask demo --recorded` needs no root."
+        );
     }
-}
-
-/// Returns whether to build the agent. Only root can install corosync's libraries and create real
-/// nodes.
-fn needs_agent(command: &Command) -> bool {
-    match command {
-        Command::Demo(demo) => !demo.recorded && shell::is_root(),
-        Command::Oracle(_) | Command::Pictures(_) => false,
-        _ => true,
-    }
+    shell::can_be_root()
 }

@@ -5,6 +5,7 @@
     reason = "it talks to a developer at a terminal"
 )]
 
+mod apt;
 pub mod command;
 mod cycles;
 
@@ -14,7 +15,6 @@ pub mod release;
 pub mod shell;
 
 pub mod deb;
-mod dependencies;
 mod docs;
 mod fuzz;
 mod gather;
@@ -22,7 +22,6 @@ mod hand_over;
 mod lint;
 mod test;
 mod tidy;
-mod type_names;
 
 use anyhow::Result;
 use command::Command;

@@ -1,36 +1,32 @@
 //! `cargo xtask lint`: all static checks.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
 
-use crate::{dependencies, docs, programs, shell, tidy};
+use crate::{docs, programs, shell, tidy};
 
 /// Runs the checks that need no build and take seconds.
 pub(crate) fn quick() -> Result<()> {
-    shell::run(Command::new("cargo").args(["fmt", "--all", "--check"]))?;
     tidy::check()?;
-    docs::check()?;
-    dependencies::check()
-}
-
-/// Builds the clippy command for the workspace, without the packages in `left_out`.
-pub(crate) fn clippy(left_out: &[&str]) -> Command {
-    let mut clippy = Command::new("cargo");
-    clippy.args(["clippy", "--workspace", "--all-targets", "--locked"]);
-    // The rules benchmark needs this feature.
-    clippy.args(["--features", "quorate-model/testing"]);
-    for package in left_out {
-        clippy.args(["--exclude", package]);
-    }
-    clippy.args(["--", "-D", "warnings"]);
-    clippy
+    docs::check()
 }
 
 pub(crate) fn run() -> Result<()> {
+    shell::need_libraries(shell::LIBRARIES)?;
+    shell::need(&[("shellcheck", "shellcheck")])?;
+    shell::run(shell::cargo().args(["fmt", "--all", "--check"]))?;
     quick()?;
-    shell::run(&mut clippy(&[]))?;
-    let mut doc = Command::new("cargo");
+    shellcheck()?;
+
+    let mut clippy = shell::cargo();
+    clippy.args(["clippy", "--workspace", "--all-targets", "--locked"]);
+    // The rules benchmark needs this feature.
+    clippy.args(["--features", "quorate-model/testing"]);
+    shell::run(clippy.args(["--", "-D", "warnings"]))?;
+
+    let mut doc = shell::cargo();
     doc.args(["doc", "--workspace", "--no-deps", "--locked"]);
     // Private items are documented too, so links to them resolve.
     let flags = "-D warnings -A rustdoc::private-intra-doc-links";
@@ -38,4 +34,19 @@ pub(crate) fn run() -> Result<()> {
         .env("RUSTDOCFLAGS", flags);
     shell::run(&mut doc)?;
     programs::generate(&["--check"])
+}
+
+fn shellcheck() -> Result<()> {
+    let files = shell::source_files()?;
+    let scripts = files.iter().filter(|path| is_shell_script(path));
+    shell::run(Command::new("shellcheck").arg("-x").args(scripts))
+}
+
+fn is_shell_script(path: &Path) -> bool {
+    let has_shebang = || {
+        let text = std::fs::read_to_string(path).unwrap_or_default();
+        let first = text.lines().next().unwrap_or_default();
+        first.starts_with("#!") && first.ends_with("sh")
+    };
+    path.extension().is_some_and(|extension| extension == "sh") || has_shebang()
 }

@@ -1,10 +1,13 @@
 //! Running other programs, and installing what is missing.
 
-use std::path::PathBuf;
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::apt;
 use crate::release::Release;
 
 /// The C libraries that the agent links against, as (pkg-config name, Debian package).
@@ -33,8 +36,8 @@ pub fn output(command: &mut Command) -> Result<String> {
         .output()
         .with_context(|| format!("cannot run {words}"))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        bail!("{words} failed: {}: {said}", output.status);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("{words} failed: {}: {stderr}", output.status);
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
@@ -49,10 +52,69 @@ pub fn describe(command: &Command) -> String {
     words.join(" ")
 }
 
-/// Returns whether the program is on the PATH.
+/// Returns a cargo command without the variables that cargo set for the current program.
+///
+/// Some build scripts, such as ring's, watch these variables. Passing them on would rebuild half
+/// of the dependencies whenever a developer alternates between `cargo` and `cargo xtask`.
+pub fn cargo() -> Command {
+    let mut cargo = Command::new("cargo");
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
+    cargo
+}
+
+/// Returns a command that runs `program` as root, through sudo if necessary.
+pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Command {
+    if is_root() {
+        return Command::new(program);
+    }
+    let mut sudo = Command::new("sudo");
+    sudo.arg(program);
+    sudo
+}
+
+/// Returns whether [`as_root`] works. sudo may ask for a password.
+pub(crate) fn can_be_root() -> bool {
+    let status = as_root("true").status();
+    status.is_ok_and(|status| status.success())
+}
+
+/// Returns the project's files, relative to its root. Needs no git, which a plain Debian lacks.
+pub(crate) fn source_files() -> Result<Vec<PathBuf>> {
+    let ignored = fs::read_to_string(".gitignore").context("cannot read .gitignore")?;
+    let mut ignored: Vec<&Path> = ignored
+        .lines()
+        .map(|line| Path::new(line.trim_matches('/')))
+        .collect();
+    ignored.push(Path::new(".git"));
+    let (mut files, mut dirs) = (Vec::new(), vec![PathBuf::new()]);
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(Path::new(".").join(&dir))? {
+            let entry = entry?;
+            let (path, kind) = (dir.join(entry.file_name()), entry.file_type()?);
+            if ignored.contains(&path.as_path()) {
+                continue;
+            }
+            if kind.is_dir() {
+                dirs.push(path);
+            } else if kind.is_file() {
+                files.push(path);
+            }
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// Returns whether the program is on the PATH or in the directories that only root's PATH has.
 pub fn have(program: &str) -> bool {
+    let search = "PATH=$PATH:/usr/sbin:/sbin; command -v \"$0\" >/dev/null";
     Command::new("sh")
-        .args(["-c", "command -v \"$0\" >/dev/null", program])
+        .args(["-c", search, program])
         .status()
         .is_ok_and(|status| status.success())
 }
@@ -76,16 +138,16 @@ fn have_python_module(name: &str) -> bool {
     loaded.is_ok_and(|output| output.status.success())
 }
 
-/// Ensures that each (program or path, Debian package) is present. Installs missing packages as
-/// root, and otherwise fails with their names.
+/// Ensures that each (program or path, Debian package) is present. Installs the missing packages,
+/// through sudo if necessary.
 pub fn need(programs: &[(&str, &str)]) -> Result<()> {
     install_missing(programs, have)
 }
 
 /// Like `need`, for (pkg-config name, Debian package).
 pub fn need_libraries(libraries: &[(&str, &str)]) -> Result<()> {
-    need(&[("pkg-config", "pkg-config")])?;
-    install_missing(libraries, have_library)
+    let wanted = [&[("pkg-config", "pkg-config")], libraries].concat();
+    install_missing(&wanted, |name| have(name) || have_library(name))
 }
 
 /// Like `need`, for (Python module, Debian package).
@@ -93,10 +155,10 @@ pub fn need_python_modules(modules: &[(&str, &str)]) -> Result<()> {
     install_missing(modules, have_python_module)
 }
 
-fn install_missing(wanted: &[(&str, &str)], have_it: impl Fn(&str) -> bool) -> Result<()> {
+fn install_missing(wanted: &[(&str, &str)], is_present: impl Fn(&str) -> bool) -> Result<()> {
     let mut missing: Vec<&str> = wanted
         .iter()
-        .filter(|(name, _)| !have_it(name))
+        .filter(|(name, _)| !is_present(name))
         .map(|(_, package)| *package)
         .collect();
     missing.dedup();
@@ -104,7 +166,7 @@ fn install_missing(wanted: &[(&str, &str)], have_it: impl Fn(&str) -> bool) -> R
         return Ok(());
     }
     install(&missing)?;
-    match wanted.iter().find(|(name, _)| !have_it(name)) {
+    match wanted.iter().find(|(name, _)| !is_present(name)) {
         None => Ok(()),
         Some((name, package)) => bail!("{package} is installed, but there is no {name}"),
     }
@@ -117,23 +179,14 @@ fn install(missing: &[&str]) -> Result<()> {
         have("apt-get"),
         "these Debian packages are missing, and there is no apt-get to install them with: {packages}.{hint}"
     );
+    println!("Installing these Debian packages, without enabling any service: {packages}");
     ensure!(
-        is_root(),
-        "these Debian packages are missing: {packages}. Root can install them: sudo apt-get install {packages}.{hint}"
+        can_be_root(),
+        "cannot become root through sudo. As root, run: apt-get install {packages}.{hint}"
     );
-    println!("installing {packages}");
-    // Ignore errors: an unreachable source might not be needed. Only the installation matters.
-    let _ = run(Command::new("apt-get").args(["-qq", "update"]));
-    let mut install = Command::new("apt-get");
-    install.args(["-qq", "-y", "--no-install-recommends", "install"]);
-    install.args(missing);
-    if let Err(error) = run(install.env("DEBIAN_FRONTEND", "noninteractive")) {
-        bail!(
-            "these Debian packages cannot be installed: {packages} ({error}). apt-get says why, above. Where there is no network, \
-             install them in another way and run this again.{hint}"
-        );
-    }
-    Ok(())
+    apt::install(missing, |program| as_root(program)).with_context(|| {
+        format!("cannot install {packages}. Install them another way, then try again.{hint}")
+    })
 }
 
 /// Returns the directory outside the tree that caches slow builds.

@@ -22,7 +22,7 @@ pub(crate) fn run(args: &Pictures) -> Result<()> {
         ("curl", "curl"),
         ("python3", "python3"),
     ])?;
-    let mut write = Command::new("cargo");
+    let mut write = shell::cargo();
     write.args(["test", "--quiet", "--locked", "-p", "quorate-web-ui"]);
     shell::run(write.args(["--test", "pages", "every_page_is_whole"]))?;
     let pages = fs::canonicalize(PAGES).context("the pages are not there")?;

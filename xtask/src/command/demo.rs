@@ -11,3 +11,11 @@ pub struct Demo {
     #[arg(long)]
     pub recorded: bool,
 }
+
+/// The programs that real nodes need, with their Debian packages.
+pub(crate) const PROGRAMS: &[(&str, &str)] = &[
+    ("corosync", "corosync"),
+    ("ip", "iproute2"),
+    ("nsenter", "util-linux"),
+    ("systemctl", "systemd"),
+];

@@ -8,13 +8,18 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::runner::{Job, Kind};
-use crate::shell;
+use crate::{programs, shell};
 
-/// The test binary whose tests build whole clusters, each in its own process. It takes minutes to
-/// compile.
+/// The test binary that has only ignored tests and takes long to compile.
 const CLUSTERS: &str = "clusters";
-/// In other binaries, tests in a module of this name need root.
-const ROOT_MODULE: &str = "as_root";
+
+/// The tests to build.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Leaves out the cluster tests, and the code generator with its dependencies.
+    Quick,
+    All,
+}
 
 /// A compiled test binary.
 pub(super) struct TestBinary {
@@ -25,30 +30,29 @@ pub(super) struct TestBinary {
     dir: PathBuf,
 }
 
-/// Builds all tests, with cargo's progress visible.
-pub(super) fn build_all() -> Result<Vec<TestBinary>> {
-    build(&[])
+fn cargo_test(scope: Scope) -> Command {
+    let mut cargo = shell::cargo();
+    cargo.args(["test", "--workspace", "--locked"]);
+    if scope == Scope::Quick {
+        cargo.args(["--exclude", programs::GENERATOR]);
+    }
+    cargo
 }
 
-/// Builds all tests except the cluster tests and those of the packages in `left_out`.
-pub(super) fn build_quick(left_out: &[&str]) -> Result<Vec<TestBinary>> {
-    let mut which = vec!["--lib".to_owned(), "--bins".to_owned()];
-    which.extend(
-        left_out
-            .iter()
-            .map(|package| format!("--exclude={package}")),
-    );
-    let mut metadata = Command::new("cargo");
+pub(super) fn run_doctests(scope: Scope) -> Result<()> {
+    shell::run(cargo_test(scope).args(["--doc", "--quiet"]))
+}
+
+/// Returns the arguments that select every test target except the cluster tests.
+fn quick_targets() -> Result<Vec<String>> {
+    let mut metadata = shell::cargo();
     metadata.args(["metadata", "--locked", "--no-deps", "--format-version=1"]);
     let metadata: Metadata = serde_json::from_str(&shell::output(&mut metadata)?)?;
-    for package in metadata.packages {
-        let is_in = !left_out.contains(&package.name.as_str());
-        let tests = package.targets.into_iter().filter(|target| {
-            is_in && target.kind.iter().any(|kind| kind == "test") && target.name != CLUSTERS
-        });
-        which.extend(tests.map(|target| format!("--test={}", target.name)));
-    }
-    build(&which)
+    let targets = metadata.packages.into_iter().flat_map(|one| one.targets);
+    let tests = targets
+        .filter(|target| target.kind.iter().any(|kind| kind == "test") && target.name != CLUSTERS)
+        .map(|target| format!("--test={}", target.name));
+    Ok(tests.chain(["--lib".into(), "--bins".into()]).collect())
 }
 
 /// The output of `cargo metadata`.
@@ -59,7 +63,6 @@ struct Metadata {
 
 #[derive(Deserialize)]
 struct Package {
-    name: String,
     targets: Vec<Target>,
 }
 
@@ -69,13 +72,16 @@ struct Target {
     kind: Vec<String>,
 }
 
-fn build(which: &[String]) -> Result<Vec<TestBinary>> {
-    let mut build = Command::new("cargo");
-    build.args(["test", "--workspace", "--locked", "--no-run"]);
-    build.args(which);
+/// Builds the tests, with cargo's progress visible.
+pub(super) fn build(scope: Scope) -> Result<Vec<TestBinary>> {
+    let mut build = cargo_test(scope);
+    build.arg("--no-run");
+    if scope == Scope::Quick {
+        build.args(quick_targets()?);
+    }
     build.arg("--message-format=json-render-diagnostics");
     let output = build.stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "the tests cannot be built");
+    ensure!(output.status.success(), "cannot build the tests");
     let lines = String::from_utf8(output.stdout)?;
     let messages = lines.lines().map(serde_json::from_str::<Value>);
     let mut found = Vec::new();
@@ -105,64 +111,49 @@ fn test_binary(message: &Value) -> Option<TestBinary> {
 /// Extracts the name from an id like `path+file:///home/anna/quorate/cli#quorate@0.1.0`. The id
 /// omits the name if it equals the directory's.
 fn package_name(id: &str, dir: &Path) -> Option<String> {
-    let (_, behind) = id.rsplit_once('#')?;
-    match behind.split_once('@') {
+    let (_, suffix) = id.rsplit_once('#')?;
+    match suffix.split_once('@') {
         Some((name, _)) => Some(name.to_owned()),
         None => Some(dir.file_name()?.to_str()?.to_owned()),
     }
 }
 
 impl TestBinary {
-    fn builds_clusters(&self) -> bool {
-        self.target == CLUSTERS
-    }
-
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.current_dir(&self.dir);
         command
     }
 
-    /// Returns one job for all tests that need no root.
-    pub(super) fn without_root(&self, left_out: &[&str]) -> Option<Job> {
-        if self.builds_clusters() {
-            return None;
-        }
-        let mut command = self.command();
-        for tests in [ROOT_MODULE].iter().chain(left_out) {
-            command.args(["--skip", tests]);
-        }
-        Some(Job {
+    /// Returns one job for all tests that are not ignored.
+    pub(super) fn default_tests(&self) -> Job {
+        Job {
             name: format!("{} {}", self.package, self.target),
-            command,
-            kind: Kind::Calculates,
-        })
+            command: self.command(),
+            kind: Kind::CpuBound,
+        }
     }
 
-    /// Returns a separate job for each test that needs root.
-    pub(super) fn as_root(&self) -> Result<Vec<Job>> {
+    /// Returns a job for each ignored test. Most of them change their process's namespaces or
+    /// privileges, so they cannot share one.
+    pub(super) fn ignored_tests(&self) -> Result<Vec<Job>> {
         let mut list = self.command();
-        let listed = shell::output(list.args(["--list", "--format", "terse"]))?;
+        let listed = shell::output(list.args(["--list", "--ignored", "--format", "terse"]))?;
         let tests = listed
             .lines()
             .filter_map(|line| line.strip_suffix(": test"));
-        let tests = tests.filter(|test| self.builds_clusters() || is_as_root(test));
         Ok(tests.map(|test| self.job(test)).collect())
     }
 
     fn job(&self, test: &str) -> Job {
         let mut command = self.command();
-        command.args(["--exact", test, "--nocapture"]);
+        command.args(["--ignored", "--exact", test, "--nocapture"]);
         Job {
             name: format!("{} {}::{test}", self.package, self.target),
             command,
-            kind: Kind::Waits,
+            kind: Kind::Idle,
         }
     }
-}
-
-fn is_as_root(test: &str) -> bool {
-    test.split("::").any(|part| part == ROOT_MODULE)
 }
 
 #[cfg(test)]
@@ -176,11 +167,5 @@ mod tests {
         assert_eq!(named.as_deref(), Some("quorate"));
         let unnamed = package_name("path+file:///home/anna/quorate/cli#0.1.0", dir);
         assert_eq!(unnamed.as_deref(), Some("cli"));
-    }
-
-    #[test]
-    fn module_name_marks_tests_that_need_root() {
-        assert!(is_as_root("journal::tests::as_root::a_gap_is_told"));
-        assert!(!is_as_root("journal::tests::as_rooted"));
     }
 }

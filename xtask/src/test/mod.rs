@@ -1,4 +1,5 @@
-//! `cargo xtask test`: runs all checks that need no root. With `--all`, runs everything.
+//! `cargo xtask test`: runs the tests that need no root. With `--all`, runs the ignored tests and
+//! the lints too.
 
 mod binaries;
 mod needs;
@@ -11,17 +12,16 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::{lint, programs, shell};
-use binaries::TestBinary;
-use needs::LeftOut;
+use binaries::{Scope, TestBinary};
 use runner::{Job, Kind};
 
-/// Runs the tests that need no root; with --all every test there is
+/// Runs the tests that need no root, and installs their build dependencies
 #[derive(Debug, clap::Args)]
 pub struct Test {
-    /// Real corosyncs, packages and an emulated machine, too; needs root on Debian 12
+    /// Also run the lints and all ignored tests: real clusters, packages, a virtual machine. Needs root on Debian
     #[arg(long)]
     all: bool,
-    /// The same as --all, in a plain Debian without any tool: is the list of what the tests need complete?
+    /// Run --all in a minimal Debian, to check that it installs everything it needs
     #[arg(long, conflicts_with = "all")]
     plain: bool,
 }
@@ -37,99 +37,78 @@ const PLAIN: &str = "target/plain";
 pub(crate) fn run(args: &Test) -> Result<()> {
     if args.plain {
         shell::need(&[("mmdebstrap", "mmdebstrap")])?;
-        return shell::run(Command::new("tests/plain-debian.sh").arg(PLAIN));
+        let mut plain = Command::new("tests/plain-debian.sh");
+        return shell::run(plain.args([PLAIN, "root", "cargo xtask test --all"]));
     }
-    let begun = Instant::now();
-    let left_out = if args.all {
+    let started = Instant::now();
+    if args.all {
         ensure!(
             shell::is_root(),
-            "the tests of --all make clusters on this machine: run it as root"
+            "--all creates clusters on this machine and must run as root, best in a virtual machine or a privileged container"
         );
-        needs::for_all()?;
-        LeftOut::default()
-    } else {
-        needs::for_quick()?
-    };
-    section("format, links, dependencies", lint::quick)?;
-    let tests = section("build", || {
-        if args.all {
-            binaries::build_all()
-        } else {
-            binaries::build_quick(&[left_out.packages, &[programs::GENERATOR]].concat())
-        }
-    })?;
-    if args.all {
-        section("build of the programs", programs::build_workspace)?;
+        needs::install()?;
     }
+    shell::need_libraries(shell::LIBRARIES)?;
+    section("layers, cycles and links", lint::quick)?;
+    let scope = if args.all { Scope::All } else { Scope::Quick };
+    let tests = section("build", || binaries::build(scope))?;
+    section("doctests", || binaries::run_doctests(scope))?;
     let jobs = if args.all {
+        section("build of the programs", programs::build_workspace)?;
         all(&tests)?
     } else {
-        quick(&tests, &left_out.tests)?
+        quick(&tests)
     };
     println!("\n== tests");
     runner::summarize(runner::run(jobs, Path::new(LOGS))?)?;
     if !args.all {
-        for why in left_out.why {
-            println!("left out: {why}");
-        }
-        println!("left out: documentation and generated code (cargo xtask lint)");
+        println!("not run: rustfmt, clippy, rustdoc and shellcheck (cargo xtask lint)");
         println!(
-            "left out: real clusters, packages, the emulated machine (cargo xtask test --all, as root)"
+            "not run: ignored tests, which need root or other programs (cargo xtask test --all)"
         );
     }
-    println!("all in {:.0} s", begun.elapsed().as_secs_f64());
+    println!("finished in {:.0} s", started.elapsed().as_secs_f64());
     Ok(())
 }
 
-fn quick(tests: &[TestBinary], left_out: &[&str]) -> Result<Vec<Job>> {
-    let mut jobs = without_root(tests, left_out);
+fn quick(tests: &[TestBinary]) -> Vec<Job> {
+    let mut jobs: Vec<Job> = tests.iter().map(TestBinary::default_tests).collect();
     for job in &mut jobs {
         job.command.env(QUICK, "1");
     }
-    let clippy = Job {
-        name: "clippy".to_owned(),
-        command: lint::clippy(&[programs::GENERATOR]),
-        kind: Kind::Calculates,
-    };
-    jobs.insert(0, clippy);
-    Ok(jobs)
-}
-
-fn without_root(tests: &[TestBinary], left_out: &[&str]) -> Vec<Job> {
-    let jobs = tests.iter().filter_map(|test| test.without_root(left_out));
-    jobs.collect()
+    jobs
 }
 
 /// Returns all jobs, the longest first.
 fn all(tests: &[TestBinary]) -> Result<Vec<Job>> {
     let mut jobs = vec![
-        lab("emulated machine", Kind::Calculates, "lab agent"),
+        lab("emulated machine", Kind::CpuBound, "lab agent"),
         lints(),
         // Runs cargo, which waits for the lints.
-        lab("packages", Kind::Calculates, "deb --debug --install"),
-        lab("power cuts", Kind::Calculates, "lab power --cuts 2"),
-        lab("fuzzers", Kind::Calculates, "fuzz --debug --seconds 3"),
-        lab("units", Kind::Waits, "lab units"),
-        lab("shutdown", Kind::Waits, "lab shutdown"),
-        lab("oracle", Kind::Waits, "oracle --cases 50"),
-        lab("demo", Kind::Waits, "demo --pause 0"),
+        lab("packages", Kind::CpuBound, "deb --debug --install"),
+        lab("power cuts", Kind::CpuBound, "lab power --cuts 2"),
+        lab("fuzzers", Kind::CpuBound, "fuzz --debug --seconds 3"),
+        lab("units", Kind::Idle, "lab units"),
+        lab("shutdown", Kind::Idle, "lab shutdown"),
+        lab("oracle", Kind::Idle, "oracle --cases 50"),
+        lab("demo", Kind::Idle, "demo --pause 0"),
         lab(
             "demo of recorded nodes",
-            Kind::Waits,
+            Kind::Idle,
             "demo --pause 0 --recorded",
         ),
     ];
     for test in tests {
-        jobs.extend(test.as_root()?);
+        jobs.extend(test.ignored_tests()?);
     }
-    jobs.extend(without_root(tests, &[]));
+    jobs.extend(tests.iter().map(TestBinary::default_tests));
     Ok(jobs)
 }
 
 /// Creates a job for a `cargo xtask` command whose programs are already built.
-fn lab(name: &str, kind: Kind, words: &str) -> Job {
+fn lab(name: &str, kind: Kind, args: &str) -> Job {
     let mut command = Command::new("target/debug/quorate-lab");
-    command.args(words.split(' '));
+    command.args(args.split(' '));
     Job {
         name: name.to_owned(),
         command,
@@ -146,14 +125,14 @@ fn lints() -> Job {
     Job {
         name: "lints".to_owned(),
         command,
-        kind: Kind::Calculates,
+        kind: Kind::CpuBound,
     }
 }
 
 fn section<T>(name: &str, check: impl FnOnce() -> Result<T>) -> Result<T> {
     println!("\n== {name}");
-    let begun = Instant::now();
+    let started = Instant::now();
     let result = check().with_context(|| format!("the check {name:?} failed"))?;
-    println!("== {name}: {:.0} s", begun.elapsed().as_secs_f64());
+    println!("== {name}: {:.0} s", started.elapsed().as_secs_f64());
     Ok(result)
 }

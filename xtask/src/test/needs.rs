@@ -1,22 +1,17 @@
-//! Every program that the tests run, with its Debian package. This is the only list;
+//! The programs that ignored tests run, with their Debian packages. This is the only list;
 //! `cargo xtask test --plain` verifies it in a plain Debian.
 
 use anyhow::Result;
 
 use crate::shell;
 
-/// For `cargo xtask test`: program, Debian package, and the tests that need it.
-const PROGRAMS: &[(&str, &str, &str)] = &[
-    ("dbus-daemon", "dbus-daemon", "logind"),
-    ("openssl", "openssl", "tls_1_2"),
-    ("age", "age", "encrypted_backup"),
-    ("ovs-vswitchd", "openvswitch-switch", "source::ovs::"),
-];
-/// The packages that link against corosync's libraries.
-const LINKED: &[&str] = &["quorate-agent", "quorate-manpages", "quorate-tests"];
-
-/// Additional programs for `--all`: the real counterparts of the product, and the packaging tools.
-const PROGRAMS_OF_ALL: &[(&str, &str)] = &[
+/// The real counterparts of the product.
+const PROGRAMS: &[(&str, &str)] = &[
+    ("age", "age"),
+    ("dbus-daemon", "dbus-daemon"),
+    ("openssl", "openssl"),
+    ("ovs-vswitchd", "openvswitch-switch"),
+    ("shellcheck", "shellcheck"),
     ("git", "git"),
     ("ps", "procps"),
     ("systemd-analyze", "systemd"),
@@ -48,44 +43,9 @@ const PROGRAMS_OF_ALL: &[(&str, &str)] = &[
 /// The modules needed to install the Python tools (a client, Ansible, a mail server, a homeserver).
 const PYTHON_MODULES: &[(&str, &str)] = &[("venv", "python3-venv"), ("ensurepip", "python3-venv")];
 
-/// The packages and tests that are skipped because only root can install their requirements.
-#[derive(Default)]
-pub(super) struct LeftOut {
-    pub(super) packages: &'static [&'static str],
-    pub(super) tests: Vec<&'static str>,
-    pub(super) why: Vec<String>,
-}
-
-pub(super) fn for_quick() -> Result<LeftOut> {
-    let mut left_out = LeftOut::default();
-    if let Err(error) = shell::need_libraries(shell::LIBRARIES) {
-        left_out.packages = LINKED;
-        left_out.leave(&LINKED.join(", "), error)?;
-    }
-    for (program, package, tests) in PROGRAMS {
-        if let Err(error) = shell::need(&[(program, package)]) {
-            left_out.tests.push(tests);
-            left_out.leave(&format!("the tests {tests}"), error)?;
-        }
-    }
-    Ok(left_out)
-}
-
-impl LeftOut {
-    /// Records a skipped item. For root this is an error, because the installation should have
-    /// worked.
-    fn leave(&mut self, what: &str, error: anyhow::Error) -> Result<()> {
-        if shell::is_root() {
-            return Err(error);
-        }
-        self.why.push(format!("{what}: {error}"));
-        Ok(())
-    }
-}
-
-pub(super) fn for_all() -> Result<()> {
-    for_quick()?;
-    shell::need(PROGRAMS_OF_ALL)?;
+/// Installs everything that `cargo xtask test --all` needs besides the build dependencies.
+pub(super) fn install() -> Result<()> {
+    shell::need(PROGRAMS)?;
     shell::need(crate::deb::TOOLS)?;
     shell::need_python_modules(PYTHON_MODULES)
 }

@@ -16,7 +16,7 @@ use anyhow::{Context as _, Result, ensure};
 const SHOWN_LINES: usize = 60;
 /// The time limit for a job. On an idle machine, none takes a quarter of it.
 const LIMIT: Duration = Duration::from_secs(45 * 60);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Job {
     pub(super) name: String,
@@ -27,20 +27,20 @@ pub(super) struct Job {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// CPU-bound, and tolerates delays.
-    Calculates,
+    CpuBound,
     /// Mostly idle, but has running timeouts and needs the processor promptly.
-    Waits,
+    Idle,
 }
 
 impl Kind {
     /// Returns how many jobs of this kind run at once.
-    fn most(self) -> usize {
+    fn slots(self) -> usize {
         static PROCESSORS: LazyLock<usize> =
             LazyLock::new(|| available_parallelism().map_or(1, usize::from));
         let processors = *PROCESSORS;
         match self {
-            Self::Calculates => processors,
-            Self::Waits => processors * 2,
+            Self::CpuBound => processors,
+            Self::Idle => processors * 2,
         }
     }
 }
@@ -60,14 +60,14 @@ struct Running {
     kind: Kind,
     child: Child,
     log: PathBuf,
-    begun: Instant,
+    started: Instant,
     busy_seconds: f64,
 }
 
 /// Runs all jobs in order, as many at once as the machine allows, and prints each result. Each
 /// job's output goes to a file in `logs`.
 pub(super) fn run(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Outcome>> {
-    fs::create_dir_all(logs).with_context(|| format!("cannot make {}", logs.display()))?;
+    fs::create_dir_all(logs).with_context(|| format!("cannot create {}", logs.display()))?;
     let all = jobs.len();
     let mut waiting: Vec<Job> = jobs.into_iter().rev().collect();
     let (mut running, mut ended) = (Vec::new(), Vec::new());
@@ -82,24 +82,24 @@ pub(super) fn run(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Outcome>> {
                 continue;
             };
             running.swap_remove(index);
-            outcome.tell(ended.len() + 1, all);
+            outcome.print(ended.len() + 1, all);
             ended.push(outcome);
         }
-        thread::sleep(BETWEEN_LOOKS);
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(ended)
 }
 
 /// Takes the first waiting job whose kind has a free slot.
 fn next(waiting: &mut Vec<Job>, running: &[Running]) -> Option<Job> {
-    let has_room = |kind| running.iter().filter(|job| job.kind == kind).count() < kind.most();
+    let has_room = |kind| running.iter().filter(|job| job.kind == kind).count() < kind.slots();
     let index = waiting.iter().rposition(|job| has_room(job.kind))?;
     Some(waiting.remove(index))
 }
 
 /// Wraps a command in `nice`. It must still make progress, because the emulated machine has
 /// timeouts.
-fn at_leisure(command: &Command) -> Command {
+fn low_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
     nice.args(["-n", "10"]);
     nice.arg(command.get_program()).args(command.get_args());
@@ -116,8 +116,8 @@ impl Running {
     fn start(mut job: Job, logs: &Path) -> Result<Self> {
         let log = logs.join(format!("{}.log", job.name.replace([' ', '/'], "-")));
         let file = File::create(&log).with_context(|| format!("cannot write {}", log.display()))?;
-        if job.kind == Kind::Calculates {
-            job.command = at_leisure(&job.command);
+        if job.kind == Kind::CpuBound {
+            job.command = low_priority(&job.command);
         }
         job.command
             // A backtrace would bury the test's failure message.
@@ -132,13 +132,13 @@ impl Running {
             kind: job.kind,
             child,
             log,
-            begun: Instant::now(),
+            started: Instant::now(),
             busy_seconds: 0.0,
         })
     }
 
     fn outcome(&mut self) -> Result<Option<Outcome>> {
-        let took = self.begun.elapsed();
+        let took = self.started.elapsed();
         // Read the CPU time first: it is gone once the process is reaped.
         self.busy_seconds = busy_seconds(self.child.id()).unwrap_or(self.busy_seconds);
         let has_passed = match self.child.try_wait()? {
@@ -161,7 +161,7 @@ impl Running {
 }
 
 impl Outcome {
-    fn tell(&self, number: usize, all: usize) {
+    fn print(&self, number: usize, all: usize) {
         let (name, seconds) = (&self.name, self.seconds);
         if self.has_passed {
             println!("{number:>4} of {all}  ok     {seconds:>5.0} s  {name}");
@@ -188,8 +188,8 @@ impl Outcome {
 /// contain spaces, and are in hundredths of a second.
 fn busy_seconds(process: u32) -> Option<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    let (_, behind_name) = stat.rsplit_once(')')?;
-    let times = behind_name.split_whitespace().skip(11).take(4);
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let times = after_name.split_whitespace().skip(11).take(4);
     let ticks: u32 = times.filter_map(|time| time.parse::<u32>().ok()).sum();
     Some(f64::from(ticks) / 100.0)
 }
@@ -198,7 +198,7 @@ fn busy_seconds(process: u32) -> Option<f64> {
 /// of the output.
 pub(super) fn summarize(mut outcomes: Vec<Outcome>) -> Result<()> {
     outcomes.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
-    println!("\nwhat took longest, and how much of it a processor was busy:");
+    println!("\nslowest jobs, with their CPU time:");
     for outcome in outcomes.iter().take(20) {
         let (seconds, busy_seconds) = (outcome.seconds, outcome.busy_seconds);
         println!(
@@ -207,7 +207,7 @@ pub(super) fn summarize(mut outcomes: Vec<Outcome>) -> Result<()> {
         );
     }
     let busy_seconds: f64 = outcomes.iter().map(|outcome| outcome.busy_seconds).sum();
-    println!("  all together {busy_seconds:.0} s of a processor");
+    println!("  {busy_seconds:.0} s of CPU time in total");
     let failed: Vec<&Outcome> = outcomes.iter().filter(|one| !one.has_passed).collect();
     for outcome in &failed {
         outcome.explain()?;
@@ -240,10 +240,10 @@ mod tests {
 
     #[test]
     fn waiting_job_overtakes_blocked_cpu_job() {
-        let calculates = |name| job(name, Kind::Calculates, "true");
-        let mut waiting = vec![job("cluster", Kind::Waits, "true"), calculates("late")];
-        let start = |_| Running::start(calculates("first"), &logs()).unwrap();
-        let running: Vec<Running> = (0..Kind::Calculates.most()).map(start).collect();
+        let cpu_bound = |name| job(name, Kind::CpuBound, "true");
+        let mut waiting = vec![job("cluster", Kind::Idle, "true"), cpu_bound("late")];
+        let start = |_| Running::start(cpu_bound("first"), &logs()).unwrap();
+        let running: Vec<Running> = (0..Kind::CpuBound.slots()).map(start).collect();
         assert_eq!(next(&mut waiting, &running).unwrap().name, "cluster");
         assert!(next(&mut waiting, &running).is_none());
         assert_eq!(next(&mut waiting, &[]).unwrap().name, "late");
@@ -253,8 +253,8 @@ mod tests {
     fn failed_command_fails_the_run() {
         let outcomes = run(
             vec![
-                job("good", Kind::Calculates, "true"),
-                job("bad", Kind::Waits, "false"),
+                job("good", Kind::CpuBound, "true"),
+                job("bad", Kind::Idle, "false"),
             ],
             &logs(),
         )

@@ -18,7 +18,7 @@ struct Subject {
 
 pub(crate) fn run(args: &Bench) -> Result<()> {
     shell::need(&[("hyperfine", "hyperfine"), ("/usr/bin/time", "time")])?;
-    let mut build = Command::new("cargo");
+    let mut build = shell::cargo();
     shell::run(build.args(["build", "--release", "--locked", "--quiet", "-p", "quorate"]))?;
     let dir = tempfile::tempdir().context("a directory for the inputs")?;
     let mut lines = Vec::new();
@@ -49,7 +49,7 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
 
 /// Runs a benchmark and returns its output. Fails if a figure exceeds its limit.
 fn figures(package: &str, bench: &str) -> Result<String> {
-    let mut run = Command::new("cargo");
+    let mut run = shell::cargo();
     run.args(["bench", "--locked", "--quiet", "-p", package]);
     let said = shell::output(run.args(["--features", "testing", "--bench", bench]))?;
     Ok(said.trim_end().to_owned())

@@ -33,29 +33,19 @@ pub(crate) fn run(args: &Demo) -> Result<()> {
     let screen = Screen::new(Duration::from_secs(args.pause));
     if !shell::is_root() {
         if !args.recorded {
-            screen.say("Not root: no network namespaces can be made here. So these are recorded nodes, with a real collector. `sudo cargo xtask demo` has real ones.");
+            screen.say(
+                "Real nodes need root or sudo, so these are recorded nodes, with a real collector.",
+            );
         }
         return recorded::play(&screen);
     }
-    if !args.recorded {
-        screen.say("Makes eight nodes, each with a real corosync, on this machine.");
-    }
-    need()?;
     if args.recorded {
         return recorded::play(&screen);
     }
+    screen.say("Makes eight nodes, each with a real corosync, on this machine.");
     if let Err(error) = Rack::new(1, 1) {
         screen.say(&format!("No node can be made here: {error:#}. So these are recorded nodes, with a real collector. A container that may make network namespaces and mounts (`--privileged`) has real ones."));
         return recorded::play(&screen);
     }
     real::play(&screen)
-}
-
-fn need() -> Result<()> {
-    shell::need(&[
-        ("corosync", "corosync"),
-        ("ip", "iproute2"),
-        ("nsenter", "util-linux"),
-        ("systemctl", "systemd"),
-    ])
 }
