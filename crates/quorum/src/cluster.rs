@@ -14,7 +14,7 @@ use crate::config::QuorumConfig;
 use crate::event::{Event, ImpossibleEvent, QdeviceState};
 use crate::message::NodeInfo;
 use crate::node_id::NodeId;
-use crate::order::{CountMoment, MOST_FIRST_SPEAKERS, Order, Words};
+use crate::order::{CountMoment, MAX_FIRST_SPEAKERS, Order, Words};
 use crate::partition::PartitionVerdict;
 use crate::qnetd;
 use crate::voter::Voter;
@@ -104,7 +104,7 @@ impl Voters {
 
     /// Whether [`Self::outcomes`] tries every first sender that could change the result.
     pub(crate) fn tries_every_beginning(&self, event: &Event) -> bool {
-        self.voices(event).len() <= MOST_FIRST_SPEAKERS
+        self.voices(event).len() <= MAX_FIRST_SPEAKERS
     }
 
     /// Returns every possible cluster after the event in corosync-vqsim, whose nodes do not wait

@@ -9,7 +9,7 @@ use crate::node_id::NodeId;
 use crate::partition::PartitionVerdict;
 
 /// The maximum number of alternative clusters to track. Beyond that, no result is certain.
-const MOST_CLUSTERS: usize = 64;
+const MAX_CLUSTERS: usize = 64;
 
 /// All possible clusters after the events so far.
 #[derive(Debug, Clone)]
@@ -82,7 +82,7 @@ impl Forecast {
                 if outcome == likeliest || others.contains(&outcome) {
                     continue;
                 }
-                if others.len() < MOST_CLUSTERS {
+                if others.len() < MAX_CLUSTERS {
                     others.push(outcome);
                 } else {
                     overflowed = true;

@@ -10,7 +10,7 @@ use crate::node_id::NodeId;
 
 /// The maximum number of nodes to try as the first sender. If there are more, an evenly spaced
 /// sample is tried and no result is certain.
-pub(crate) const MOST_FIRST_SPEAKERS: usize = 16;
+pub(crate) const MAX_FIRST_SPEAKERS: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Order {
@@ -53,7 +53,7 @@ impl Order {
     /// Returns every order that starts with one of `first_speakers`. The first order is the
     /// likeliest one if the first speaker is the lowest node.
     pub(crate) fn all(first_speakers: &[NodeId], counted: CountMoment) -> Vec<Self> {
-        let tried = first_speakers.len().min(MOST_FIRST_SPEAKERS);
+        let tried = first_speakers.len().min(MAX_FIRST_SPEAKERS);
         let spread = |index: usize| first_speakers.get(index * first_speakers.len() / tried);
         let mut orders = Vec::new();
         for first in (0..tried).filter_map(spread) {
@@ -121,7 +121,7 @@ mod tests {
         let many: Vec<u32> = (1..=32).collect();
         assert_eq!(
             Order::all(&ids(&many), CountMoment::AtTheEnd).len(),
-            4 * MOST_FIRST_SPEAKERS
+            4 * MAX_FIRST_SPEAKERS
         );
     }
 }

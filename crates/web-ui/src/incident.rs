@@ -48,7 +48,7 @@ impl Page for IncidentPage<'_> {
 }
 
 /// The limit of history lines shown.
-const MOST_LINES: usize = 400;
+const MAX_LINES: usize = 400;
 
 impl IncidentPage<'_> {
     fn can_act(&self) -> bool {
@@ -97,7 +97,7 @@ impl IncidentPage<'_> {
         let those = self.history.iter();
         let those = those.filter(|entry| entry.incident.is_none_or(is_own));
         let mut moments = time_axis::moments(those);
-        moments.truncate(MOST_LINES);
+        moments.truncate(MAX_LINES);
         moments
     }
 

@@ -47,7 +47,7 @@ impl Page for ThingPage<'_> {
 }
 
 /// The limit of history lines. The newest are shown.
-const MOST_LINES: usize = 60;
+const MAX_LINES: usize = 60;
 
 impl ThingPage<'_> {
     fn name(&self) -> &str {
@@ -156,6 +156,6 @@ impl ThingPage<'_> {
 
     /// The history, newest first.
     fn lines(&self) -> impl Iterator<Item = &HistoryEntry> {
-        self.history.iter().rev().take(MOST_LINES)
+        self.history.iter().rev().take(MAX_LINES)
     }
 }

@@ -6,9 +6,9 @@ use super::{MessageKind, Owed};
 use crate::incident::Number;
 
 /// The number of incidents whose deliveries are remembered. The newest are kept.
-const MOST_INCIDENTS: usize = 500;
+const MAX_INCIDENTS: usize = 500;
 /// The limit of deliveries per incident. The first and the newest are kept.
-const MOST_MESSAGES: usize = 50;
+const MAX_MESSAGES: usize = 50;
 
 /// The final result of one message about an incident to one receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,12 +29,12 @@ impl Deliveries {
     pub(super) fn add(&mut self, owed: &Owed, delivery: &AlertDelivery) {
         for incident in &owed.members {
             let all = self.0.entry(*incident).or_default();
-            if all.len() >= MOST_MESSAGES {
+            if all.len() >= MAX_MESSAGES {
                 all.remove(1);
             }
             all.push(delivery.clone());
         }
-        while self.0.len() > MOST_INCIDENTS {
+        while self.0.len() > MAX_INCIDENTS {
             self.0.pop_first();
         }
     }

@@ -40,7 +40,7 @@ pub use crate::request::{Action, Request};
 pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 pub use accepting::{AcceptRequest, accept, revoke_acceptance};
 pub use basis::{Basis, BasisPiece};
-pub use ceph::{CephQuestions, MOST_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
+pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
 pub use lease_end::{LeaseEnding, add_note, break_lease, end};
 pub use local::check_local;
 pub use outcome::{OutcomeStatus, RequestOutcome};

@@ -8,7 +8,7 @@ use crate::finding::{Finding, Thing};
 use crate::rule::RuleId;
 
 /// The limit of steps from a finding to its root, through causes that are themselves hidden.
-const MOST_STEPS: usize = 4;
+const MAX_STEPS: usize = 4;
 
 /// The incident number of every finding that has one.
 pub(super) type Numbers<'a> = BTreeMap<(RuleId, &'a Thing), Number>;
@@ -43,7 +43,7 @@ impl<'a> Causes<'a> {
         let mut hides = most(&self.hidden, finding);
         let mut root = most(&self.roots, finding);
         // Causes that explain each other in a cycle have no root.
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_STEPS {
             if root.is_some() {
                 return root;
             }

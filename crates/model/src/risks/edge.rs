@@ -9,9 +9,9 @@ use std::fmt;
 use crate::whatif::{FailureMode, Part, Rank, WhatIf};
 
 /// The maximum number of shared parts in one combination.
-const MOST_SHARED: usize = 3;
+const MAX_SHARED: usize = 3;
 /// The maximum number of shared parts considered.
-const MOST_TRIED: usize = 24;
+const MAX_TRIED: usize = 24;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailureMargin {
@@ -71,12 +71,12 @@ fn search(what_if: &mut WhatIf, nodes: &[Part], possibly: bool) -> Option<Vec<Pa
     let shared: Vec<Part> = what_if
         .parts()
         .filter(is_tried)
-        .take(MOST_TRIED)
+        .take(MAX_TRIED)
         .cloned()
         .collect();
     let mut best: Option<Vec<Part>> = None;
     let mut choices: Vec<Vec<Part>> = vec![Vec::new()];
-    for _ in 0..=MOST_SHARED {
+    for _ in 0..=MAX_SHARED {
         let mut larger = Vec::new();
         let is_of_use =
             |choice: &Vec<Part>| best.as_ref().is_none_or(|best| choice.len() < best.len());

@@ -11,9 +11,9 @@ use facts::name::{NodeName, enumerated};
 use quorum::partition::QuorumReason;
 
 /// The maximum number of nodes listed by name.
-const MOST_NAMES: usize = 4;
+const MAX_NAMES: usize = 4;
 /// The maximum number of reasons of one kind that are listed.
-const MOST_REASONS: usize = 8;
+const MAX_REASONS: usize = 8;
 
 impl WhatIf {
     /// `If switch sw-a dies, all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5
@@ -209,7 +209,7 @@ impl WhatIf {
         match names.as_slice() {
             [] => "nobody".to_owned(),
             _ if *nodes == all && many > 2 => format!("all {} nodes", number(many)),
-            [first, .., last] if many > MOST_NAMES => {
+            [first, .., last] if many > MAX_NAMES => {
                 format!("{} nodes ({first} to {last})", number(many))
             }
             _ => enumerated(names),
@@ -383,7 +383,7 @@ impl WhatIf {
             .stacks
             .values()
             .filter_map(why)
-            .take(MOST_REASONS)
+            .take(MAX_REASONS)
     }
 
     fn unknown_switches(&self) -> Option<String> {

@@ -102,12 +102,12 @@ impl CorosyncPage<'_> {
             .map(|([one, other], _)| format!("{one} to {other}"))
             .collect();
         let who = match worst.len() {
-            0..=MOST_PAIRS => worst.join(", "),
+            0..=MAX_PAIRS => worst.join(", "),
             many => format!("{many} pairs"),
         };
         let times = match most {
             1 => "once".to_owned(),
-            MOST_COUNTED.. => format!("{MOST_COUNTED} times or more"),
+            MAX_COUNTED.. => format!("{MAX_COUNTED} times or more"),
             _ => format!("{most} times"),
         };
         let others = match pairs.len() - worst.len() {
@@ -162,9 +162,9 @@ impl CorosyncPage<'_> {
 }
 
 /// The limit of node pairs that are named.
-const MOST_PAIRS: usize = 3;
+const MAX_PAIRS: usize = 3;
 /// The history remembers at most this many losses of one link.
-const MOST_COUNTED: usize = 16;
+const MAX_COUNTED: usize = 16;
 /// The slowest pair is named only from this latency up.
 const WORTH_TELLING_US: u64 = 1_000;
 

@@ -17,7 +17,7 @@ use crate::text;
 use artist::Artist;
 
 /// With more nodes than this, lines would cross too often and the map is a grid.
-const MOST_WITH_LINES: usize = 12;
+const MAX_NODES_WITH_LINES: usize = 12;
 #[derive(Debug, Template)]
 #[template(path = "map.html", blocks = ["picture", "list"])]
 pub struct MapPage<'a> {
@@ -44,7 +44,7 @@ impl Page for MapPage<'_> {
 
 impl MapPage<'_> {
     fn is_grid(&self) -> bool {
-        self.cabling.nodes.len() > MOST_WITH_LINES
+        self.cabling.nodes.len() > MAX_NODES_WITH_LINES
     }
 
     fn state(port: &CablingPort) -> Html {
@@ -86,7 +86,7 @@ pub(crate) fn draw(
         address,
     };
     let drawing = match cabling.nodes.len() {
-        0..=MOST_WITH_LINES => artist.lines(),
+        0..=MAX_NODES_WITH_LINES => artist.lines(),
         _ => artist.grid(),
     };
     Safe(drawing.render().unwrap_or_default())

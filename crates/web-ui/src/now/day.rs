@@ -9,7 +9,7 @@ use crate::causes;
 use crate::leases;
 use crate::parts::{self, Html, Symbol};
 
-const MOST_ROWS: usize = 8;
+const MAX_ROWS: usize = 8;
 /// The length of the axis: one unit per minute.
 const MINUTES: i64 = 24 * 60;
 /// The minimum length of a span. Shorter ones would be invisible.
@@ -67,7 +67,7 @@ impl NowPage<'_> {
             }
         }
         rows.sort_by_key(|row| std::cmp::Reverse(row.last));
-        rows.truncate(MOST_ROWS);
+        rows.truncate(MAX_ROWS);
         rows
     }
 

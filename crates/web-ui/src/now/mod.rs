@@ -57,7 +57,7 @@ impl Page for NowPage<'_> {
 }
 
 /// With more votes than this, no squares are drawn.
-const MOST_VOTES: u32 = 64;
+const MAX_VOTES: u32 = 64;
 
 /// One vote as a square.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl NowPage<'_> {
             return Vec::new();
         };
         let all = word.expected.unwrap_or(votes).max(votes).max(needed);
-        if all > MOST_VOTES {
+        if all > MAX_VOTES {
             return Vec::new();
         }
         let square = |index: u32| VoteSquare {

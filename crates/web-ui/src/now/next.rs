@@ -7,7 +7,7 @@ use super::NowPage;
 use crate::failure;
 use crate::parts::{self, Symbol};
 
-const MOST_ROWS: usize = 4;
+const MAX_ROWS: usize = 4;
 
 pub(super) struct NextRow {
     pub(super) symbol: Symbol,
@@ -58,7 +58,7 @@ impl NowPage<'_> {
         }
         groups
             .iter()
-            .take(MOST_ROWS)
+            .take(MAX_ROWS)
             .map(|it| self.row(it))
             .collect()
     }

@@ -8,7 +8,7 @@ use crate::form_target::FormTarget;
 use crate::parts::{self, Html, Symbol};
 
 /// The limit of listed reasons. The rest are only counted.
-const MOST_REASONS: usize = 6;
+const MAX_REASONS: usize = 6;
 
 /// A node or switch that can be taken down.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl NowPage<'_> {
         shared.sort_by_key(|(reason, names)| {
             std::cmp::Reverse((symbol_of(reason.weight()), names.len()))
         });
-        let more = shared.len().saturating_sub(MOST_REASONS);
+        let more = shared.len().saturating_sub(MAX_REASONS);
         let reason = |(reason, names): &(&Reason, Vec<&str>)| SharedReason {
             symbol: symbol_of(reason.weight()),
             who: match names.len() {
@@ -151,7 +151,7 @@ impl NowPage<'_> {
             },
             sentence: reason.text().attributed(),
         };
-        let mut reasons: Vec<SharedReason> = shared.iter().take(MOST_REASONS).map(reason).collect();
+        let mut reasons: Vec<SharedReason> = shared.iter().take(MAX_REASONS).map(reason).collect();
         if more > 0 {
             reasons.push(SharedReason {
                 symbol: Symbol::Plain,

@@ -15,7 +15,7 @@ use facts::report::{Facts as _, Family};
 /// an answer older than the sum of both.
 pub const OLDEST_ANSWER_MS: u64 = 20_000;
 /// The limit of daemons of one kind that an agent asks about at once.
-pub const MOST_DAEMONS: usize = 64;
+pub const MAX_DAEMONS: usize = 64;
 
 /// The questions to Ceph for one verdict, and the nodes that can answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct CephQuestions {
 pub fn ceph_asking(scene: &Scene<'_>, request: &Request) -> Option<CephQuestions> {
     let case = Case::new(scene, request, false);
     let mut questions = DaemonList::from_case(&case).questions(&request.nodes);
-    questions.retain(|question| question.ids.len() <= MOST_DAEMONS);
+    questions.retain(|question| question.ids.len() <= MAX_DAEMONS);
     let of: Vec<NodeName> = askable(&case).cloned().collect();
     (!questions.is_empty() && !of.is_empty()).then_some(CephQuestions { questions, of })
 }

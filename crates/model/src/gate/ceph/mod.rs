@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 use crate::text::Text;
 use answers::{AnswerState, FAMILY, age_ms, askable, latest_answer};
-pub use answers::{CephQuestions, MOST_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
+pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
 use daemons::DaemonList;
 
 use super::case::Case;
@@ -121,9 +121,9 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
         );
         Reason::missing(kind, subject(case), sentence).remedy(by_hand(question))
     };
-    if question.ids.len() > MOST_DAEMONS {
+    if question.ids.len() > MAX_DAEMONS {
         let why = format!(
-            "{} daemons are too many for one check; the limit is {MOST_DAEMONS}",
+            "{} daemons are too many for one check; the limit is {MAX_DAEMONS}",
             question.ids.len()
         );
         let text = Text::new(
