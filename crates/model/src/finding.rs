@@ -48,7 +48,7 @@ pub enum Thing {
     Vlan(NodeName, IfaceName, u16),
     /// A corosync network: link N of all nodes.
     Network(LinkNumber),
-    /// What `from` sees of `to` over one corosync link.
+    /// The connection from `from` to `to` on one corosync link, as `from` sees it.
     Knet {
         from: NodeName,
         to: NodeName,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Generates `ReasonKind` and its names from one table.
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal,)+) => {
-        /// The closed list of what can be said; its names are a contract with those who read the JSON.
+        /// The kind of a reason. The names appear in JSON output and must stay stable.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum ReasonKind {
             $($(#[$doc])* #[serde(rename = $name)] $kind,)+
@@ -58,14 +58,14 @@ kinds! {
     TasksUnknown = "tasks-unknown",
     GuestHeld = "guest-held",
     ServiceStuck = "service-stuck",
-    /// Of the services that leave.
+    /// A service that must move fits on no other node.
     FitsNowhere = "fits-nowhere",
     ServiceMoves = "service-moves",
     HaMaster = "ha-master",
     WatchdogArmed = "watchdog-armed",
     HaUnknown = "ha-unknown",
     CephNotAsked = "ceph-not-asked",
-    /// It was asked, and what came back does not count.
+    /// Ceph was asked but gave no usable answer.
     CephNoAnswer = "ceph-no-answer",
     CephNotOk = "ceph-not-ok",
     CephOk = "ceph-ok",
@@ -81,7 +81,7 @@ kinds! {
     /// A weakness of the setup.
     WeakPoint = "weak-point",
     ReadingMissing = "reading-missing",
-    /// It was asked of the node's own agent.
+    /// The verdict comes from the node's own agent alone.
     OwnWordAlone = "own-word-alone",
     GuestsStop = "guests-stop",
     NoBackupSeen = "no-backup-seen",

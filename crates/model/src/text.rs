@@ -1,4 +1,4 @@
-//! What findings, reasons, incidents and messages say to people, in parts.
+//! Structured, human-readable text for findings, reasons, incidents and messages.
 //!
 //! Each part is written where the facts are known. Terminal, page and chats put the parts together; no code takes them apart.
 //! Names of people, and whatever they typed, are only ever in an [`Attribution`]: a screen hides people by dropping those.
