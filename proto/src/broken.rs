@@ -40,14 +40,14 @@ mod tests {
     #[error("h2 protocol error: error reading a body from connection")]
     struct Http(#[source] Option<io::Error>);
 
-    fn said(status: &Status) -> Option<String> {
+    fn status_message(status: &Status) -> Option<String> {
         BrokenOff::from_status(status).map(|broken| broken.to_string())
     }
 
     #[test]
     fn lost_connection_hides_http_details() {
         let reset = io::Error::from_raw_os_error(104);
-        let broken = |cause| said(&Status::from_error(Box::new(Http(cause)))).unwrap();
+        let broken = |cause| status_message(&Status::from_error(Box::new(Http(cause)))).unwrap();
         expect!["the connection was lost: Connection reset by peer (os error 104)"]
             .assert_eq(&broken(Some(reset)));
         expect!["the connection was lost"].assert_eq(&broken(None));
@@ -56,11 +56,11 @@ mod tests {
     #[test]
     fn peer_status_is_not_a_lost_connection() {
         assert_eq!(
-            said(&Status::unavailable("the collector is stopping")),
+            status_message(&Status::unavailable("the collector is stopping")),
             None
         );
         assert_eq!(
-            said(&Status::internal("failed to decode Protobuf message")),
+            status_message(&Status::internal("failed to decode Protobuf message")),
             None
         );
     }

@@ -160,13 +160,13 @@ mod tests {
     use crate::v1;
     use crate::v1::agent_message::Message as Said;
 
-    fn check(said: Said, is_taken: bool) {
+    fn check(payload: Said, is_accepted: bool) {
         let message = AgentMessage {
             boottime_ms: 1,
-            message: Some(said),
+            message: Some(payload),
         };
         let checked = check_fields(&message.encode_to_vec());
-        assert_eq!(checked.is_ok(), is_taken, "{checked:?}");
+        assert_eq!(checked.is_ok(), is_accepted, "{checked:?}");
     }
 
     #[test]

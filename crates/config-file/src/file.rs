@@ -114,11 +114,11 @@ mod tests {
 
     #[track_caller]
     fn check(text: &str, expect: &Expect) {
-        let said = match parse::<Config>(Path::new("x.toml"), text) {
+        let message = match parse::<Config>(Path::new("x.toml"), text) {
             Ok(_) => String::new(),
             Err(error) => error.to_string(),
         };
-        expect.assert_eq(&said);
+        expect.assert_eq(&message);
     }
 
     #[test]
@@ -196,8 +196,8 @@ mod tests {
         assert_eq!(good.inner.path.as_deref(), Some(Path::new("/i")));
         assert_eq!(good.rows[1].path.as_deref(), Some(Path::new("/b")));
         let check = |text: &str, expect: &Expect| {
-            let said = read(text).unwrap_err().to_string();
-            expect.assert_eq(&said);
+            let message = read(text).unwrap_err().to_string();
+            expect.assert_eq(&message);
         };
         check(
             "[[row]]\npath = '/a'\n\n[[row]]\n# nothing\n\n[[row]]\npath = '/a'\npaht = 1\n[[row]]\npath = 3\n[[rows]]\n",

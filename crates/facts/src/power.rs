@@ -40,7 +40,10 @@ impl Power {
 
     /// Returns whether the node will reboot or stay off, if known.
     pub fn shutdown_kind(&self) -> ShutdownKind {
-        let announced = self.announced.as_ref().and_then(|told| told.mode.clone());
+        let announced = self
+            .announced
+            .as_ref()
+            .and_then(|announcement| announcement.mode.clone());
         let jobs = || self.systemd.as_ref().and_then(SystemdState::going_to);
         let planned = || self.scheduled.as_ref().and_then(|plan| plan.mode.clone());
         let mode = announced.or_else(jobs).or_else(planned);
@@ -48,7 +51,7 @@ impl Power {
     }
 }
 
-/// Does it come back by itself?
+/// The kind of shutdown, which determines whether the node comes back by itself.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]

@@ -39,12 +39,12 @@ fn read(name: &str) -> Bond {
 
 #[track_caller]
 fn check(name: &str, expect: &Expect) {
-    expect.assert_eq(&say(&read(name)));
+    expect.assert_eq(&describe(&read(name)));
 }
 
 /// Formats the tested fields, with one line for the bond and one for each port.
-fn say(bond: &Bond) -> String {
-    let mut said = format!("{} {}", or_none(&bond.mode), or_none(&bond.mii_status));
+fn describe(bond: &Bond) -> String {
+    let mut out = format!("{} {}", or_none(&bond.mode), or_none(&bond.mii_status));
     let words = [
         (
             "active",
@@ -66,20 +66,20 @@ fn say(bond: &Bond) -> String {
     ];
     for (what, word) in words {
         if let Some(word) = word {
-            write!(said, " {what}={word}").unwrap();
+            write!(out, " {what}={word}").unwrap();
         }
     }
     if let Some(lacp) = &bond.lacp {
-        said.push_str(&say_lacp(lacp));
+        out.push_str(&describe_lacp(lacp));
     }
-    said.push('\n');
+    out.push('\n');
     for port in &bond.slaves {
-        said.push_str(&say_port(port));
+        out.push_str(&describe_port(port));
     }
-    said
+    out
 }
 
-fn say_lacp(lacp: &Lacp) -> String {
+fn describe_lacp(lacp: &Lacp) -> String {
     format!(
         " lacp={} min_links={} aggregator={}",
         or_none(&lacp.rate),
@@ -88,13 +88,13 @@ fn say_lacp(lacp: &Lacp) -> String {
     )
 }
 
-fn say_port(port: &BondPort) -> String {
+fn describe_port(port: &BondPort) -> String {
     let speed = if port.speed_unknown {
         "unknown".to_owned()
     } else {
         or_none(&port.speed_mbps)
     };
-    let mut said = format!(
+    let mut out = format!(
         "{} {} {speed}/{} failures={}",
         port.name.as_str(),
         or_none(&port.mii_status),
@@ -103,7 +103,7 @@ fn say_port(port: &BondPort) -> String {
     );
     if port.aggregator_id.is_some() || port.actor_churn.is_some() {
         write!(
-            said,
+            out,
             " aggregator={} churn={}/{} states={}/{} partner={}",
             or_none(&port.aggregator_id),
             or_none(&port.actor_churn),
@@ -114,8 +114,8 @@ fn say_port(port: &BondPort) -> String {
         )
         .unwrap();
     }
-    said.push('\n');
-    said
+    out.push('\n');
+    out
 }
 
 fn or_none(value: &Option<impl ToString>) -> String {

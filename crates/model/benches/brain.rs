@@ -4,12 +4,12 @@
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "it talks to a developer"
+    reason = "the output is for developers"
 )]
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
-    reason = "the world it looks at is its own"
+    reason = "the input is a fixture"
 )]
 #![allow(clippy::disallowed_methods, reason = "a benchmark needs a clock")]
 
@@ -121,13 +121,13 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
         r#"{"switch": [{"name": "sw-c", "ports": ["*/eno3"]}, {"name": "sw-d", "ports": ["*/eno4"]}]}"#,
     )
     .unwrap();
-    let mut played = 0;
+    let mut simulated = 0;
     let took = median(runs, |_| {
         let begun = Instant::now();
         let what_if = WhatIf::new(&world.cluster, world.now, &site, REFORMING_WARNING_MS);
         let risks = risks::risks(&mut what_if.unwrap(), depth);
         let took = begun.elapsed();
-        played = risks.singles_played + risks.pairs_played;
+        simulated = risks.singles_played + risks.pairs_played;
         took
     });
     let what = match depth {
@@ -135,7 +135,7 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
         Depth::Pairs => "single failures and pairs",
     };
     Figure {
-        what: format!("{played} {what} of 32 nodes, 4 switches and 128 ports"),
+        what: format!("{simulated} {what} of 32 nodes, 4 switches and 128 ports"),
         took,
         limit,
     }

@@ -129,18 +129,20 @@ impl HistoryLine {
 
 /// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`
 fn sentence(number: Number, step: &IncidentStep, opening: Option<&IncidentDetails>) -> String {
-    let told = |what: &str, said: &IncidentDetails| {
+    let describe = |what: &str, details: &IncidentDetails| {
         format!(
             "#{number} {what}, {}: {}",
-            said.severity,
-            said.text.attributed()
+            details.severity,
+            details.text.attributed()
         )
     };
-    let about = opening.map_or_else(String::new, |said| format!(": {}", said.text.attributed()));
+    let about = opening.map_or_else(String::new, |details| {
+        format!(": {}", details.text.attributed())
+    });
     match step {
-        IncidentStep::Opened { said, .. } => told("opened", said),
-        IncidentStep::Changed { said } => told("changed", said),
-        IncidentStep::CameBack { said } => told("came back", said),
+        IncidentStep::Opened { said: details, .. } => describe("opened", details),
+        IncidentStep::Changed { said: details } => describe("changed", details),
+        IncidentStep::CameBack { said: details } => describe("came back", details),
         IncidentStep::Under { cause: Some(cause) } => {
             format!("#{number} is an effect of #{cause}{about}")
         }
@@ -232,7 +234,7 @@ mod tests {
 
     #[test]
     fn step_names_the_change_and_the_incident() {
-        let said = IncidentDetails {
+        let details = IncidentDetails {
             severity: Severity::Warning,
             text: "bond0 runs on 1 of 2 ports".into(),
             recovery: String::new(),
@@ -249,16 +251,19 @@ mod tests {
         let opened = step(IncidentStep::Opened {
             rule: crate::rule::bond_degraded::RULE,
             subject: Thing::Cluster,
-            said: said.clone(),
+            said: details.clone(),
         });
         check(
-            &HistoryLine::of_step(&opened, Some(&said)),
+            &HistoryLine::of_step(&opened, Some(&details)),
             &expect![[r#"
                 1970-01-01T00:00:00Z incident: #7 opened, warning: bond0 runs on 1 of 2 ports
             "#]],
         );
         check(
-            &HistoryLine::of_step(&step(IncidentStep::Under { cause: Some(3) }), Some(&said)),
+            &HistoryLine::of_step(
+                &step(IncidentStep::Under { cause: Some(3) }),
+                Some(&details),
+            ),
             &expect![[r#"
                 1970-01-01T00:00:00Z incident: #7 is an effect of #3: bond0 runs on 1 of 2 ports
             "#]],

@@ -83,7 +83,7 @@ fn cause(end: &[&JournalEvent]) -> Cause {
         end.iter()
             .any(|line| line.meaning.as_ref() == Some(&meaning))
     };
-    let says = |program: &str, words: &[&str]| {
+    let logged = |program: &str, words: &[&str]| {
         end.iter().any(|line| {
             let is_of = line
                 .identifier
@@ -92,7 +92,7 @@ fn cause(end: &[&JournalEvent]) -> Cause {
             is_of && words.iter().any(|words| line.message.contains(words))
         })
     };
-    if says(
+    if logged(
         "systemd",
         &[
             "hutting down",
@@ -109,7 +109,7 @@ fn cause(end: &[&JournalEvent]) -> Cause {
         } else {
             Cause::HaStuck
         }
-    } else if says("kernel", &["Kernel panic", "Oops", "BUG: "]) {
+    } else if logged("kernel", &["Kernel panic", "Oops", "BUG: "]) {
         Cause::Kernel
     } else {
         Cause::Power
@@ -123,10 +123,10 @@ pub fn restart_lines(mut restarts: Vec<Restart>) -> Vec<(Timestamp, String)> {
     let is_one = |one: &Restart, next: &Restart| {
         one.cause == next.cause && next.down_at.duration_since(one.down_at) <= TOGETHER
     };
-    let mut told: Vec<(Timestamp, String)> =
+    let mut timeline: Vec<(Timestamp, String)> =
         restarts.chunk_by(is_one).filter_map(sentence).collect();
-    told.sort();
-    told
+    timeline.sort();
+    timeline
 }
 
 fn sentence(together: &[Restart]) -> Option<(Timestamp, String)> {
@@ -264,16 +264,19 @@ mod tests {
             up_at: Timestamp::from_second(second + 90).unwrap(),
             cause,
         };
-        let told = restart_lines(vec![
+        let timeline = restart_lines(vec![
             of("pve-03", 12, Cause::NoQuorum),
             of("pve-01", 10, Cause::NoQuorum),
             of("pve-02", 11, Cause::NoQuorum),
             of("pve-04", 5, Cause::Asked),
         ]);
-        let told: Vec<&str> = told.iter().map(|(_, sentence)| sentence.as_str()).collect();
+        let timeline: Vec<&str> = timeline
+            .iter()
+            .map(|(_, sentence)| sentence.as_str())
+            .collect();
         expect![[r#"
             pve-04 was restarted on purpose, by a person or an update
             pve-01..03 reset themselves: they had no quorum, and HA guests ran there"#]]
-        .assert_eq(&told.join("\n"));
+        .assert_eq(&timeline.join("\n"));
     }
 }

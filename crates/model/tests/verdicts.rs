@@ -31,8 +31,8 @@ fn real_clusters_are_judged_as_expected() {
     let is_state = |path: &PathBuf| path.extension().is_some_and(|end| end == "json");
     let mut states: Vec<PathBuf> = paths.filter(is_state).collect();
     states.sort();
-    let told: String = states.iter().map(|state| judged(state)).collect();
-    expect_test::expect_file![folder.join("expect.txt")].assert_eq(&told);
+    let out: String = states.iter().map(|state| judged(state)).collect();
+    expect_test::expect_file![folder.join("expect.txt")].assert_eq(&out);
 }
 
 /// Judges the saved facts with the current rules.
@@ -44,18 +44,18 @@ fn judged(state: &Path) -> String {
         .with_leases(basis.leases.as_deref());
     let found = rule::findings(&scene);
     let state = state.file_stem().unwrap().to_string_lossy();
-    let mut told = format!("== {state}\n");
+    let mut out = format!("== {state}\n");
     for finding in &found {
         let name = finding.rule;
-        writeln!(told, "found {name}: {}", finding.text).unwrap();
+        writeln!(out, "found {name}: {}", finding.text).unwrap();
     }
     basis.found = Arc::new(found);
     let verdict = basis.judge();
-    writeln!(told, "{}", verdict.sentence()).unwrap();
+    writeln!(out, "{}", verdict.sentence()).unwrap();
     for reason in &verdict.reasons {
         let (weight, kind) = (reason.weight, reason.kind.name());
-        writeln!(told, "  {weight:?} {kind}: {}", reason.text).unwrap();
+        writeln!(out, "  {weight:?} {kind}: {}", reason.text).unwrap();
     }
-    told.push('\n');
-    told
+    out.push('\n');
+    out
 }

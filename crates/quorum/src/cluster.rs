@@ -127,8 +127,8 @@ impl Voters {
         let mut voices = Vec::new();
         let mut before = None;
         for (node, voter) in &self.voters {
-            let says = voter.node_info().without_sender();
-            if before.replace(says) != Some(says) {
+            let info = voter.node_info().without_sender();
+            if before.replace(info) != Some(info) {
                 voices.push(*node);
             }
         }
@@ -294,9 +294,9 @@ impl Voters {
     fn boot(&mut self, node: NodeId) -> NodeInfo {
         let mut voter = Voter::start(node, &self.config);
         let word = voter.node_info();
-        voter.hear(word);
+        voter.receive(word);
         voter.sync_init(&BTreeSet::from([node]));
-        voter.hear(voter.node_info());
+        voter.receive(voter.node_info());
         voter.sync_activate();
         self.voters.insert(node, voter);
         word
@@ -422,7 +422,7 @@ impl Voters {
     /// Delivers the messages to every node of the partition in the same order, as totem guarantees.
     fn deliver(&mut self, index: usize, words: &[NodeInfo]) {
         for word in words {
-            self.each_in(index, |voter| voter.hear(*word));
+            self.each_in(index, |voter| voter.receive(*word));
         }
     }
 

@@ -103,11 +103,11 @@ mod tests {
     fn members_rotate_from_the_first_speaker() {
         let members = ids(&[1, 3, 5]).into_iter().collect();
         let orders = Order::all(&ids(&[2, 9]), CountMoment::AtTheEnd);
-        let spoken: Vec<_> = orders.iter().map(|order| order.sort(&members)).collect();
-        assert_eq!(spoken[0], ids(&[3, 5, 1]));
-        assert_eq!(spoken[1], ids(&[1, 5, 3]));
-        assert_eq!(spoken[4], ids(&[1, 3, 5]));
-        assert_eq!(spoken[5], ids(&[5, 3, 1]));
+        let sequences: Vec<_> = orders.iter().map(|order| order.sort(&members)).collect();
+        assert_eq!(sequences[0], ids(&[3, 5, 1]));
+        assert_eq!(sequences[1], ids(&[1, 5, 3]));
+        assert_eq!(sequences[4], ids(&[1, 3, 5]));
+        assert_eq!(sequences[5], ids(&[5, 3, 1]));
         assert_eq!(Order::LIKELIEST.sort(&members), ids(&[1, 3, 5]));
         let from_the_lowest = Order::all(&ids(&[1, 5]), CountMoment::AtTheEnd)[0];
         assert_eq!(from_the_lowest.sort(&members), ids(&[1, 3, 5]));

@@ -189,7 +189,8 @@ mod tests {
             "explode",
             "join 1",
         ];
-        let said = wrong.map(|words| format!("{words}: {}\n", words.parse::<Event>().unwrap_err()));
+        let errors =
+            wrong.map(|words| format!("{words}: {}\n", words.parse::<Event>().unwrap_err()));
         expect![[r#"
             down: "" names no node: write ids with commas between them, as in 1,2,3
             down 0: "0" is not a node id: a whole number from 1 to 4294967295; of several, each is written out, as in 1,2,3
@@ -199,6 +200,6 @@ mod tests {
             expected 1 many: "many" is not a number of votes
             explode: "explode" is not an event: down IDS, leave IDS, up IDS, split IDS/IDS, join, reform ID, qdevice on|off|IDS, expected ID VOTES, cancel-wait-for-all ID, window
             join 1: "join 1" is not an event: down IDS, leave IDS, up IDS, split IDS/IDS, join, reform ID, qdevice on|off|IDS, expected ID VOTES, cancel-wait-for-all ID, window
-        "#]].assert_eq(&said.concat());
+        "#]].assert_eq(&errors.concat());
     }
 }

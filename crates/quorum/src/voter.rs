@@ -184,7 +184,7 @@ impl Voter {
 
     /// Handles a message from a node, possibly this one
     /// (`message_handler_req_exec_votequorum_nodeinfo`).
-    pub(crate) fn hear(&mut self, info: NodeInfo) {
+    pub(crate) fn receive(&mut self, info: NodeInfo) {
         let old = self.known.get(&info.sender).copied();
         let mut needed = VotesNeeded::NeverFall;
         let mut expect = ExpectedVotes::AsBefore;

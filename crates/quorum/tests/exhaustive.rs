@@ -73,18 +73,18 @@ impl World<'_> {
         let dumb = twins.dumb.step(&event);
         let model = twins.model.step(&event).unwrap();
         self.story.push(event);
-        let says = dumb.answers();
-        let next = if answers(&model) == says {
+        let expected = dumb.answers();
+        let next = if answers(&model) == expected {
             Some(Twins { model, dumb })
         } else {
             let event = self.story.last().unwrap();
             let outcomes = twins.model.outcomes(event).unwrap();
             let each: Vec<Vec<Answer>> = outcomes.iter().map(answers).collect();
             let among_them = each.len() > 1
-                && says
+                && expected
                     .iter()
                     .all(|one| each.iter().any(|all| all.contains(one)));
-            assert!(among_them, "{}", self.differ(&each, &says));
+            assert!(among_them, "{}", self.differ(&each, &expected));
             self.tally.decided_by_order += 1;
             None
         };

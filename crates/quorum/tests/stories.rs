@@ -77,12 +77,12 @@ fn scenarios_match_their_expected_output() {
 fn differences(path: &Path, update: bool) -> Option<String> {
     let text = std::fs::read_to_string(path).unwrap();
     let mut stage = Stage::default();
-    let (mut said, mut answered) = (String::new(), String::new());
+    let (mut output, mut answered) = (String::new(), String::new());
     for block in blocks(&text) {
         let answer = stage.play(&block.command);
         if answer != block.answer {
             let _ = writeln!(
-                said,
+                output,
                 "{}: {}",
                 path.display(),
                 block.command.replace('\n', "\n    ")
@@ -92,13 +92,13 @@ fn differences(path: &Path, update: bool) -> Option<String> {
                 .lines()
                 .filter(|line| !answer.lines().any(|new| new == *line))
             {
-                let _ = writeln!(said, "  - {line}");
+                let _ = writeln!(output, "  - {line}");
             }
             for line in answer
                 .lines()
                 .filter(|line| !block.answer.lines().any(|old| old == *line))
             {
-                let _ = writeln!(said, "  + {line}");
+                let _ = writeln!(output, "  + {line}");
             }
         }
         let separator = if answered.is_empty() { "" } else { "\n" };
@@ -108,18 +108,18 @@ fn differences(path: &Path, update: bool) -> Option<String> {
             block.comment, block.command
         );
     }
-    if said.is_empty() && answered != text {
+    if output.is_empty() && answered != text {
         let _ = writeln!(
-            said,
+            output,
             "{}: it is not laid out as it would be written",
             path.display()
         );
     }
-    if update && !said.is_empty() {
+    if update && !output.is_empty() {
         std::fs::write(path, &answered).unwrap();
         return None;
     }
-    (!said.is_empty()).then_some(said)
+    (!output.is_empty()).then_some(output)
 }
 
 /// Splits a file into blocks. A block ends at the empty line after its output, which may itself be
@@ -192,11 +192,11 @@ impl Stage {
             Err(refusal) => format!("refused: {refusal}\n"),
             Ok(config) => {
                 let notes = config.notes.iter().map(|note| format!("note: {note}\n"));
-                let said: String = std::iter::once("accepted\n".to_owned())
+                let output: String = std::iter::once("accepted\n".to_owned())
                     .chain(notes)
                     .collect();
                 self.config = Some(config);
-                said
+                output
             }
         }
     }
@@ -212,9 +212,9 @@ impl Stage {
         match cluster.outcomes(&event) {
             Err(error) => format!("impossible: {error}\n"),
             Ok(outcomes) => {
-                let said = describe(&outcomes);
+                let output = describe(&outcomes);
                 self.cluster = outcomes.into_iter().next();
-                said
+                output
             }
         }
     }
@@ -226,9 +226,9 @@ fn describe(outcomes: &[Voters]) -> String {
     if likeliest.is_empty() {
         return "nothing runs\n".to_owned();
     }
-    let mut said = String::new();
+    let mut output = String::new();
     for (index, partition) in likeliest.iter().enumerate() {
-        let _ = writeln!(said, "{}", in_words(partition));
+        let _ = writeln!(output, "{}", in_words(partition));
         let other_verdict =
             |outcome: &Voters| outcome.partitions()[index].quorate != partition.quorate;
         if outcomes.iter().any(other_verdict) {
@@ -238,12 +238,12 @@ fn describe(outcomes: &[Voters]) -> String {
                 "quorate"
             };
             let _ = writeln!(
-                said,
+                output,
                 "    or, if the nodes hear each other in another order: {word}"
             );
         }
     }
-    said
+    output
 }
 
 fn in_words(partition: &PartitionVerdict) -> String {
@@ -258,18 +258,18 @@ fn in_words(partition: &PartitionVerdict) -> String {
         reason,
         ..
     } = partition;
-    let mut said = format!(
+    let mut output = format!(
         "{}: {verdict}: {reason} (expected {expected}, quorum {quorum})",
         ids(&partition.nodes)
     );
     if !partition.dissenting.is_empty() {
         let _ = write!(
-            said,
+            output,
             "; but {} decides otherwise",
             ids(&partition.dissenting)
         );
     }
-    said
+    output
 }
 
 fn ids(nodes: &[NodeId]) -> String {

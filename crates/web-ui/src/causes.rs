@@ -23,8 +23,8 @@ impl<'a> CauseList<'a> {
             causes.partition(|one| is_weak_point(one));
         causes.sort_by_key(|one| (Reverse(weight(one.severity())), one.number));
         // List severe causes even if they are unconfirmed.
-        let is_told = |one: &&Incident| one.is_found || weight(one.severity()) > WARNING;
-        let (found, not_found) = causes.into_iter().partition(is_told);
+        let is_listed = |one: &&Incident| one.is_found || weight(one.severity()) > WARNING;
+        let (found, not_found) = causes.into_iter().partition(is_listed);
         Self {
             found,
             not_found,

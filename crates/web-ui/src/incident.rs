@@ -72,7 +72,7 @@ impl IncidentPage<'_> {
     }
 
     /// The deliveries grouped by receiver, in the order of each receiver's first message.
-    fn told(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
+    fn deliveries_by_receiver(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
         let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
         for one in &self.incident.deliveries {
             match receivers.iter_mut().find(|(name, _)| *name == one.receiver) {
@@ -84,7 +84,7 @@ impl IncidentPage<'_> {
     }
 
     /// Whether no alert was sent. Always `false` for an effect, whose cause is reported instead.
-    fn is_told_to_nobody(&self) -> bool {
+    fn is_unreported(&self) -> bool {
         self.incident.deliveries.is_empty() && self.incident.cause.is_none()
     }
 
@@ -104,8 +104,8 @@ impl IncidentPage<'_> {
     /// The spread of the nodes' clocks, which limits how reliable the order of the lines is.
     fn clocks_apart_ms(&self) -> i64 {
         let skews = self.status.nodes.iter().filter_map(|node| node.skew_ms);
-        let (least, most) = (skews.clone().min(), skews.max());
-        most.unwrap_or_default() - least.unwrap_or_default()
+        let (min, max) = (skews.clone().min(), skews.max());
+        max.unwrap_or_default() - min.unwrap_or_default()
     }
 
     fn drawing(&self) -> Html {

@@ -135,11 +135,11 @@ impl<'a> LinkPicture<'a> {
             let names = self.names(&silent);
             lines.push((Symbol::Unknown, format!("{names} {verb} not report")));
         }
-        let is_told = |node: &usize| cut_off.contains(node) || silent.contains(node);
+        let is_explained = |node: &usize| cut_off.contains(node) || silent.contains(node);
         let name = |node: usize| self.matrix.nodes.get(node).map_or("", String::as_str);
         let rest = self
             .pairs()
-            .filter(|(from, to, _)| !is_told(from) && !is_told(to));
+            .filter(|(from, to, _)| !is_explained(from) && !is_explained(to));
         lines.extend(rest.filter_map(|(from, to, mark)| {
             let (from, to) = (name(from), name(to));
             match mark {

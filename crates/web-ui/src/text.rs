@@ -59,13 +59,13 @@ pub(crate) fn ago(ms: u64) -> String {
 
 /// Shortens a long name with `…` in the middle, because names in a cluster mostly differ at the
 /// end.
-pub(crate) fn cut(name: &str, most: usize) -> String {
+pub(crate) fn cut(name: &str, max_chars: usize) -> String {
     let count = name.chars().count();
-    if count <= most {
+    if count <= max_chars {
         return name.to_owned();
     }
-    let last = most / 2;
-    let first = name.chars().take(most.saturating_sub(last + 1));
+    let last = max_chars / 2;
+    let first = name.chars().take(max_chars.saturating_sub(last + 1));
     let last = name.chars().skip(count - last);
     first.chain(['…']).chain(last).collect()
 }

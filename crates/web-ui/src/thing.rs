@@ -84,7 +84,7 @@ impl ThingPage<'_> {
         }
     }
 
-    fn heard(node: &NodeStatus) -> String {
+    fn last_report(node: &NodeStatus) -> String {
         match node.last_seen_ago_ms {
             Some(ago) => format!("reported {}", text::ago(ago)),
             None => "no report since the collector started".to_owned(),

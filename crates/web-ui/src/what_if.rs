@@ -114,10 +114,10 @@ fn fate_of_resets(resets: &[Fencing]) -> Option<Fate> {
 
 impl WhatIfPage<'_> {
     /// `Quorum lost everywhere`
-    fn news(played: &WhatIfResponse) -> String {
-        match played.worst() {
+    fn news(response: &WhatIfResponse) -> String {
+        match response.worst() {
             Rank::Nothing => "Nothing is lost".to_owned(),
-            worst => played.rank().label_with_worst(worst),
+            worst => response.rank().label_with_worst(worst),
         }
     }
 
@@ -182,7 +182,7 @@ impl WhatIfPage<'_> {
 
     /// The result for each node, for the map.
     fn tones(&self) -> Vec<(String, Symbol)> {
-        let parts = self.played.iter().flat_map(|played| &played.partitions);
+        let parts = self.played.iter().flat_map(|response| &response.partitions);
         let tones = parts.flat_map(|part| {
             let symbol = symbol_of(part);
             part.nodes.iter().map(move |node| (node.clone(), symbol))

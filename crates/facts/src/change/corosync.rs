@@ -128,12 +128,12 @@ fn quorum(before: &Corosync, after: &Corosync) -> Vec<String> {
         clauses.push(what.unwrap_or_else(|| "the qdevice's votes changed".to_owned()));
     }
     if clauses.is_empty() && before.flags != after.flags {
-        let said = |corosync: &Corosync| corosync.flags.as_ref().map(|flags| flags.join(" "));
+        let flags_text = |corosync: &Corosync| corosync.flags.as_ref().map(|flags| flags.join(" "));
         clauses.extend(became(
             "flags",
             "",
-            said(before).as_ref(),
-            said(after).as_ref(),
+            flags_text(before).as_ref(),
+            flags_text(after).as_ref(),
         ));
     }
     clauses
@@ -145,7 +145,7 @@ fn links(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
         return BTreeMap::new();
     };
     let names = names(after);
-    let mut told = BTreeMap::new();
+    let mut by_link = BTreeMap::new();
     for pair in pairs(was, is, |link| link.link.to_string()) {
         let (number, clauses) = match pair {
             ItemChange::Came(link) => (&link.link, vec!["is new".to_owned()]),
@@ -153,10 +153,10 @@ fn links(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
             ItemChange::Stayed(was, is) => (&is.link, link(was, is, &names)),
         };
         if !clauses.is_empty() {
-            told.insert(number.to_string(), clauses);
+            by_link.insert(number.to_string(), clauses);
         }
     }
-    told
+    by_link
 }
 
 fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec<String> {
@@ -200,15 +200,15 @@ fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec
         );
         clauses.extend(mtu.map(|clause| format!("to {}: {clause}", named(now.node_id))));
     }
-    let mut say = |nodes: Vec<String>, what: &str| {
+    let mut add_change = |nodes: Vec<String>, what: &str| {
         if !nodes.is_empty() {
             clauses.push(format!("{what} {}", nodes.join(", ")));
         }
     };
-    say(lost, "no longer connected to");
-    say(apart, "not connected to");
-    say(back, "connected to");
-    say(unknown, "unknown whether connected to");
+    add_change(lost, "no longer connected to");
+    add_change(apart, "not connected to");
+    add_change(back, "connected to");
+    add_change(unknown, "unknown whether connected to");
     clauses.extend(became(
         "address",
         "",

@@ -146,7 +146,7 @@ fn joined(was: &Link, is: &Link) -> Option<String> {
 }
 
 fn addresses(was: &Link, is: &Link) -> Vec<String> {
-    let said = |address: &Address| match address.prefix_len {
+    let describe = |address: &Address| match address.prefix_len {
         Some(length) => format!("{}/{length}", address.address),
         None => address.address.to_string(),
     };
@@ -155,7 +155,7 @@ fn addresses(was: &Link, is: &Link) -> Vec<String> {
         (Some(_), None) => return vec!["its addresses are unknown".to_owned()],
         (None, Some(is)) if is.is_empty() => return vec!["has no address".to_owned()],
         (None, Some(is)) => {
-            let all: Vec<String> = is.iter().map(said).collect();
+            let all: Vec<String> = is.iter().map(describe).collect();
             return vec![format!("its addresses are {}", all.join(", "))];
         }
         (None, None) => return Vec::new(),
@@ -164,9 +164,11 @@ fn addresses(was: &Link, is: &Link) -> Vec<String> {
     let mut clauses = Vec::new();
     for pair in pairs(was, is, key) {
         match pair {
-            ItemChange::Came(address) => clauses.push(format!("got the address {}", said(address))),
+            ItemChange::Came(address) => {
+                clauses.push(format!("got the address {}", describe(address)))
+            }
             ItemChange::Went(address) => {
-                clauses.push(format!("lost the address {}", said(address)))
+                clauses.push(format!("lost the address {}", describe(address)))
             }
             ItemChange::Stayed(..) => {}
         }

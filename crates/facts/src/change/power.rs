@@ -49,8 +49,8 @@ mod tests {
                 problems: Vec::new(),
             })
         };
-        let told = changes(&fact(before), &fact(after)).into_iter();
-        told.map(|change| change.sentence).collect()
+        let found = changes(&fact(before), &fact(after)).into_iter();
+        found.map(|change| change.sentence).collect()
     }
 
     #[test]

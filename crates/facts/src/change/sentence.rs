@@ -13,11 +13,15 @@ pub(super) fn became<T: PartialEq + Display>(
     if before == after {
         return None;
     }
-    let said = |value: Option<&T>| match value {
+    let describe = |value: Option<&T>| match value {
         Some(value) => format!("{value}{unit}"),
         None => "unknown".to_owned(),
     };
-    Some(format!("{what} is {}, was {}", said(after), said(before)))
+    Some(format!(
+        "{what} is {}, was {}",
+        describe(after),
+        describe(before)
+    ))
 }
 
 /// Joins the clauses about one subject into a sentence. Returns `None` if there are none.

@@ -8,18 +8,19 @@ use crate::text::counted;
 
 pub(super) fn changes(before: &Tasks, after: &Tasks) -> Vec<Change> {
     let key = |running: &crate::tasks::RunningTask| (running.task.pid, running.task.pid_start);
-    let told = pairs(&before.running, &after.running, key).into_iter();
-    told.filter_map(|pair| match pair {
-        ItemChange::Came(running) => Some(change(&running.task, "began")),
-        ItemChange::Went(running) => {
-            Some(change(&running.task, &how_it_ended(&running.task, after)))
-        }
-        ItemChange::Stayed(was, is) if was.alive != is.alive && is.alive == Some(false) => {
-            Some(change(&is.task, "has no process any more"))
-        }
-        ItemChange::Stayed(..) => None,
-    })
-    .collect()
+    let paired = pairs(&before.running, &after.running, key).into_iter();
+    paired
+        .filter_map(|pair| match pair {
+            ItemChange::Came(running) => Some(change(&running.task, "began")),
+            ItemChange::Went(running) => {
+                Some(change(&running.task, &how_it_ended(&running.task, after)))
+            }
+            ItemChange::Stayed(was, is) if was.alive != is.alive && is.alive == Some(false) => {
+                Some(change(&is.task, "has no process any more"))
+            }
+            ItemChange::Stayed(..) => None,
+        })
+        .collect()
 }
 
 fn change(task: &Task, what: &str) -> Change {

@@ -21,11 +21,11 @@ fn known<T>(value: T) -> Reading<T> {
 #[track_caller]
 fn check(before: &Fact, after: &Fact, expect: &Expect) {
     let changes = changes(before, after);
-    let said: Vec<&str> = changes
+    let sentences: Vec<&str> = changes
         .iter()
         .map(|change| change.sentence.as_str())
         .collect();
-    expect.assert_eq(&said.join("\n"));
+    expect.assert_eq(&sentences.join("\n"));
 }
 
 /// An interface that is administratively up, with these addresses.
@@ -216,7 +216,7 @@ fn read_failure_is_reported_once() {
 #[test]
 fn generic_change_hides_raw_values() {
     use crate::lldp::Neighbour;
-    let heard = |switch: Option<&str>| {
+    let with_neighbour = |switch: Option<&str>| {
         let neighbour = |port: &str, switch: Option<&str>| {
             let mut neighbour = Neighbour {
                 interface: crate::name::IfaceName::new("eno1").ok(),
@@ -228,10 +228,10 @@ fn generic_change_hides_raw_values() {
         };
         Fact::Lldp(known(vec![neighbour("a", None), neighbour("b", switch)]))
     };
-    assert_eq!(changes(&heard(None), &heard(None)), []);
+    assert_eq!(changes(&with_neighbour(None), &with_neighbour(None)), []);
     check(
-        &heard(None),
-        &heard(Some("sw-a")),
+        &with_neighbour(None),
+        &with_neighbour(Some("sw-a")),
         &expect!["the LLDP neighbours changed"],
     );
 }

@@ -36,15 +36,15 @@ impl fmt::Display for Difference {
 }
 
 fn short(value: &Value) -> String {
-    let said = match value {
+    let descriptions = match value {
         Value::Null => return "unknown".to_owned(),
         Value::String(text) => text.clone(),
         other => other.to_string(),
     };
-    if said.chars().count() <= MAX_VALUE_CHARS {
-        return said;
+    if descriptions.chars().count() <= MAX_VALUE_CHARS {
+        return descriptions;
     }
-    let mut cut: String = said.chars().take(MAX_VALUE_CHARS).collect();
+    let mut cut: String = descriptions.chars().take(MAX_VALUE_CHARS).collect();
     cut.push('…');
     cut
 }
@@ -115,11 +115,11 @@ mod tests {
 
     #[track_caller]
     fn check(before: &Value, after: &Value, expect: &Expect) {
-        let said: Vec<String> = differences(before, after)
+        let text: Vec<String> = differences(before, after)
             .iter()
             .map(ToString::to_string)
             .collect();
-        expect.assert_eq(&said.join("\n"));
+        expect.assert_eq(&text.join("\n"));
     }
 
     #[test]

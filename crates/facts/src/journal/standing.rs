@@ -7,7 +7,7 @@ use super::{Journal, JournalEvent, Meaning};
 use crate::name::IfaceName;
 
 /// The maximum number of standing events per node. The newest are kept.
-const MAX_ENTRIES: usize = 100;
+const MAX_EVENTS: usize = 100;
 
 impl Journal {
     pub fn only_standing(mut self) -> Self {
@@ -35,7 +35,7 @@ impl Journal {
                     .is_some_and(|card| hung.contains(card))
         };
         let mut standing: Vec<&JournalEvent> = self.events.iter().filter(stands).collect();
-        standing.drain(..standing.len().saturating_sub(MAX_ENTRIES));
+        standing.drain(..standing.len().saturating_sub(MAX_EVENTS));
         standing
     }
 }

@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn compressed_and_plain_output_are_equal() {
-        let say = |text: &str| -> Vec<String> {
+        let describe = |text: &str| -> Vec<String> {
             let ports = parse(text).unwrap().value.into_iter();
             let range = |it: &VlanRange| {
                 let pvid = if it.pvid { " PVID" } else { "" };
@@ -94,14 +94,14 @@ mod tests {
             "veth101i0: 1-1 PVID, 100-110, 200-200",
         ];
         assert_eq!(
-            say(include_str!(
+            describe(include_str!(
                 "../../fixtures/bridge_vlan/iproute2-6.15-j.json"
             )),
             node
         );
         let compressed =
             include_str!("../../fixtures/bridge_vlan/iproute2-6.15-j-compressvlans.json");
-        assert_eq!(say(compressed), node);
+        assert_eq!(describe(compressed), node);
     }
 
     #[test]
@@ -114,8 +114,8 @@ mod tests {
 
     #[test]
     fn tool_error_is_reported() {
-        let said = parse("RTNETLINK answers: Operation not supported\n");
+        let result = parse("RTNETLINK answers: Operation not supported\n");
         let expect = Unreadable::tool_failed("RTNETLINK answers: Operation not supported");
-        assert_eq!(said, Err(expect));
+        assert_eq!(result, Err(expect));
     }
 }

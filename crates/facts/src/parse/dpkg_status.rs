@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn lists_every_unfinished_package() {
         let packages = parse(EVERY_STATE).unwrap().value;
-        let said: Vec<_> = packages
+        let actual: Vec<_> = packages
             .unsettled
             .iter()
             .flatten()
@@ -258,7 +258,7 @@ mod tests {
             })
             .collect();
         assert_eq!(
-            said,
+            actual,
             [
                 ("ifupdown2", "half-configured", false),
                 ("lldpd", "unpacked", false),

@@ -60,8 +60,11 @@ struct Vlan {
 /// Parses all neighbours of a node. An empty list is a valid result.
 pub fn parse(text: &str) -> Result<Vec<Neighbour>, Unreadable> {
     let answer: LldpAnswer = Unreadable::unless_json(text)?;
-    let heard = answer.lldp.into_iter().flat_map(|heard| heard.interface);
-    Ok(heard.map(LldpInterface::neighbour).collect())
+    let entries = answer
+        .lldp
+        .into_iter()
+        .flat_map(|entries| entries.interface);
+    Ok(entries.map(LldpInterface::neighbour).collect())
 }
 
 impl LldpInterface {

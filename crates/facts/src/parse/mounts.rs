@@ -47,11 +47,11 @@ mod tests {
     #[test]
     fn finds_root_and_boot_partition() {
         let read = parse(PVE, &["/", "/boot", "/boot/efi"]).unwrap().value;
-        let said: Vec<_> = read
+        let actual: Vec<_> = read
             .iter()
             .map(|fs| (fs.mount_point.as_str(), fs.kind.as_str(), fs.read_only))
             .collect();
-        assert_eq!(said, [("/", "ext4", false), ("/boot/efi", "vfat", false)]);
+        assert_eq!(actual, [("/", "ext4", false), ("/boot/efi", "vfat", false)]);
         assert_eq!(parse(LAB, &["/"]).unwrap().value.len(), 1);
     }
 

@@ -139,8 +139,8 @@ mod tests {
     #[test]
     fn missing_or_truncated_output_is_reported() {
         assert_eq!(parse(""), Err(Unreadable::Empty));
-        let said = "ovs-appctl: cannot read pidfile \"/run/openvswitch/ovs-vswitchd.pid\"";
-        assert_eq!(parse(said), Err(Unreadable::tool_failed(said)));
+        let stderr = "ovs-appctl: cannot read pidfile \"/run/openvswitch/ovs-vswitchd.pid\"";
+        assert_eq!(parse(stderr), Err(Unreadable::tool_failed(stderr)));
         let torn = "---- bond0 ----\nbond_mode: balance-new\nmember eno1: enab\n";
         let parsed = parse(torn).unwrap();
         assert_eq!(parsed.bad_lines.len(), 1);

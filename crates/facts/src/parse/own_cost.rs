@@ -12,8 +12,8 @@ pub fn proportional_memory_kib(smaps_rollup: &str) -> Option<u64> {
 /// ticks.
 pub fn cpu_ticks(stat: &str) -> Option<u64> {
     // The program's name is in parentheses and may hold anything, parentheses too.
-    let (_, behind_name) = stat.rsplit_once(')')?;
-    let mut fields = behind_name.split_ascii_whitespace();
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let mut fields = after_name.split_ascii_whitespace();
     // utime, stime, cutime and cstime are fields 14 to 17. Field 3 is the first after the name.
     let times: Vec<u64> = fields
         .by_ref()

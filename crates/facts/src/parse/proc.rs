@@ -17,8 +17,8 @@ pub fn started_s(text: &str) -> Result<Parsed<f64>, Unreadable> {
     const TICKS: f64 = 100.0;
     let line = first_line(text)?;
     // The name may hold anything, brackets too.
-    let behind_name = line.text.rsplit_once(')').map(|(_, rest)| rest);
-    let ticks = behind_name.and_then(|rest| rest.split_ascii_whitespace().nth(19));
+    let after_name = line.text.rsplit_once(')').map(|(_, rest)| rest);
+    let ticks = after_name.and_then(|rest| rest.split_ascii_whitespace().nth(19));
     let ticks = share(line, ticks.unwrap_or_default(), "the time of its start")?;
     Ok(BadLines::default().with(ticks / TICKS))
 }

@@ -57,7 +57,7 @@ fn unescaped(text: &str) -> String {
     let mut message = String::new();
     let mut rest = text;
     while let Some(sign) = rest.chars().next() {
-        let escape = rest.strip_prefix("\\x").and_then(|behind| behind.get(..2));
+        let escape = rest.strip_prefix("\\x").and_then(|after| after.get(..2));
         let byte = escape.and_then(|digits| u8::from_str_radix(digits, 16).ok());
         let (sign, length) = match byte {
             Some(byte) if byte == b' ' || byte.is_ascii_graphic() => (char::from(byte), 4),

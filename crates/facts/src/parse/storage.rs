@@ -140,12 +140,12 @@ mod tests {
     #[test]
     fn parses_storages_and_their_nodes() {
         let storages = whole(parse(CONFIG));
-        let told: Vec<_> = storages
+        let actual: Vec<_> = storages
             .iter()
             .map(|storage| (storage.id.as_str(), storage.is_shared(), storage.disabled))
             .collect();
         assert_eq!(
-            told,
+            actual,
             [
                 ("local", Some(false), false),
                 ("local-zfs", Some(false), false),
@@ -176,12 +176,12 @@ mod tests {
     fn parses_active_storages_of_both_versions() {
         for text in [RRD_8, RRD_9] {
             let seen = whole(parse_rrd(text));
-            let told: Vec<_> = seen
+            let actual: Vec<_> = seen
                 .iter()
                 .map(|seen| (seen.node.as_str(), seen.storage.as_str()))
                 .collect();
             assert_eq!(
-                told,
+                actual,
                 [("pve-01", "local"), ("pve-01", "nas"), ("pve-02", "local"),]
             );
             assert_eq!(seen[0].at, Timestamp::from_second(1_700_000_000).ok());

@@ -162,8 +162,8 @@ mod tests {
 
     #[test]
     fn unreachable_bus_is_an_error() {
-        let said = "Failed to connect to bus: Connection refused\n";
-        for error in [show(said).unwrap_err(), list_jobs(said).unwrap_err()] {
+        let stderr = "Failed to connect to bus: Connection refused\n";
+        for error in [show(stderr).unwrap_err(), list_jobs(stderr).unwrap_err()] {
             assert!(matches!(error, Unreadable::ToolFailed { .. }), "{error}");
         }
         assert_eq!(list_jobs(""), Err(Unreadable::Empty));

@@ -210,13 +210,13 @@ pub fn migrates_to(log: &str) -> Option<NodeName> {
     let line = log
         .lines()
         .find(|line| line.contains("starting migration of "))?;
-    let (_, behind) = line.split_once(" to node '")?;
-    NodeName::new(behind.split('\'').next()?).ok()
+    let (_, after) = line.split_once(" to node '")?;
+    NodeName::new(after.split('\'').next()?).ok()
 }
 
 /// Returns the start time in `/proc/PID/stat` (field 22), in clock ticks since boot. Counting
 /// starts after the process name, which can contain blanks and brackets.
 pub fn start_ticks(stat: &str) -> Option<u64> {
-    let (_, behind) = stat.rsplit_once(')')?;
-    behind.split_ascii_whitespace().nth(19)?.parse().ok()
+    let (_, after) = stat.rsplit_once(')')?;
+    after.split_ascii_whitespace().nth(19)?.parse().ok()
 }

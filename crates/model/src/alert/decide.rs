@@ -12,36 +12,36 @@ use crate::incident::{Number, RETURN_MS};
 /// Returns the new transitions. Folding them can lead to more, so call this until it returns none.
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
     let mut steps = over_acknowledgements(alerts, input);
-    let mut owed: Vec<Owed> = Vec::new();
+    let mut pending: Vec<Owed> = Vec::new();
     let groups = input.incidents.groups(input.findings);
     for (receiver, routes) in policy.by_receiver() {
         for word in updates(alerts, receiver, &routes, input, &policy.page, &groups) {
-            add(&mut owed, receiver, word);
+            add(&mut pending, receiver, word);
         }
     }
     match alerts.week {
-        Some(_) => owed.extend(weekly(alerts, policy, input)),
+        Some(_) => pending.extend(weekly(alerts, policy, input)),
         None if policy.weekly.is_some() => steps.push(AlertStep::WeekBegins),
         None => {}
     }
     steps.extend(too_old(alerts, input.unix_ms));
-    let owed = owed.into_iter().zip(alerts.next_message()..);
-    steps.extend(owed.map(|(owed, id)| AlertStep::Owed(Box::new(Owed { id, ..owed }))));
+    let pending = pending.into_iter().zip(alerts.next_message()..);
+    steps.extend(pending.map(|(pending, id)| AlertStep::Owed(Box::new(Owed { id, ..pending }))));
     let at_unix_ms = input.unix_ms;
     let transition = |step| AlertTransition { at_unix_ms, step };
     steps.into_iter().map(transition).collect()
 }
 
 /// Adds an update. Identical updates for several receivers become one message.
-fn add(owed: &mut Vec<Owed>, receiver: &str, word: Update) {
+fn add(pending: &mut Vec<Owed>, receiver: &str, word: Update) {
     let is_same = |other: &&mut Owed| {
         (other.head, &other.members, &other.group) == (word.head, &word.members, &word.group)
             && other.ends_quietly == word.ends_quietly
             && other.message == word.message
     };
-    match owed.iter_mut().find(is_same) {
+    match pending.iter_mut().find(is_same) {
         Some(same) => drop(same.to.insert(receiver.to_owned())),
-        None => owed.push(Owed {
+        None => pending.push(Owed {
             id: 0,
             to: BTreeSet::from([receiver.to_owned()]),
             head: word.head,

@@ -26,8 +26,8 @@ pub struct AlertDelivery {
 pub(super) struct Deliveries(BTreeMap<Number, Vec<AlertDelivery>>);
 
 impl Deliveries {
-    pub(super) fn add(&mut self, owed: &Owed, delivery: &AlertDelivery) {
-        for incident in &owed.members {
+    pub(super) fn add(&mut self, pending: &Owed, delivery: &AlertDelivery) {
+        for incident in &pending.members {
             let all = self.0.entry(*incident).or_default();
             if all.len() >= MAX_MESSAGES {
                 all.remove(1);

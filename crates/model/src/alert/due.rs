@@ -25,11 +25,12 @@ pub(super) fn lasts(open: &Incident, now: i64) -> bool {
 
 /// Gives up messages that have been pending for too long, even if their receiver no longer exists.
 pub(super) fn too_old(alerts: &Alerts, now: i64) -> impl Iterator<Item = AlertStep> {
-    let is_old =
-        move |owed: &&Arc<Owed>| now > owed.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS);
-    alerts.owed().filter(is_old).flat_map(|owed| {
-        owed.to.iter().map(|receiver| AlertStep::GivenUp {
-            id: owed.id,
+    let is_old = move |pending: &&Arc<Owed>| {
+        now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)
+    };
+    alerts.owed().filter(is_old).flat_map(|pending| {
+        pending.to.iter().map(|receiver| AlertStep::GivenUp {
+            id: pending.id,
             receiver: receiver.clone(),
             why: "not delivered within 7 days".to_owned(),
         })

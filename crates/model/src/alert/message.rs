@@ -281,9 +281,9 @@ pub fn cut_bytes(text: &str, bytes: usize) -> String {
 }
 
 /// Keeps the first `most` items and appends a count of the rest.
-pub(super) fn first_of(mut others: Vec<String>, most: usize) -> Vec<String> {
-    let more = others.len().saturating_sub(most);
-    others.truncate(most);
+pub(super) fn first_of(mut others: Vec<String>, limit: usize) -> Vec<String> {
+    let more = others.len().saturating_sub(limit);
+    others.truncate(limit);
     if more > 0 {
         others.push(format!("{more} more"));
     }

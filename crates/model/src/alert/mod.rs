@@ -62,7 +62,7 @@ impl AlertTransition {
     /// The id of the affected message, or 0 if the step is not about a message.
     pub fn message(&self) -> MessageId {
         match &self.step {
-            AlertStep::Owed(owed) => owed.id,
+            AlertStep::Owed(pending) => pending.id,
             AlertStep::Delivered { id, .. }
             | AlertStep::GivenUp { id, .. }
             | AlertStep::Overtaken { id, .. } => *id,
@@ -77,7 +77,7 @@ impl AlertTransition {
     /// The first incident of the thread, if the step names it.
     pub fn head(&self) -> Option<Number> {
         match &self.step {
-            AlertStep::Owed(owed) => Some(owed.head),
+            AlertStep::Owed(pending) => Some(pending.head),
             _ => None,
         }
     }
@@ -207,38 +207,39 @@ impl Alerts {
 
     /// Whether exactly this message is still pending for `receiver`.
     pub fn owes(&self, id: MessageId, at_unix_ms: i64, receiver: &str) -> bool {
-        self.owed
-            .get(&id)
-            .is_some_and(|owed| owed.message.at_unix_ms == at_unix_ms && owed.to.contains(receiver))
+        self.owed.get(&id).is_some_and(|pending| {
+            pending.message.at_unix_ms == at_unix_ms && pending.to.contains(receiver)
+        })
     }
 
     /// The messages to send to `receiver`, in order. Omits changes and reminders that a newer
     /// message in their thread supersedes; see [`Self::overtaken`].
     pub fn owed_to(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
-        let is_owed = move |owed: &&Arc<Owed>| owed.to.contains(receiver);
+        let is_pending = move |pending: &&Arc<Owed>| pending.to.contains(receiver);
         self.owed
             .values()
-            .filter(is_owed)
-            .filter(move |owed| !self.is_overtaken(owed, receiver))
+            .filter(is_pending)
+            .filter(move |pending| !self.is_overtaken(pending, receiver))
     }
 
     /// The pending messages for `receiver` that a newer one supersedes.
     pub fn overtaken(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
-        let is_owed = move |owed: &&Arc<Owed>| owed.to.contains(receiver);
+        let is_pending = move |pending: &&Arc<Owed>| pending.to.contains(receiver);
         self.owed
             .values()
-            .filter(is_owed)
-            .filter(move |owed| self.is_overtaken(owed, receiver))
+            .filter(is_pending)
+            .filter(move |pending| self.is_overtaken(pending, receiver))
     }
 
-    fn is_overtaken(&self, owed: &Owed, receiver: &str) -> bool {
-        let is_later = |later: &Arc<Owed>| later.head == owed.head && later.to.contains(receiver);
+    fn is_overtaken(&self, pending: &Owed, receiver: &str) -> bool {
+        let is_later =
+            |later: &Arc<Owed>| later.head == pending.head && later.to.contains(receiver);
         matches!(
-            owed.message.kind,
+            pending.message.kind,
             MessageKind::Changed | MessageKind::Reminder
         ) && self
             .owed
-            .range(owed.id.saturating_add(1)..)
+            .range(pending.id.saturating_add(1)..)
             .any(|(_, later)| is_later(later))
     }
 
@@ -284,24 +285,24 @@ impl Alerts {
     pub fn fold(&mut self, transition: &AlertTransition) {
         let at = transition.at_unix_ms;
         match &transition.step {
-            AlertStep::Owed(owed) => self.take_on(owed, at),
+            AlertStep::Owed(pending) => self.take_on(pending, at),
             AlertStep::Delivered {
                 id,
                 receiver,
                 receipt,
             } => {
-                if let Some(owed) = self.settled(*id, receiver) {
-                    self.delivered(&owed, receiver, at, None);
-                    let thread = self.threads.get_mut(&(receiver.clone(), owed.head));
-                    let is_first = owed.message.kind == MessageKind::Opened;
+                if let Some(pending) = self.settled(*id, receiver) {
+                    self.delivered(&pending, receiver, at, None);
+                    let thread = self.threads.get_mut(&(receiver.clone(), pending.head));
+                    let is_first = pending.message.kind == MessageKind::Opened;
                     if let Some(thread) = thread.filter(|it| it.receipt.is_none() || is_first) {
                         thread.receipt.clone_from(receipt);
                     }
                 }
             }
             AlertStep::GivenUp { id, receiver, why } => {
-                if let Some(owed) = self.settled(*id, receiver) {
-                    self.delivered(&owed, receiver, at, Some(why));
+                if let Some(pending) = self.settled(*id, receiver) {
+                    self.delivered(&pending, receiver, at, Some(why));
                     self.given_up = self.given_up.saturating_add(1);
                 }
             }
@@ -329,19 +330,19 @@ impl Alerts {
         }
     }
 
-    fn take_on(&mut self, owed: &Owed, at: i64) {
-        self.last_message = self.last_message.max(owed.id);
-        self.owed.insert(owed.id, Arc::new(owed.clone()));
-        if owed.message.kind == MessageKind::Weekly {
+    fn take_on(&mut self, pending: &Owed, at: i64) {
+        self.last_message = self.last_message.max(pending.id);
+        self.owed.insert(pending.id, Arc::new(pending.clone()));
+        if pending.message.kind == MessageKind::Weekly {
             return self.week_begins(at);
         }
-        let message = Arc::new(owed.message.clone());
-        for receiver in &owed.to {
-            self.record_delivery(receiver, owed, &message, at);
+        let message = Arc::new(pending.message.clone());
+        for receiver in &pending.to {
+            self.record_delivery(receiver, pending, &message, at);
         }
         if let Some(week) = &mut self.week {
-            week.heads.insert(owed.head);
-            week.told.extend(&owed.members);
+            week.heads.insert(pending.head);
+            week.told.extend(&pending.members);
         }
         // An incident that has been over for this long cannot come back under its number.
         self.threads.retain(|_, thread| {
@@ -359,8 +360,8 @@ impl Alerts {
         });
     }
 
-    fn record_delivery(&mut self, receiver: &str, owed: &Owed, message: &Arc<Message>, at: i64) {
-        let key = (receiver.to_owned(), owed.head);
+    fn record_delivery(&mut self, receiver: &str, pending: &Owed, message: &Arc<Message>, at: i64) {
+        let key = (receiver.to_owned(), pending.head);
         let before = self.threads.remove(&key);
         let is_new = matches!(message.kind, MessageKind::Opened | MessageKind::Again);
         let severity = before
@@ -372,9 +373,9 @@ impl Alerts {
         let calls = !matches!(message.kind, MessageKind::Changed | MessageKind::Joined);
         let called = before.as_ref().map(|thread| thread.called_unix_ms);
         let thread = Thread {
-            members: owed.members.clone(),
-            group: owed.group.clone(),
-            ends_quietly: owed.ends_quietly,
+            members: pending.members.clone(),
+            group: pending.group.clone(),
+            ends_quietly: pending.ends_quietly,
             severity,
             last: Arc::clone(message),
             called_unix_ms: if calls { at } else { called.unwrap_or(at) },
@@ -384,27 +385,27 @@ impl Alerts {
         self.threads.insert(key, thread);
     }
 
-    fn delivered(&mut self, owed: &Owed, receiver: &str, at: i64, failure: Option<&String>) {
+    fn delivered(&mut self, pending: &Owed, receiver: &str, at: i64, failure: Option<&String>) {
         let delivery = AlertDelivery {
             receiver: receiver.to_owned(),
-            kind: owed.message.kind,
+            kind: pending.message.kind,
             at_unix_ms: at,
             failure: failure.cloned(),
         };
-        self.deliveries.add(owed, &delivery);
+        self.deliveries.add(pending, &delivery);
     }
 
     /// Removes `receiver` from a pending message. Returns the message if it was pending there.
     fn settled(&mut self, id: MessageId, receiver: &str) -> Option<Arc<Owed>> {
-        let owed = self.owed.get_mut(&id)?;
-        if !Arc::make_mut(owed).to.remove(receiver) {
+        let pending = self.owed.get_mut(&id)?;
+        if !Arc::make_mut(pending).to.remove(receiver) {
             return None;
         }
-        let owed = Arc::clone(owed);
-        if owed.to.is_empty() {
+        let pending = Arc::clone(pending);
+        if pending.to.is_empty() {
             self.owed.remove(&id);
         }
-        Some(owed)
+        Some(pending)
     }
 }
 

@@ -55,12 +55,12 @@ pub(super) fn updates(
     page: &str,
     groups: &[IncidentGroup<'_>],
 ) -> Vec<Update> {
-    let is_owed = |owed: &&Arc<Owed>| owed.to.contains(receiver);
-    if alerts.owed().filter(is_owed).count() >= MAX_OWED {
+    let is_pending = |pending: &&Arc<Owed>| pending.to.contains(receiver);
+    if alerts.owed().filter(is_pending).count() >= MAX_OWED {
         return Vec::new();
     }
     let threads: BTreeMap<Number, &Thread> = alerts.threads_of(receiver).collect();
-    let told = threads.iter().flat_map(|(head, thread)| {
+    let covered = threads.iter().flat_map(|(head, thread)| {
         let members = thread.members.iter();
         members.map(|member| (*member, *head))
     });
@@ -83,7 +83,7 @@ pub(super) fn updates(
     let leads = selector.select(groups);
     let planner = ReceiverPlanner {
         alerts,
-        told_in: told.collect(),
+        thread_by_incident: covered.collect(),
         threads: &threads,
         wanted: &leads.by_number,
         represented_by: &leads.represented_by,
@@ -92,15 +92,15 @@ pub(super) fn updates(
     };
     let mut words = Vec::new();
     // Each thread gets one update at a time. The next evaluation produces the others.
-    let mut spoken: BTreeSet<Number> = BTreeSet::new();
+    let mut notified: BTreeSet<Number> = BTreeSet::new();
     for one in leads.by_number.values() {
-        if let Some(word) = planner.of_wanted(one, &spoken) {
-            spoken.insert(word.head);
+        if let Some(word) = planner.of_wanted(one, &notified) {
+            notified.insert(word.head);
             words.push(word);
         }
     }
     for (head, thread) in &threads {
-        if !spoken.contains(head)
+        if !notified.contains(head)
             && let Some(word) = planner.of_ended(*head, thread)
         {
             words.push(word);
@@ -114,7 +114,7 @@ struct ReceiverPlanner<'a> {
     alerts: &'a Alerts,
     threads: &'a BTreeMap<Number, &'a Thread>,
     /// The latest thread that covers each incident.
-    told_in: BTreeMap<Number, Number>,
+    thread_by_incident: BTreeMap<Number, Number>,
     represented_by: &'a BTreeMap<Number, Number>,
     wanted: &'a BTreeMap<Number, Lead<'a>>,
     input: &'a AlertInput<'a>,
@@ -122,12 +122,12 @@ struct ReceiverPlanner<'a> {
 }
 
 impl ReceiverPlanner<'_> {
-    fn of_wanted(&self, one: &Lead<'_>, spoken: &BTreeSet<Number>) -> Option<Update> {
+    fn of_wanted(&self, one: &Lead<'_>, notified: &BTreeSet<Number>) -> Option<Update> {
         let number = one.incident.number;
-        if let Some(head) = self.told_in.get(&number)
+        if let Some(head) = self.thread_by_incident.get(&number)
             && let Some(thread) = self.threads.get(head)
         {
-            return (!spoken.contains(head)).then(|| self.goes_on(one, *head, thread))?;
+            return (!notified.contains(head)).then(|| self.goes_on(one, *head, thread))?;
         }
         let group = one.route.group_of(one.incident);
         let is_effect = |member: &Number| self.represented_by.get(member) == Some(&number);
@@ -138,9 +138,9 @@ impl ReceiverPlanner<'_> {
             .iter()
             .find(|(_, thread)| !thread.is_over && (has_effect(thread) || is_of_group(thread)));
         let Some((head, thread)) = joined else {
-            return self.opens(one, group, spoken);
+            return self.opens(one, group, notified);
         };
-        if spoken.contains(head) {
+        if notified.contains(head) {
             return None;
         }
         let mut members = thread.members.clone();
@@ -159,15 +159,18 @@ impl ReceiverPlanner<'_> {
     }
 
     /// Opens a thread for an incident, and for all others of its group that have no thread yet.
-    fn opens(&self, one: &Lead<'_>, group: String, spoken: &BTreeSet<Number>) -> Option<Update> {
+    fn opens(&self, one: &Lead<'_>, group: String, notified: &BTreeSet<Number>) -> Option<Update> {
         let number = one.incident.number;
-        let is_told = |number: &Number| self.told_in.contains_key(number);
+        let is_notified = |number: &Number| self.thread_by_incident.contains_key(number);
         let is_with =
             |other: &Lead<'_>| !group.is_empty() && other.route.group_of(other.incident) == group;
-        let untold = self.wanted.iter().filter(|(number, _)| !is_told(number));
-        let with = untold.filter(|(_, other)| is_with(other));
+        let unreported = self
+            .wanted
+            .iter()
+            .filter(|(number, _)| !is_notified(number));
+        let with = unreported.filter(|(_, other)| is_with(other));
         let mut members: BTreeSet<Number> = with.map(|(number, _)| *number).collect();
-        if members.iter().any(|member| spoken.contains(member)) {
+        if members.iter().any(|member| notified.contains(member)) {
             return None;
         }
         members.insert(number);
@@ -244,13 +247,13 @@ impl ReceiverPlanner<'_> {
             .iter()
             .map(|open| self.represented_by.get(&open.number));
         let cause = *represented.clone().flatten().next()?;
-        let is_told_there = self.threads.iter().any(|(other, thread)| {
+        let is_notified_there = self.threads.iter().any(|(other, thread)| {
             *other != head && !thread.is_over && thread.members.contains(&cause)
         });
         let is_effect =
             represented.all(|by| by.is_some()) && open.iter().all(|open| open.under.is_some());
         // A cause that is due to be sent takes over this thread.
-        if !is_effect || (self.wanted.contains_key(&cause) && !is_told_there) {
+        if !is_effect || (self.wanted.contains_key(&cause) && !is_notified_there) {
             return None;
         }
         let cause = incidents.get(cause)?;

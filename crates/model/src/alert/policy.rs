@@ -118,7 +118,7 @@ impl Route {
 
 impl Policy {
     /// The receivers of the weekly message: those that get all warnings of this cluster.
-    pub(super) fn told_weekly(&self, cluster: [&str; 2]) -> BTreeSet<String> {
+    pub(super) fn weekly_receivers(&self, cluster: [&str; 2]) -> BTreeSet<String> {
         let fits = |route: &&Route| {
             let patterns = &route.clusters;
             let is_named = |name: &&str| patterns.iter().any(|pattern| pattern.fits(name));

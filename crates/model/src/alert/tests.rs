@@ -59,9 +59,9 @@ struct World {
     policy: Policy,
     now: i64,
     /// The sent messages as (receiver, kind, incident).
-    heard: Vec<(String, MessageKind, Number)>,
+    received: Vec<(String, MessageKind, Number)>,
     delivers: bool,
-    owed_since: Vec<Owed>,
+    newly_pending: Vec<Owed>,
 }
 
 impl World {
@@ -77,9 +77,9 @@ impl World {
                 weekly: None,
             },
             now: BEGIN,
-            heard: vec![],
+            received: vec![],
             delivers: true,
-            owed_since: vec![],
+            newly_pending: vec![],
         }
     }
 
@@ -107,8 +107,8 @@ impl World {
     /// One finding for each open incident.
     fn findings(&self) -> Vec<Finding> {
         let of = |open: &incident::Incident| {
-            let said = &open.said;
-            let found = Finding::new(said.severity, open.subject.clone(), said.text.clone());
+            let details = &open.said;
+            let found = Finding::new(details.severity, open.subject.clone(), details.text.clone());
             let found = Finding {
                 rule: open.rule,
                 ..found
@@ -123,15 +123,15 @@ impl World {
     }
 
     fn opens(&mut self, number: Number, rule: &str, subject: Thing, severity: Severity) {
-        let mut said = said(severity, &format!("{rule} of {subject}"));
-        said.nodes = subject.nodes().into_iter().cloned().collect();
+        let mut details = new_details(severity, &format!("{rule} of {subject}"));
+        details.nodes = subject.nodes().into_iter().cloned().collect();
         let rule = crate::rule::named(rule).unwrap();
         self.step(
             number,
             incident::IncidentStep::Opened {
                 rule,
                 subject,
-                said,
+                said: details,
             },
         );
     }
@@ -146,8 +146,8 @@ impl World {
     }
 
     fn comes_back(&mut self, number: Number) {
-        let said = said(Severity::Warning, "it is there again");
-        self.step(number, incident::IncidentStep::CameBack { said });
+        let details = new_details(Severity::Warning, "it is there again");
+        self.step(number, incident::IncidentStep::CameBack { said: details });
     }
 
     fn under(&mut self, number: Number, cause: Number) {
@@ -191,24 +191,24 @@ impl World {
             }
             for step in &steps {
                 self.alerts.fold(step);
-                if let AlertStep::Owed(owed) = &step.step {
-                    self.hears(owed);
+                if let AlertStep::Owed(pending) = &step.step {
+                    self.receive(pending);
                 }
             }
         }
     }
 
-    fn hears(&mut self, owed: &Owed) {
-        self.owed_since.push(owed.clone());
-        for receiver in &owed.to {
-            let message = &owed.message;
-            self.heard
+    fn receive(&mut self, pending: &Owed) {
+        self.newly_pending.push(pending.clone());
+        for receiver in &pending.to {
+            let message = &pending.message;
+            self.received
                 .push((receiver.clone(), message.kind, message.incident));
             if self.delivers {
                 self.fold(AlertStep::Delivered {
-                    id: owed.id,
+                    id: pending.id,
                     receiver: receiver.clone(),
-                    receipt: Some(owed.id.to_string()),
+                    receipt: Some(pending.id.to_string()),
                 });
             }
         }
@@ -217,16 +217,16 @@ impl World {
     /// Asserts the messages sent since the last check.
     #[track_caller]
     fn check(&mut self, expect: &[(MessageKind, Number)]) {
-        let heard = std::mem::take(&mut self.heard);
-        let heard: Vec<(MessageKind, Number)> = heard
+        let received = std::mem::take(&mut self.received);
+        let received: Vec<(MessageKind, Number)> = received
             .into_iter()
             .map(|(_, kind, number)| (kind, number))
             .collect();
-        assert_eq!(heard, expect);
+        assert_eq!(received, expect);
     }
 }
 
-fn said(severity: Severity, sentence: &str) -> IncidentDetails {
+fn new_details(severity: Severity, sentence: &str) -> IncidentDetails {
     IncidentDetails {
         severity,
         text: sentence.into(),
@@ -257,16 +257,17 @@ fn deliveries_outlive_the_incident() {
     world.after(0);
     world.closes(1);
     world.after(MIN).after(600 * MIN);
-    let told = world.alerts.deliveries(1).iter();
-    let told = told.map(|one| (one.receiver.as_str(), one.kind, one.at_unix_ms - BEGIN));
-    let told: Vec<(&str, MessageKind, i64)> = told.collect();
+    let deliveries = world.alerts.deliveries(1).iter();
+    let deliveries =
+        deliveries.map(|one| (one.receiver.as_str(), one.kind, one.at_unix_ms - BEGIN));
+    let deliveries: Vec<(&str, MessageKind, i64)> = deliveries.collect();
     let expect = [
         ("chat", MessageKind::Opened, 0),
         ("phone", MessageKind::Opened, 0),
         ("chat", MessageKind::Over, MIN),
         ("phone", MessageKind::Over, MIN),
     ];
-    assert_eq!(told, expect);
+    assert_eq!(deliveries, expect);
 }
 
 #[test]
@@ -390,8 +391,8 @@ fn acknowledgement_suppresses_repeats_but_not_escalation() {
     world.after(MIN).check(&[(MessageKind::Over, 1)]);
     world.comes_back(1);
     world.after(MIN).check(&[]);
-    let said = said(Severity::Critical, "now it is worse");
-    world.step(1, incident::IncidentStep::Changed { said });
+    let details = new_details(Severity::Critical, "now it is worse");
+    world.step(1, incident::IncidentStep::Changed { said: details });
     world.after(MIN).check(&[(MessageKind::Again, 1)]);
     world.closes(1);
     world.after(30 * MIN);
@@ -486,7 +487,7 @@ fn only_a_new_receiver_gets_open_incidents() {
         ("chat".to_owned(), MessageKind::Opened, 1),
         ("mail".to_owned(), MessageKind::Opened, 1),
     ];
-    assert_eq!(world.heard, expect);
+    assert_eq!(world.received, expect);
 }
 
 #[test]
@@ -496,18 +497,18 @@ fn pending_alerts_keep_order_and_coalesce_updates() {
     world.degrades(1, "pve-01");
     world.after(0);
     for sentence in ["one", "two"] {
-        let said = said(Severity::Warning, sentence);
-        world.step(1, incident::IncidentStep::Changed { said });
+        let details = new_details(Severity::Warning, sentence);
+        world.step(1, incident::IncidentStep::Changed { said: details });
         world.after(MIN);
     }
     world.closes(1);
     world.after(MIN);
-    let owed: Vec<MessageKind> = world
+    let pending: Vec<MessageKind> = world
         .alerts
         .owed_to("chat")
-        .map(|owed| owed.message.kind)
+        .map(|pending| pending.message.kind)
         .collect();
-    assert_eq!(owed, [MessageKind::Opened, MessageKind::Over]);
+    assert_eq!(pending, [MessageKind::Opened, MessageKind::Over]);
     assert_eq!(world.alerts.overtaken("chat").count(), 2);
 }
 
@@ -545,20 +546,20 @@ fn invalid_silence_requests_are_refused() {
 struct Dice(u64);
 
 impl Dice {
-    fn below(&mut self, most: u64) -> u64 {
+    fn below(&mut self, limit: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
-        self.0 % most
+        self.0 % limit
     }
 }
 
 /// Asserts that each thread starts with `Opened`, and that only a reopening follows its end.
-fn check_order(world: &World, seed: u64, heard: &mut BTreeMap<(String, Number), bool>) {
-    for owed in &world.owed_since {
-        for receiver in &owed.to {
-            let is_open = heard.get(&(receiver.clone(), owed.head)).copied();
-            let kind = owed.message.kind;
+fn check_order(world: &World, seed: u64, received: &mut BTreeMap<(String, Number), bool>) {
+    for pending in &world.newly_pending {
+        for receiver in &pending.to {
+            let is_open = received.get(&(receiver.clone(), pending.head)).copied();
+            let kind = pending.message.kind;
             let fits = match kind {
                 // An incident that ended long ago is sent as new.
                 MessageKind::Opened => is_open != Some(true),
@@ -568,9 +569,9 @@ fn check_order(world: &World, seed: u64, heard: &mut BTreeMap<(String, Number), 
             assert!(
                 fits,
                 "seed {seed}: {kind:?} of #{} to {receiver}",
-                owed.head
+                pending.head
             );
-            heard.insert((receiver.clone(), owed.head), !kind.is_end());
+            received.insert((receiver.clone(), pending.head), !kind.is_end());
         }
     }
 }
@@ -585,21 +586,21 @@ fn random_threads_open_and_end_in_order() {
             ..route(&["mail", "pager"])
         };
         let mut world = World::new(vec![route(&["chat", "pager"]), grouped]);
-        let mut heard = BTreeMap::new();
+        let mut received = BTreeMap::new();
         let mut numbers = 0;
         for _ in 0..80 {
             world.draws(&mut dice, &mut numbers);
             let pause = i64::try_from(dice.below(4)).unwrap();
             world.after(pause * 40_000);
-            check_order(&world, seed, &mut heard);
-            world.owed_since.clear();
+            check_order(&world, seed, &mut received);
+            world.newly_pending.clear();
         }
         for number in 1..=numbers {
             world.closes(number);
         }
         world.after(30 * MIN);
-        check_order(&world, seed, &mut heard);
-        let open: Vec<_> = heard.iter().filter(|(_, is_open)| **is_open).collect();
+        check_order(&world, seed, &mut received);
+        let open: Vec<_> = received.iter().filter(|(_, is_open)| **is_open).collect();
         assert!(open.is_empty(), "seed {seed}: never ended: {open:?}");
     }
 }
@@ -630,8 +631,8 @@ impl World {
             (4, Some(true)) => {
                 let severity = [Severity::Warning, Severity::Critical]
                     [usize::try_from(dice.below(2)).unwrap()];
-                let said = said(severity, &format!("sentence {}", dice.below(3)));
-                self.step(some, incident::IncidentStep::Changed { said });
+                let details = new_details(severity, &format!("sentence {}", dice.below(3)));
+                self.step(some, incident::IncidentStep::Changed { said: details });
             }
             (5, Some(true)) => {
                 let cause = 1 + dice.below(*numbers);
@@ -656,7 +657,7 @@ fn weekly_message_is_sent_even_without_alerts() {
     // The test begins on a Friday at 08:00.
     world.after(0).after(3 * DAY - 1).check(&[]);
     world.after(1).after(MIN).check(&[(MessageKind::Weekly, 0)]);
-    let sentence = |world: &World| world.owed_since.last().unwrap().message.summary();
+    let sentence = |world: &World| world.newly_pending.last().unwrap().message.summary();
     expect!["WEEKLY pve: all was well for 3 days"].assert_eq(&sentence(&world));
     world.degrades(1, "pve-01");
     world.after(0);
@@ -667,14 +668,14 @@ fn weekly_message_is_sent_even_without_alerts() {
     let opened = incident::IncidentStep::Opened {
         rule: crate::rule::bond_degraded::RULE,
         subject: bond("pve-02"),
-        said: said(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
+        said: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
     };
     world.step_at(world.now, 2, opened);
     world.after(1_000);
     world.closes(2);
     world.opens(3, "corosync-single-link", Thing::Cluster, Severity::Warning);
     world.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
-    let week = &world.owed_since.last().unwrap().message;
+    let week = &world.newly_pending.last().unwrap().message;
     expect![[r#"
         WEEKLY pve: 7 days: 1 alert, 1 short fault that ended by itself
         since: 2027-01-18 08:00:00 UTC

@@ -34,10 +34,10 @@ pub(super) struct Week {
 pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<Owed> {
     let week = alerts.week.as_ref()?;
     let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
-    let to = policy.told_weekly([input.cluster_name, input.cluster_id]);
+    let to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
     // Right after the collector starts, it has no data to say that all is well.
-    let is_heard = !input.votes.is_empty();
-    if to.is_empty() || !is_heard || monday < week.since_unix_ms.saturating_add(SHORTEST_MS) {
+    let has_data = !input.votes.is_empty();
+    if to.is_empty() || !has_data || monday < week.since_unix_ms.saturating_add(SHORTEST_MS) {
         return None;
     }
     Some(Owed {

@@ -61,7 +61,7 @@ impl NodeFacts {
 
 /// Agents send a message every two seconds. After this much silence a node may be off, so its facts
 /// are stale and its peers know better.
-const SPEAKS_WITHIN_MS: u64 = 8_000;
+const REPORTS_WITHIN_MS: u64 = 8_000;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Node {
@@ -105,12 +105,12 @@ impl Node {
         self.seen.hearing == Hearing::Connected
             && self
                 .silent_for_ms(now)
-                .is_none_or(|ms| ms < SPEAKS_WITHIN_MS)
+                .is_none_or(|ms| ms < REPORTS_WITHIN_MS)
     }
 
     /// Returns the time since the agent's last message, or `None` if it never sent one.
     pub fn silent_for_ms(&self, now: Now) -> Option<u64> {
-        let heard = self.seen.heard_at_ms?;
-        Some(now.mono_ms.saturating_sub(heard))
+        let last_seen_ms = self.seen.heard_at_ms?;
+        Some(now.mono_ms.saturating_sub(last_seen_ms))
     }
 }

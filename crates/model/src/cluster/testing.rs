@@ -8,9 +8,9 @@
     clippy::unwrap_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "a test that is wrong ends"
+    reason = "tests may panic"
 )]
-#![allow(clippy::missing_panics_doc, reason = "a test that is wrong ends")]
+#![allow(clippy::missing_panics_doc, reason = "tests may panic")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -114,7 +114,7 @@ impl World {
             let name = node_name(id);
             world.hearing.insert(name.clone(), Hearing::Connected);
             world.reports.insert(name.clone(), report);
-            world.tell(&name);
+            world.send_report(&name);
         }
         world
     }
@@ -123,7 +123,7 @@ impl World {
     pub fn edit(&mut self, node: &str, change: impl FnOnce(&mut NodeReport)) -> &mut Self {
         let node = name(node);
         change(self.reports.get_mut(&node).unwrap());
-        self.tell(&node);
+        self.send_report(&node);
         self
     }
 
@@ -134,14 +134,14 @@ impl World {
             .for_each(|(name, report)| change(name, report));
         self.reports = reports;
         let names: Vec<NodeName> = self.reports.keys().cloned().collect();
-        names.iter().for_each(|name| self.tell(name));
+        names.iter().for_each(|name| self.send_report(name));
         self
     }
 
     pub fn hearing(&mut self, node: &str, hearing: Hearing) -> &mut Self {
         let node = name(node);
         self.hearing.insert(node.clone(), hearing);
-        self.hear(&node);
+        self.mark_seen(&node);
         self
     }
 
@@ -176,7 +176,7 @@ impl World {
         boot_id
             .and_modify(|id| id.push('+'))
             .or_insert_with(|| "second".to_owned());
-        self.hear(&name(node));
+        self.mark_seen(&name(node));
         self
     }
 
@@ -185,7 +185,7 @@ impl World {
         self.now.mono_ms += seconds * 1_000;
         self.now.unix_ms += seconds.cast_signed() * 1_000;
         let names: Vec<NodeName> = self.reports.keys().cloned().collect();
-        names.iter().for_each(|name| self.hear(name));
+        names.iter().for_each(|name| self.mark_seen(name));
         self
     }
 
@@ -225,7 +225,7 @@ impl World {
     }
 
     /// Sends the node's current report. Unchanged facts keep their `Arc`.
-    fn tell(&mut self, name: &NodeName) {
+    fn send_report(&mut self, name: &NodeName) {
         let report = &self.reports[name];
         let before = self.facts.remove(name).unwrap_or_default();
         let fact = |(place, family): (usize, &Family)| {
@@ -236,11 +236,11 @@ impl World {
         };
         let facts = Family::ALL.iter().enumerate().map(fact).collect();
         self.facts.insert(name.clone(), facts);
-        self.hear(name);
+        self.mark_seen(name);
     }
 
     /// Applies the node's hearing state and, if it is connected, its latest facts.
-    fn hear(&mut self, name: &NodeName) {
+    fn mark_seen(&mut self, name: &NodeName) {
         let before = self.cluster.nodes.get(name);
         let mut seen = before.map_or_else(NodeFacts::never_heard, |node| node.seen.clone());
         seen.hearing = self.hearing[name];

@@ -168,7 +168,7 @@ fn standing(
             standing.extend(down.map(|(_, name)| (Thing::Node(name), Vec::new())));
         }
         ReasonKind::NoBackupSeen => {
-            let guests = case.heard.iter().filter_map(|node| node.guests());
+            let guests = case.fresh_nodes.iter().filter_map(|node| node.guests());
             let numbers = guests.flat_map(|guests| guests.here.iter().map(|guest| guest.id));
             standing.extend(numbers.map(|number| (Thing::Guest(number), Vec::new())));
         }

@@ -20,22 +20,22 @@ pub(super) struct Case<'a> {
     /// Whether the requester holds the lease of these nodes.
     pub(super) is_holder: bool,
     /// All reporting nodes.
-    pub(super) heard: Vec<FreshNode<'a>>,
+    pub(super) fresh_nodes: Vec<FreshNode<'a>>,
     /// The union of all reported nodelists. If they differ, a node in any of them must be present.
     pub(super) names: BTreeSet<(u32, NodeName)>,
 }
 
 impl<'a> Case<'a> {
     pub(super) fn new(scene: &'a Scene<'a>, request: &'a Request, is_holder: bool) -> Self {
-        let heard: Vec<FreshNode<'a>> = scene.nodes().collect();
-        let confs = heard.iter();
+        let fresh_nodes: Vec<FreshNode<'a>> = scene.nodes().collect();
+        let confs = fresh_nodes.iter();
         let confs = confs.filter_map(|node| node.corosync_conf()?.local.as_ref());
         Self {
             scene,
             request,
             is_holder,
             names: confs.flat_map(names).collect(),
-            heard,
+            fresh_nodes,
         }
     }
 
@@ -45,7 +45,9 @@ impl<'a> Case<'a> {
 
     /// The target nodes that report.
     pub(super) fn targets(&self) -> impl Iterator<Item = &FreshNode<'a>> {
-        self.heard.iter().filter(|node| self.is_target(node.name()))
+        self.fresh_nodes
+            .iter()
+            .filter(|node| self.is_target(node.name()))
     }
 
     /// The target nodes that are known but do not report.
@@ -58,18 +60,18 @@ impl<'a> Case<'a> {
 
     /// The reporting nodes that are not targets.
     pub(super) fn others(&self) -> impl Iterator<Item = &FreshNode<'a>> {
-        self.heard
+        self.fresh_nodes
             .iter()
             .filter(|node| !self.is_target(node.name()))
     }
 
     pub(super) fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
-        self.heard.iter().find(|node| node.name() == name)
+        self.fresh_nodes.iter().find(|node| node.name() == name)
     }
 
     /// Whether the node is a member. `None` if the quorate nodes disagree or none reports.
     pub(super) fn is_member(&self, id: u32) -> Option<bool> {
-        all_have(&self.heard, id)
+        all_have(&self.fresh_nodes, id)
     }
 
     /// Whether all reporting quorate nodes agree that the node is not a member.

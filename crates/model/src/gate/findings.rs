@@ -35,7 +35,11 @@ struct WeighedFinding<'a> {
 }
 
 pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Reason>) {
-    reasons.extend(case.heard.iter().filter_map(|node| unread(case, node)));
+    reasons.extend(
+        case.fresh_nodes
+            .iter()
+            .filter_map(|node| unread(case, node)),
+    );
     let weighed: Vec<_> = found.iter().filter_map(|one| weigh(case, one)).collect();
     let causes = Causes::among(weighed.iter().map(|one| one.finding));
     // A cause that weighs at least as much stands for its effects. Blockers are always listed.

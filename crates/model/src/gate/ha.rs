@@ -21,10 +21,10 @@ pub(super) struct NothingStuck(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingStuck> {
     let before = reasons.len();
-    let (mut told, mut leaving) = (Vec::new(), Vec::new());
+    let (mut notes, mut leaving) = (Vec::new(), Vec::new());
     for node in case.targets() {
         match ha_of(case, node) {
-            Some(ha) => leaving.extend(services(case, node, ha, reasons, &mut told)),
+            Some(ha) => leaving.extend(services(case, node, ha, reasons, &mut notes)),
             None if case.is_absent(node, Family::Ha) => {}
             None => {
                 let name = node.name();
@@ -44,7 +44,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
         }
     }
     let is_clear = reasons.len() == before;
-    reasons.extend(told);
+    reasons.extend(notes);
     reasons.extend(in_maintenance(case));
     ha_capacity::evaluate(case, &leaving, reasons);
     is_clear.then_some(NothingStuck(()))
@@ -53,13 +53,13 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
 /// The node's own HA state. For a node outside the membership, that of a quorate member.
 fn ha_of<'a>(case: &'a Case<'_>, node: &'a FreshNode<'_>) -> Option<&'a Ha> {
     // Without quorum, HA's files are readable but can be stale.
-    let tells = |node: &&FreshNode<'_>| is_quorate(node) && case.is_whole(node, Family::Ha);
+    let has_ha_view = |node: &&FreshNode<'_>| is_quorate(node) && case.is_whole(node, Family::Ha);
     let of_others = || {
         case.others()
-            .find(tells)
+            .find(has_ha_view)
             .filter(|_| case.is_out(node.name()))
     };
-    Some(node).filter(tells).or_else(of_others)?.ha()
+    Some(node).filter(has_ha_view).or_else(of_others)?.ha()
 }
 
 fn is_quorate(node: &FreshNode<'_>) -> bool {
@@ -72,7 +72,7 @@ fn services<'a>(
     node: &'a FreshNode<'_>,
     ha: &'a Ha,
     reasons: &mut Vec<Reason>,
-    told: &mut Vec<Reason>,
+    notes: &mut Vec<Reason>,
 ) -> Vec<MovingService<'a>> {
     let name = node.name();
     let here: Vec<(&String, &HaService)> = ha
@@ -84,7 +84,7 @@ fn services<'a>(
         })
         .collect();
     if case.request.action == Action::Network {
-        told.extend(watchdog(case, node, ha));
+        notes.extend(watchdog(case, node, ha));
         return Vec::new();
     }
     reasons.extend(would_hang(case, node, ha));
@@ -106,7 +106,7 @@ fn services<'a>(
             continue;
         }
         if let Some(reason) = stays(case, node, ha, id, service) {
-            told.push(reason);
+            notes.push(reason);
             continue;
         }
         let what = what_becomes(&ha.config, case.request.action);
@@ -127,7 +127,7 @@ fn services<'a>(
             );
         } else {
             let text = format!("{id}: HA {}", what.words(name));
-            told.push(Reason::note(ReasonKind::ServiceMoves, subject, text));
+            notes.push(Reason::note(ReasonKind::ServiceMoves, subject, text));
             let is_to_run = service.state != Some(ServiceState::Stopped);
             let service = id.as_str();
             leaving.extend(
@@ -167,7 +167,7 @@ fn stays(
 
 /// Warns of other nodes in HA maintenance. Somebody could take them down at any moment.
 fn in_maintenance<'a>(case: &'a Case<'_>) -> impl Iterator<Item = Reason> + 'a {
-    let view = best(&case.heard).into_iter();
+    let view = best(&case.fresh_nodes).into_iter();
     let all = view.flat_map(|(reader, ha)| {
         let states = ha.manager.iter().flat_map(|manager| &manager.node_status);
         states.map(move |(node, state)| (reader, node, state))
@@ -210,7 +210,7 @@ fn would_hang(case: &Case<'_>, node: &FreshNode<'_>, ha: &Ha) -> Option<Reason> 
             "manager_status: disarm",
             "`ha-manager crm-command arm-ha`",
         )
-    } else if has_master(&case.heard) == Some(false) {
+    } else if has_master(&case.fresh_nodes) == Some(false) {
         (
             "no HA manager leads the cluster",
             "manager_status is no longer updated",

@@ -54,17 +54,17 @@ pub(super) fn evaluate(case: &Case<'_>, leaving: &[MovingService<'_>], reasons: 
         may.sort_by_key(|(_, free)| **free);
         match may.pop() {
             Some((_, free)) if *free >= bytes => *free -= bytes,
-            most => reasons.push(too_large(
+            largest => reasons.push(too_large(
                 service,
                 bytes,
-                most.map(|(name, free)| (name, *free)),
+                largest.map(|(name, free)| (name, *free)),
             )),
         }
     }
 }
 
-fn too_large(service: &str, bytes: u64, most: Option<(&NodeName, u64)>) -> Reason {
-    let least = match most {
+fn too_large(service: &str, bytes: u64, largest: Option<(&NodeName, u64)>) -> Reason {
+    let least = match largest {
         Some((name, free)) => format!("{name} has the most, {}", gib(free)),
         None => "no node that can run it reports its memory".to_owned(),
     };
@@ -88,7 +88,10 @@ fn nowhere(service: &str, text: Text) -> Reason {
 
 fn gib(bytes: u64) -> String {
     // Only one decimal is shown.
-    #[allow(clippy::cast_precision_loss, reason = "a tenth of a GiB is told")]
+    #[allow(
+        clippy::cast_precision_loss,
+        reason = "the output is rounded to a tenth of a GiB"
+    )]
     let gib = bytes as f64 / GIB;
     format!("{gib:.1} GiB")
 }
@@ -96,22 +99,22 @@ fn gib(bytes: u64) -> String {
 /// The free memory of the other nodes that HA can use and that report it.
 fn free<'a>(case: &'a Case<'_>) -> BTreeMap<&'a NodeName, u64> {
     let takes = |name: &NodeName| {
-        let mut told = case
-            .heard
+        let mut reports = case
+            .fresh_nodes
             .iter()
             .filter_map(|node| node.ha()?.manager.as_ref());
         let online = Some(&HaNodeState::Online);
         // Even a stale copy of the manager status can exclude a node.
-        told.all(|manager| manager.node_status.get(name) == online)
+        reports.all(|manager| manager.node_status.get(name) == online)
     };
     let members = case.others().filter(|node| !case.is_out(node.name()));
-    let told = members
+    let reports = members
         .filter(|node| takes(node.name()))
         .filter_map(|node| {
             let memory = node.host()?.memory.as_ref()?;
             Some((node.name(), memory.available_bytes))
         });
-    told.collect()
+    reports.collect()
 }
 
 /// The service's memory in bytes. `None` if the node reports no configuration for that guest.

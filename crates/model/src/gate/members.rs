@@ -93,7 +93,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
 /// Whether all reported links to and from the node are disconnected. `false` if corosync reports no
 /// links.
 fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
-    let told = case.heard.iter().flat_map(|node| {
+    let reported = case.fresh_nodes.iter().flat_map(|node| {
         let links = node.corosync().and_then(|it| it.links.as_ref());
         let peers = links
             .into_iter()
@@ -101,7 +101,7 @@ fn is_cut_off(case: &Case<'_>, id: u32, name: &NodeName) -> bool {
             .flat_map(|link| link.peers.iter().flatten());
         peers.filter(move |peer| peer.node_id == id || node.name() == name)
     });
-    let mut peers = told.filter(|peer| peer.local != Some(true)).peekable();
+    let mut peers = reported.filter(|peer| peer.local != Some(true)).peekable();
     peers.peek().is_some() && peers.all(|peer| peer.connected == Some(false))
 }
 
@@ -158,13 +158,13 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
         format!("{name} is already down or cut off"),
         "this would be the second node down",
     );
-    let told = case.heard.iter().filter_map(|node| {
+    let reported = case.fresh_nodes.iter().filter_map(|node| {
         let words = format!("{name} is not among the members");
         node.corosync()?;
         case.evidence(node, Family::Corosync, words)
     });
     Reason::blocker(ReasonKind::NodeDown, Thing::Node(name.clone()), text)
-        .seen(told.take(2))
+        .seen(reported.take(2))
         .remedy(format!(
             "Bring {name} back first: check its console, and `systemctl status corosync` there."
         ))

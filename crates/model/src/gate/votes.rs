@@ -33,7 +33,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Eno
         return None;
     }
     let confirmed = confirmed(case, reasons);
-    played(case, confirmed, reasons)
+    simulate(case, confirmed, reasons)
 }
 
 /// Like `evaluate`, for a local check in which only the target reports.
@@ -52,7 +52,7 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<E
         );
         reasons.push(unknown(text));
     }
-    played(case, own, reasons)
+    simulate(case, own, reasons)
 }
 
 fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
@@ -70,7 +70,11 @@ fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
 }
 
 /// Simulates the request. `before` is the current number of votes, if confirmed.
-fn played(case: &Case<'_>, before: Option<u32>, reasons: &mut Vec<Reason>) -> Option<EnoughVotes> {
+fn simulate(
+    case: &Case<'_>,
+    before: Option<u32>,
+    reasons: &mut Vec<Reason>,
+) -> Option<EnoughVotes> {
     let scene = case.scene;
     let reforming_ms = scene.thresholds.reforming_warning_ms;
     let mut what_if = match WhatIf::new(scene.cluster, scene.now, scene.site, reforming_ms) {
@@ -135,8 +139,8 @@ fn unknown(why: impl Into<Text>) -> Reason {
 /// The total votes, if at least two quorate nodes report and all agree on votes and members. One of
 /// them must not be a target.
 fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
-    type Says = (u32, u32, Vec<u32>);
-    let says = |node: &FreshNode<'_>| -> Option<Says> {
+    type VoteView = (u32, u32, Vec<u32>);
+    let view = |node: &FreshNode<'_>| -> Option<VoteView> {
         let corosync = node.corosync().filter(|it| it.quorate == Some(true))?;
         let mut members: Vec<u32> = corosync
             .members
@@ -147,27 +151,27 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         members.sort_unstable();
         Some((corosync.total_votes?, corosync.quorum?, members))
     };
-    let told: Vec<(&NodeName, Says)> = case
-        .heard
+    let views: Vec<(&NodeName, VoteView)> = case
+        .fresh_nodes
         .iter()
-        .filter_map(|node| Some((node.name(), says(node)?)))
+        .filter_map(|node| Some((node.name(), view(node)?)))
         .collect();
     let stays = |name: &NodeName| !case.is_target(name);
-    let seen = |name: &NodeName, (votes, needed, _): &Says| -> Option<ReasonEvidence> {
+    let seen = |name: &NodeName, (votes, needed, _): &VoteView| -> Option<ReasonEvidence> {
         let node = case.node(name)?;
         let words = format!("Total votes: {votes}, Quorum: {needed}");
         case.evidence(node, Family::Corosync, words)
     };
-    let Some((first, says)) = told.iter().find(|(name, _)| stays(name)) else {
+    let Some((first, view)) = views.iter().find(|(name, _)| stays(name)) else {
         reasons.push(unknown(Text::new(
             "the votes are unknown",
             "no other node reports that it is quorate",
         )));
         return None;
     };
-    if let Some((other, otherwise)) = told.iter().find(|(_, other)| other != says) {
+    if let Some((other, otherwise)) = views.iter().find(|(_, other)| other != view) {
         let text = format!("{first} and {other} disagree about votes and members");
-        let evidence = [seen(first, says), seen(other, otherwise)];
+        let evidence = [seen(first, view), seen(other, otherwise)];
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
                 .seen(evidence.into_iter().flatten())
@@ -175,7 +179,7 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         );
         return None;
     }
-    if let Some(other) = denies(case, &says.2) {
+    if let Some(other) = denies(case, &view.2) {
         let name = other.name();
         let text = Text::new(
             format!("{name} says that it is not quorate"),
@@ -184,28 +188,28 @@ fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
-                .seen(seen(first, says).into_iter().chain(own))
+                .seen(seen(first, view).into_iter().chain(own))
                 .remedy("Wait a few seconds for corosync to settle, and try again."),
         );
         return None;
     }
-    if told.len() < 2 {
+    if views.len() < 2 {
         let text = format!("only {first} reports the votes, and no second node confirms them");
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Thing::Cluster, text)
-                .seen(seen(first, says))
+                .seen(seen(first, view))
                 .remedy("`quorate status` shows which agents are silent; start them."),
         );
         return None;
     }
-    Some(says.0)
+    Some(view.0)
 }
 
 /// The first of these members that itself reports having no quorum.
 fn denies<'b>(case: &'b Case<'_>, members: &[u32]) -> Option<&'b FreshNode<'b>> {
     let names = &case.names;
-    let mut heard = case.heard.iter();
-    heard.find(|node| {
+    let mut fresh_nodes = case.fresh_nodes.iter();
+    fresh_nodes.find(|node| {
         let mut ids = names.iter().filter(|(_, name)| name == node.name());
         let is_member = ids.any(|(id, _)| members.contains(id));
         let quorate = node.corosync().and_then(|corosync| corosync.quorate);

@@ -168,14 +168,14 @@ mod tests {
     fn check(world: &World, node: &str, expect: &Expect) {
         let found = crate::rule::findings(&world.scene());
         let node = &world.cluster.nodes[&name(node)];
-        let said = match NodeBonds::from_node(node, &found, world.now) {
+        let summary = match NodeBonds::from_node(node, &found, world.now) {
             NodeBonds::Unknown { why } => format!("unknown: {why}"),
             NodeBonds::Known(bonds) => {
                 let bonds: Vec<String> = bonds.iter().map(ToString::to_string).collect();
                 bonds.join("; ")
             }
         };
-        expect.assert_eq(&said);
+        expect.assert_eq(&summary);
     }
 
     #[test]

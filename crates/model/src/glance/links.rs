@@ -74,7 +74,7 @@ struct MatrixInput<'a> {
     links: BTreeSet<LinkNumber>,
     /// The links on which each node has an address, according to the nodelist.
     configured: BTreeMap<NodeName, BTreeSet<LinkNumber>>,
-    said: BTreeMap<(LinkNumber, &'a NodeName, NodeName), bool>,
+    connected_by_pair: BTreeMap<(LinkNumber, &'a NodeName, NodeName), bool>,
 }
 
 impl<'a> MatrixInput<'a> {
@@ -85,7 +85,7 @@ impl<'a> MatrixInput<'a> {
             nodes: enrolled.map(|node| node.name.clone()).collect(),
             links: BTreeSet::new(),
             configured: BTreeMap::new(),
-            said: BTreeMap::new(),
+            connected_by_pair: BTreeMap::new(),
         };
         let mut names = BTreeMap::new();
         if let Some(conf) = nodelist(fresh) {
@@ -107,12 +107,12 @@ impl<'a> MatrixInput<'a> {
             }
         }
         for node in fresh {
-            known.hear(node, &names);
+            known.add_node(node, &names);
         }
         known
     }
 
-    fn hear(&mut self, node: &FreshNode<'a>, names: &BTreeMap<u32, NodeName>) {
+    fn add_node(&mut self, node: &FreshNode<'a>, names: &BTreeMap<u32, NodeName>) {
         let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
         for link in links.into_iter().flatten() {
             self.links.insert(link.link);
@@ -120,7 +120,7 @@ impl<'a> MatrixInput<'a> {
             for peer in link.peers.iter().flatten() {
                 if let (Some(connected), Some(to)) = (peer.connected, names.get(&peer.node_id)) {
                     let key = (link.link, node.name(), to.clone());
-                    self.said.insert(key, connected && has_carrier);
+                    self.connected_by_pair.insert(key, connected && has_carrier);
                 }
             }
         }
@@ -136,7 +136,7 @@ impl<'a> MatrixInput<'a> {
             let links = self.configured.get(node);
             links.is_some_and(|links| !links.contains(&link))
         };
-        match self.said.get(&(link, from, to.clone())) {
+        match self.connected_by_pair.get(&(link, from, to.clone())) {
             Some(true) => LinkState::Connected,
             Some(false) => LinkState::Disconnected,
             None if has_none(from) || has_none(to) => LinkState::NotConfigured,

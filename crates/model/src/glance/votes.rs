@@ -118,14 +118,15 @@ pub(super) fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
         }
     }
     let is_pmxcfs_hanging = cluster.fresh(now).any(|node| pmxcfs_hangs(&node));
-    let said = words.into_iter().rev();
-    said.map(|(word, nodes)| PartitionVotes {
-        has_heavy_member,
-        is_pmxcfs_hanging,
-        nodes,
-        ..word
-    })
-    .collect()
+    let reported = words.into_iter().rev();
+    reported
+        .map(|(word, nodes)| PartitionVotes {
+            has_heavy_member,
+            is_pmxcfs_hanging,
+            nodes,
+            ..word
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -140,10 +141,10 @@ mod tests {
     fn check(world: &World, expect: &Expect) {
         let of = world.cluster.nodes.len();
         let partitions = partitions(&world.cluster, world.now);
-        let said = partitions
+        let reported = partitions
             .iter()
             .map(|word| format!("{word} ({})\n", word.whose(of)));
-        expect.assert_eq(&said.collect::<String>());
+        expect.assert_eq(&reported.collect::<String>());
     }
 
     /// Makes these nodes a partition of their own.
@@ -196,9 +197,9 @@ mod tests {
         let mut world = World::healthy();
         part(&mut world, 1..=4, false);
         part(&mut world, 5..=8, false);
-        let said = partitions(&world.cluster, world.now);
-        assert_eq!(said.len(), 2);
-        assert!(said.iter().all(|word| word.may_be_lost().is_none()));
+        let reported = partitions(&world.cluster, world.now);
+        assert_eq!(reported.len(), 2);
+        assert!(reported.iter().all(|word| word.may_be_lost().is_none()));
     }
 
     #[test]

@@ -40,21 +40,21 @@ impl<'a> Causes<'a> {
     }
 
     fn root(&self, finding: &Finding) -> Option<&'a Finding> {
-        let mut hides = most(&self.hidden, finding);
-        let mut root = most(&self.roots, finding);
+        let mut hides = strongest(&self.hidden, finding);
+        let mut root = strongest(&self.roots, finding);
         // Causes that explain each other in a cycle have no root.
         for _ in 0..MAX_STEPS {
             if root.is_some() {
                 return root;
             }
-            root = most(&self.roots, hides?);
-            hides = most(&self.hidden, hides?);
+            root = strongest(&self.roots, hides?);
+            hides = strongest(&self.hidden, hides?);
         }
         root
     }
 }
 
-fn most<'a>(among: &[&'a Finding], finding: &Finding) -> Option<&'a Finding> {
+fn strongest<'a>(among: &[&'a Finding], finding: &Finding) -> Option<&'a Finding> {
     let explaining = among.iter().filter(|cause| cause.explains(finding));
     explaining.max_by_key(|cause| cause.takes.len()).copied()
 }
@@ -100,8 +100,8 @@ pub(super) fn moves(
         };
         is_to_go.then_some(Move { number, cause })
     });
-    let anew = past.told_anew(incidents, found);
-    let before = anew.filter_map(|(number, last)| {
+    let recalled_again = past.told_anew(incidents, found);
+    let before = recalled_again.filter_map(|(number, last)| {
         let cause = Some(cause_of(last)?);
         Some(Move { number, cause })
     });

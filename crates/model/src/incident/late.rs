@@ -14,8 +14,8 @@ use facts::name::NodeName;
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
-/// The number of lines that are all recorded. After that, only a node's first line of each kind is.
-const MAX_TOLD: u64 = 40;
+/// The limit on recorded lines. Beyond it, only a node's first line of each kind is recorded.
+const MAX_RECORDED: u64 = 40;
 /// The limit of node names in one sentence.
 const MAX_NAMED: usize = 4;
 
@@ -84,9 +84,9 @@ impl History {
         self.told = self.told.saturating_add(1);
     }
 
-    fn has(&self, told: &LateLine) -> bool {
-        let who = self.who.get(&told.what);
-        who.is_some_and(|nodes| nodes.contains(&told.node))
+    fn has(&self, late: &LateLine) -> bool {
+        let who = self.who.get(&late.what);
+        who.is_some_and(|nodes| nodes.contains(&late.node))
     }
 
     pub(super) fn severity(&self) -> Severity {
@@ -144,10 +144,10 @@ fn named(nodes: &BTreeSet<NodeName>) -> String {
 /// The transitions to store, in order.
 pub fn steps(
     incidents: &Incidents,
-    told: &[LateLine],
+    late: &[LateLine],
     now_unix_ms: i64,
 ) -> Vec<IncidentTransition> {
-    if told.is_empty() {
+    if late.is_empty() {
         return Vec::new();
     }
     let mut steps = Vec::new();
@@ -160,8 +160,8 @@ pub fn steps(
             (number, History::default())
         }
     };
-    for line in told {
-        if history.told >= MAX_TOLD && history.has(line) {
+    for line in late {
+        if history.told >= MAX_RECORDED && history.has(line) {
             continue;
         }
         history.add(&line.node, &line.what, line.at_unix_ms);
@@ -181,7 +181,7 @@ pub fn steps(
 }
 
 fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
-    let said = IncidentDetails {
+    let details = IncidentDetails {
         severity: Severity::Info,
         text: "late events are arriving from the time without a connection".into(),
         recovery: String::new(),
@@ -196,7 +196,7 @@ fn opened(number: Number, at_unix_ms: i64) -> IncidentTransition {
         step: IncidentStep::Opened {
             rule: RULE,
             subject: Thing::Cluster,
-            said,
+            said: details,
         },
     }
 }
@@ -210,7 +210,7 @@ mod tests {
 
     const AT: i64 = 1_800_000_000_000;
 
-    fn told(node: &str, after_s: i64, what: Meaning) -> LateLine {
+    fn late_line(node: &str, after_s: i64, what: Meaning) -> LateLine {
         LateLine {
             node: name(node),
             at_unix_ms: AT + after_s * 1_000,
@@ -227,12 +227,12 @@ mod tests {
     fn late_events_form_one_incident() {
         let mut incidents = Incidents::default();
         let first = [
-            told("pve-02", 60, Meaning::QuorumLost),
-            told("pve-01", 58, Meaning::QuorumLost),
+            late_line("pve-02", 60, Meaning::QuorumLost),
+            late_line("pve-01", 58, Meaning::QuorumLost),
         ];
         let steps = super::steps(&incidents, &first, AT + 3_600_000);
         fold(&mut incidents, &steps);
-        let more = [told("pve-03", 0, Meaning::PortLost)];
+        let more = [late_line("pve-03", 0, Meaning::PortLost)];
         let steps = super::steps(&incidents, &more, AT + 3_601_000);
         fold(&mut incidents, &steps);
         let open: Vec<_> = incidents.open().collect();
@@ -247,11 +247,11 @@ mod tests {
     fn closes_when_no_more_events_arrive() {
         let mut world = World::healthy();
         let (mut incidents, mut watch) = (Incidents::default(), IncidentWatch::default());
-        let steps = super::steps(&incidents, &[told("pve-01", 0, Meaning::Started)], AT);
+        let steps = super::steps(&incidents, &[late_line("pve-01", 0, Meaning::Started)], AT);
         fold(&mut incidents, &steps);
         assert!(watch.update(&incidents, &[], &world.scene()).is_empty());
         world.advance_s(20);
-        let more = [told("pve-02", 0, Meaning::Started)];
+        let more = [late_line("pve-02", 0, Meaning::Started)];
         let steps = super::steps(&incidents, &more, AT);
         fold(&mut incidents, &steps);
         assert!(watch.update(&incidents, &[], &world.scene()).is_empty());
@@ -266,11 +266,11 @@ mod tests {
     #[test]
     fn flood_is_capped_but_names_every_node() {
         let flood: Vec<LateLine> = (0..10_000)
-            .map(|number| told("pve-01", number, Meaning::PortLost))
-            .chain([told("pve-08", 0, Meaning::PortLost)])
+            .map(|number| late_line("pve-01", number, Meaning::PortLost))
+            .chain([late_line("pve-08", 0, Meaning::PortLost)])
             .collect();
         let steps = super::steps(&Incidents::default(), &flood, AT);
-        assert_eq!(steps.len() as u64, 1 + MAX_TOLD + 1);
+        assert_eq!(steps.len() as u64, 1 + MAX_RECORDED + 1);
         let mut incidents = Incidents::default();
         fold(&mut incidents, &steps);
         let open = incidents.open().next().unwrap();

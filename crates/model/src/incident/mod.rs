@@ -242,19 +242,19 @@ impl Incidents {
             IncidentStep::Opened {
                 rule,
                 subject,
-                said,
-            } => self.opened(number, at, *rule, subject, said),
-            IncidentStep::Changed { said } => {
+                said: details,
+            } => self.opened(number, at, *rule, subject, details),
+            IncidentStep::Changed { said: details } => {
                 if let Some(open) = self.open.get_mut(&number) {
                     // Add no line if only the evidence changed.
-                    let is_news = open.said.text != said.text;
-                    open.said = said.clone();
+                    let is_news = open.said.text != details.text;
+                    open.said = details.clone();
                     if is_news {
-                        open.add_line(at, said.text.to_string());
+                        open.add_line(at, details.text.to_string());
                     }
                 }
             }
-            IncidentStep::CameBack { said } => self.came_back(number, at, said),
+            IncidentStep::CameBack { said: details } => self.came_back(number, at, details),
             IncidentStep::Under { cause } => {
                 if let Some(open) = self.open.get_mut(&number) {
                     open.under = *cause;
@@ -281,14 +281,14 @@ impl Incidents {
         at: i64,
         rule: RuleId,
         subject: &Thing,
-        said: &IncidentDetails,
+        details: &IncidentDetails,
     ) {
         self.last = self.last.max(number);
         let mut incident = Incident {
             number,
             rule,
             subject: subject.clone(),
-            said: said.clone(),
+            said: details.clone(),
             opened_unix_ms: at,
             closed_unix_ms: None,
             under: None,
@@ -297,13 +297,13 @@ impl Incidents {
             lines: VecDeque::new(),
             history: late::History::default(),
         };
-        incident.add_line(at, said.text.to_string());
+        incident.add_line(at, details.text.to_string());
         let key = (rule, subject.clone());
         self.numbers.insert(key, number);
         self.open.insert(number, incident);
     }
 
-    fn came_back(&mut self, number: Number, at: i64, said: &IncidentDetails) {
+    fn came_back(&mut self, number: Number, at: i64, details: &IncidentDetails) {
         let place = self.closed.iter().position(|over| over.number == number);
         let Some(mut incident) = place.and_then(|place| self.closed.remove(place)) else {
             return;
@@ -315,8 +315,8 @@ impl Incidents {
         incident.closed_unix_ms = None;
         incident.under = None;
         incident.was_effect = false;
-        incident.said = said.clone();
-        incident.add_line(at, format!("again: {}", said.text));
+        incident.said = details.clone();
+        incident.add_line(at, format!("again: {}", details.text));
         self.open.insert(number, incident);
     }
 

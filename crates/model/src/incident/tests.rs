@@ -205,7 +205,7 @@ fn restart_neither_closes_nor_duplicates_incidents() {
 
 #[test]
 fn recently_closed_incidents_keep_their_numbers() {
-    let said = IncidentDetails {
+    let details = IncidentDetails {
         severity: Severity::Warning,
         text: "it is wrong".into(),
         recovery: String::new(),
@@ -218,13 +218,13 @@ fn recently_closed_incidents_keep_their_numbers() {
     let mut is_over = |number: Number, at_unix_ms: i64| {
         let rule = rule::bond_degraded::RULE;
         let subject = Thing::Guest(u32::try_from(number).unwrap());
-        let said = said.clone();
+        let details = details.clone();
         let why = CloseReason::NotFoundAnyMore;
         for step in [
             IncidentStep::Opened {
                 rule,
                 subject,
-                said,
+                said: details,
             },
             IncidentStep::Closed { why },
         ] {

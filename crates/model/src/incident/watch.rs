@@ -53,11 +53,11 @@ pub struct IncidentWatch {
     missing_ms: BTreeMap<Number, u64>,
     changed_ms: BTreeMap<Number, u64>,
     /// Each incident's current text that is not stored yet, and the time it appeared.
-    says_ms: BTreeMap<Number, (Text, u64)>,
+    pending_text: BTreeMap<Number, (Text, u64)>,
     /// The incidents that are about to leave their cause, and since when.
     leaves_ms: BTreeMap<Number, u64>,
     /// The number of late lines in each incident, and the time that number last changed.
-    told: BTreeMap<Number, (u64, u64)>,
+    late_counts: BTreeMap<Number, (u64, u64)>,
     /// The number of findings that could not open an incident because too many were open.
     pub not_opened: u64,
 }
@@ -78,9 +78,9 @@ impl IncidentWatch {
             past: FindingPast::default(),
             missing_ms: BTreeMap::new(),
             changed_ms: BTreeMap::new(),
-            says_ms: BTreeMap::new(),
+            pending_text: BTreeMap::new(),
             leaves_ms: BTreeMap::new(),
-            told: BTreeMap::new(),
+            late_counts: BTreeMap::new(),
             not_opened: 0,
         }
     }
@@ -181,8 +181,8 @@ impl IncidentWatch {
                 }
                 _ if unsettled.contains(&finding.key()) => continue,
                 Some(over) if returns(over, scene) => {
-                    let said = details(finding);
-                    steps.push((over.number, IncidentStep::CameBack { said }));
+                    let current = details(finding);
+                    steps.push((over.number, IncidentStep::CameBack { said: current }));
                     over.number
                 }
                 _ => {
@@ -215,7 +215,7 @@ impl IncidentWatch {
         };
         for open in incidents.open() {
             if open.rule.input == RuleInput::LateEvents {
-                if self.is_all_told(open, scene) {
+                if self.has_all_late_lines(open, scene) {
                     let why = CloseReason::AllTold;
                     steps.push((open.number, IncidentStep::Closed { why }));
                 }
@@ -224,7 +224,7 @@ impl IncidentWatch {
             } else if let Some(why) = self.is_over(open, hides_what_ends(open), scene) {
                 self.missing_ms.remove(&open.number);
                 self.changed_ms.remove(&open.number);
-                self.says_ms.remove(&open.number);
+                self.pending_text.remove(&open.number);
                 steps.push((open.number, IncidentStep::Closed { why }));
             }
         }
@@ -309,45 +309,48 @@ impl IncidentWatch {
         finding: &Finding,
         scene: &Scene<'_>,
     ) -> Option<(Number, IncidentStep)> {
-        let said = details(finding);
-        if open.said == said {
-            self.says_ms.remove(&open.number);
+        let current = details(finding);
+        if open.said == current {
+            self.pending_text.remove(&open.number);
             return None;
         }
         let now_ms = scene.now.mono_ms;
         let last = self.changed_ms.get(&open.number);
         let is_soon = last.is_some_and(|last| now_ms < last.saturating_add(CHANGES_EVERY_MS));
-        if open.said.severity == said.severity && is_soon {
+        if open.said.severity == current.severity && is_soon {
             return None;
         }
         // Skip transient texts. A text that never stops changing is still stored now and then.
         let (words, since) = self
-            .says_ms
+            .pending_text
             .entry(open.number)
-            .or_insert((said.text.clone(), now_ms));
-        if *words != said.text {
+            .or_insert((current.text.clone(), now_ms));
+        if *words != current.text {
             let began = last.copied().unwrap_or(*since);
-            (*words, *since) = (said.text.clone(), now_ms);
+            (*words, *since) = (current.text.clone(), now_ms);
             if now_ms < began.saturating_add(CHANGES_EVERY_MS) {
                 return None;
             }
         } else if now_ms < since.saturating_add(finding.settles_ms.max(SETTLES_MS)) {
             return None;
         }
-        self.says_ms.remove(&open.number);
+        self.pending_text.remove(&open.number);
         self.changed_ms.insert(open.number, now_ms);
-        Some((open.number, IncidentStep::Changed { said }))
+        Some((open.number, IncidentStep::Changed { said: current }))
     }
 
-    fn is_all_told(&mut self, open: &Incident, scene: &Scene<'_>) -> bool {
-        let (now_ms, told) = (scene.now.mono_ms, open.history.told);
-        let seen = self.told.entry(open.number).or_insert((told, now_ms));
-        if seen.0 != told {
-            *seen = (told, now_ms);
+    fn has_all_late_lines(&mut self, open: &Incident, scene: &Scene<'_>) -> bool {
+        let (now_ms, count) = (scene.now.mono_ms, open.history.told);
+        let seen = self
+            .late_counts
+            .entry(open.number)
+            .or_insert((count, now_ms));
+        if seen.0 != count {
+            *seen = (count, now_ms);
         }
         let is_calm = now_ms >= seen.1.saturating_add(CALM_MS);
         if is_calm {
-            self.told.remove(&open.number);
+            self.late_counts.remove(&open.number);
         }
         is_calm
     }

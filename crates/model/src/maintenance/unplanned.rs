@@ -44,10 +44,10 @@ impl UnplannedShutdown {
             });
             !is_leased && !is_back && !cluster.gone.contains(*node)
         };
-        let told = going
+        let announced = going
             .filter(is_away)
             .map(|(node, going)| Self::from_node(node, going));
-        told.collect()
+        announced.collect()
     }
 
     fn from_node(node: &NodeName, going: &GoingDown) -> Self {

@@ -12,13 +12,13 @@ use crate::scene::Scene;
 
 /// The time for which a blocking reason must last before the lease is withdrawn. Nodes report one
 /// event at different moments.
-const GROUND_MS: u64 = 6_000;
+const RECHECK_MS: u64 = 6_000;
 /// The time for which an accepted finding must be absent before its acceptance ends. A flapping
 /// fault comes back, and a short gap in reports is not a fix.
-const UNTOLD_MS: u64 = 600_000;
+const ABSENT_MS: u64 = 600_000;
 /// The interval between checks for withdrawal. Running the whole gate on every report costs too
 /// much.
-const GROUND_EVERY_MS: u64 = 1_000;
+const RECHECK_EVERY_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Default)]
 pub struct LeaseWatch {
@@ -31,7 +31,7 @@ pub struct LeaseWatch {
     /// The time of the last check for blocking reasons.
     judged_ms: Option<u64>,
     /// The time since which each accepted finding has been absent.
-    untold_ms: BTreeMap<(ReasonKind, Thing), u64>,
+    absent_since_ms: BTreeMap<(ReasonKind, Thing), u64>,
 }
 
 impl LeaseWatch {
@@ -67,9 +67,9 @@ impl LeaseWatch {
 
     /// Resets the state that belongs to a lease.
     fn forget(&mut self) {
-        let untold_ms = std::mem::take(&mut self.untold_ms);
+        let absent_since_ms = std::mem::take(&mut self.absent_since_ms);
         *self = Self {
-            untold_ms,
+            absent_since_ms,
             ..Self::default()
         };
     }
@@ -82,15 +82,15 @@ impl LeaseWatch {
         scene: &Scene<'_>,
     ) -> Vec<LeaseTransition> {
         let (at_unix_ms, now_ms) = (scene.now.unix_ms, scene.now.mono_ms);
-        let mut before = std::mem::take(&mut self.untold_ms);
+        let mut before = std::mem::take(&mut self.absent_since_ms);
         let mut over = Vec::new();
         for one in leases.accepted().at(at_unix_ms) {
             let key = (one.kind, one.subject.clone());
             let is_over = match is_there(one, found, scene) {
                 Some(false) if !one.findings.is_empty() => {
                     let since = before.remove(&key).unwrap_or(now_ms);
-                    self.untold_ms.insert(key.clone(), since);
-                    now_ms.saturating_sub(since) >= UNTOLD_MS
+                    self.absent_since_ms.insert(key.clone(), since);
+                    now_ms.saturating_sub(since) >= ABSENT_MS
                 }
                 Some(is_there) => !is_there,
                 None => false,
@@ -133,7 +133,7 @@ impl LeaseWatch {
         } = LeasedPlace::from_lease(lease, scene);
         match lease.state {
             LeaseState::Granted | LeaseState::Withdrawn if has_left => vec![LeaseStep::Departed],
-            LeaseState::Granted => self.ground(lease, found, scene).into_iter().collect(),
+            LeaseState::Granted => self.recheck(lease, found, scene).into_iter().collect(),
             LeaseState::Departed if is_back => vec![LeaseStep::Back],
             LeaseState::Back | LeaseState::Settled if is_away => vec![LeaseStep::Departed],
             LeaseState::Back if has_settled => settled(lease, is_done),
@@ -149,10 +149,15 @@ impl LeaseWatch {
 
     /// Withdraws the lease once a new reason about other nodes has blocked it for a while. Reasons
     /// about its own nodes and their guests are expected, and those known at the grant are ignored.
-    fn ground(&mut self, lease: &Lease, found: &[Finding], scene: &Scene<'_>) -> Option<LeaseStep> {
+    fn recheck(
+        &mut self,
+        lease: &Lease,
+        found: &[Finding],
+        scene: &Scene<'_>,
+    ) -> Option<LeaseStep> {
         let request = lease.request();
         let now_ms = scene.now.mono_ms;
-        let is_soon = |at_ms: u64| now_ms < at_ms.saturating_add(GROUND_EVERY_MS);
+        let is_soon = |at_ms: u64| now_ms < at_ms.saturating_add(RECHECK_EVERY_MS);
         if self.judged_ms.is_some_and(is_soon) {
             return None;
         }
@@ -167,7 +172,7 @@ impl LeaseWatch {
             return None;
         };
         let since = *self.against_ms.get_or_insert(now_ms);
-        let has_lasted = now_ms.saturating_sub(since) >= GROUND_MS;
+        let has_lasted = now_ms.saturating_sub(since) >= RECHECK_MS;
         has_lasted.then_some(LeaseStep::Withdrawn { why })
     }
 }

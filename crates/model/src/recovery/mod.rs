@@ -155,13 +155,13 @@ fn is_of_the_node(name: &IfaceName) -> bool {
 }
 
 fn knet(scene: &Scene<'_>, node: &FreshNode<'_>) -> Vec<Sign> {
-    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((_, conf)) = nodelist(&heard) else {
+    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((_, conf)) = nodelist(&fresh_nodes) else {
         return Vec::new();
     };
     let own = id_of(conf, node.name());
     let mut signs = Vec::new();
-    for speaker in &heard {
+    for speaker in &fresh_nodes {
         let is_own = speaker.name() == node.name();
         let links = speaker.corosync().and_then(|it| it.links.as_ref());
         for link in links.into_iter().flatten() {
@@ -189,9 +189,9 @@ fn knet(scene: &Scene<'_>, node: &FreshNode<'_>) -> Vec<Sign> {
 /// Whether the reporting quorate nodes list this node as a member. `None` if they disagree or none
 /// reports.
 pub(crate) fn is_member(scene: &Scene<'_>, name: &NodeName) -> Option<bool> {
-    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let (_, conf) = nodelist(&heard)?;
-    all_have(&heard, id_of(conf, name)?)
+    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let (_, conf) = nodelist(&fresh_nodes)?;
+    all_have(&fresh_nodes, id_of(conf, name)?)
 }
 
 /// Whether the node is gone from the quorate nodes' nodelist. A revoked certificate does not count.
@@ -222,7 +222,7 @@ pub enum Reboot {
 /// All conditions that still prevent the lease from ending.
 pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<MissingSign> {
     if lease.grant.switch.is_some() {
-        return behind_switch(scene, lease, reboot);
+        return missing_for_switch(scene, lease, reboot);
     }
     let nodes = lease.grant.nodes.iter();
     let nodes = nodes.filter(|name| !is_removed(scene, name));
@@ -281,7 +281,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
 }
 
 /// A switch is back once the network signs of all its nodes are healthy again.
-fn behind_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<MissingSign> {
+fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<MissingSign> {
     let has_left = !matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn);
     if reboot == Reboot::NotDone && !has_left {
         return Vec::new();
@@ -348,10 +348,10 @@ impl Sign {
         match self {
             Self::To { peer, .. } => is_there(peer),
             Self::From { peer, .. } => {
-                let speaks = scene
+                let is_reporting = scene
                     .node(peer)
                     .is_some_and(|peer| peer.corosync().is_some());
-                is_there(peer) && speaks
+                is_there(peer) && is_reporting
             }
             Self::Link(_) | Self::BondPort { .. } => action != Action::Network,
             Self::Vlans { port, first, last } => {

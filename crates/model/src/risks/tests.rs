@@ -14,13 +14,17 @@ fn worst_risk_comes_first() {
     let mut world = World::healthy();
     without_ha(&mut world);
     let site = declared(&[("core", &["*/*"])]);
-    let told = risks(&mut what_if(&world, &site), Depth::Singles);
+    let actual = risks(&mut what_if(&world, &site), Depth::Singles);
     assert_eq!(
-        told.risks[0].failures,
+        actual.risks[0].failures,
         [crate::whatif::Failure::dark(switch("core"))]
     );
-    assert_eq!(told.risks[0].rank, Rank::QuorumLostEverywhere);
-    assert!(told.risks.is_sorted_by(|one, next| one.worst >= next.worst));
+    assert_eq!(actual.risks[0].rank, Rank::QuorumLostEverywhere);
+    assert!(
+        actual
+            .risks
+            .is_sorted_by(|one, next| one.worst >= next.worst)
+    );
 }
 
 #[test]
@@ -29,11 +33,11 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
     without_ha(&mut world);
     token(&mut world, 7_000, 8_400);
     let mut what_if = what_if(&world, &Site::default());
-    let told = risks(&mut what_if, Depth::Singles);
-    assert_eq!(told.risks[0].worst, Rank::RedundancyLost);
-    let told = risks(&mut what_if, Depth::Pairs);
-    assert_eq!(told.risks[0].rank, Rank::QuorumLostEverywhere);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&told.risks[0].sentence);
+    let actual = risks(&mut what_if, Depth::Singles);
+    assert_eq!(actual.risks[0].worst, Rank::RedundancyLost);
+    let actual = risks(&mut what_if, Depth::Pairs);
+    assert_eq!(actual.risks[0].rank, Rank::QuorumLostEverywhere);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync link 0, all eight nodes lose corosync link 1; quorum is lost everywhere: the largest of 8 parts has 1 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&actual.risks[0].sentence);
     assert_eq!(edge(&mut what_if).to_string(), "2");
 }
 
@@ -66,8 +70,8 @@ fn unknown_switches_make_the_margin_an_upper_bound() {
             .ports
             .clear()
     });
-    let told = edge(&mut what_if(&world, &Site::default()));
-    expect!["at most 1 (switches of 24 ports unknown)"].assert_eq(&told.to_string());
+    let actual = edge(&mut what_if(&world, &Site::default()));
+    expect!["at most 1 (switches of 24 ports unknown)"].assert_eq(&actual.to_string());
 }
 
 #[test]

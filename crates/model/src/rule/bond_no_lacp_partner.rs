@@ -44,9 +44,9 @@ fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
         .filter(|port| lacp::is_unanswered(port))
         .collect();
     // Without CAP_NET_ADMIN, a reader sees the bond's partner but not the partners of its ports.
-    let are_ports_told = up.iter().any(|port| port.partner_mac.is_some());
+    let are_port_partners_known = up.iter().any(|port| port.partner_mac.is_some());
     let is_bond_alone =
-        !are_ports_told && bond.partner_mac.as_ref().is_some_and(|mac| mac.is_zero());
+        !are_port_partners_known && bond.partner_mac.as_ref().is_some_and(|mac| mac.is_zero());
     if up.is_empty() {
         Vec::new()
     } else if is_bond_alone || alone.len() == up.len() {

@@ -38,7 +38,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let said = partners
+    let descriptions = partners
         .iter()
         .map(|(partner, ports)| format!("{} {partner}", lacp::names(ports)));
     let text = Text::new(
@@ -49,7 +49,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         format!(
             "only one of them carries traffic ({})",
-            said.collect::<Vec<_>>().join("; ")
+            descriptions.collect::<Vec<_>>().join("; ")
         ),
     );
     let subject = Thing::Iface(name.clone(), bond.name.clone());

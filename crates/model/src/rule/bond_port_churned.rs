@@ -38,11 +38,11 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
 fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
     let is_churned = [&port.actor_churn, &port.partner_churn].contains(&&Some(Churn::Churned));
-    let is_told_elsewhere = port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
+    let is_reported_elsewhere = port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
         || lacp::outside(bond)
             .iter()
             .any(|other| other.name == port.name);
-    if !is_churned || is_told_elsewhere {
+    if !is_churned || is_reported_elsewhere {
         return None;
     }
     let (whose, state) = bad_state(node, port)?;

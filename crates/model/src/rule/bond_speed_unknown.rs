@@ -21,7 +21,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 /// NIC drivers that report the speed of a link that is up. Most virtual ones do not.
-const TELLING: &[&str] = &[
+const DRIVERS_WITH_SPEED: &[&str] = &[
     "ixgbe",
     "i40e",
     "ice",
@@ -61,7 +61,7 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
     let driver = link
         .driver
         .as_deref()
-        .filter(|driver| TELLING.contains(driver));
+        .filter(|driver| DRIVERS_WITH_SPEED.contains(driver));
     let why = match (was, driver) {
         (Some(mbps), _) => format!("it ran at {mbps} Mbps before"),
         (None, Some(driver)) => format!("the driver {driver} normally reports it"),

@@ -35,13 +35,13 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         return None;
     }
     let name = node.name();
-    let said = |port: &BondPort| match (port.speed_mbps, &port.duplex) {
+    let describe = |port: &BondPort| match (port.speed_mbps, &port.duplex) {
         (Some(mbps), Some(Duplex::Half)) => format!("{} at {mbps} Mbps half duplex", port.name),
         (Some(mbps), _) => format!("{} at {mbps} Mbps", port.name),
         (None, Some(Duplex::Half)) => format!("{} at half duplex", port.name),
         (None, _) => format!("{} at unknown speed", port.name),
     };
-    let ports: Vec<String> = lacp::up(bond).map(said).collect();
+    let ports: Vec<String> = lacp::up(bond).map(describe).collect();
     let result = if lacp::is_lacp(bond) {
         "LACP cannot use them together"
     } else {

@@ -53,8 +53,8 @@ fn shared<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
             None => alike.push((copy, 1)),
         }
     }
-    let (most, count) = alike.into_iter().max_by_key(|(_, count)| *count)?;
-    (count >= 3 && count * 2 > copies.len()).then_some(most)
+    let (commonest, count) = alike.into_iter().max_by_key(|(_, count)| *count)?;
+    (count >= 3 && count * 2 > copies.len()).then_some(commonest)
 }
 
 fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding> {

@@ -42,10 +42,10 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .iter()
         .map(|entry| entry.votes.unwrap_or(1))
         .fold(0, u32::saturating_add);
-    let said = nodes
+    let reported = nodes
         .iter()
         .filter_map(|node| Some((node.corosync()?.expected_votes?, node.name())));
-    let Some((expected, node)) = said.min() else {
+    let Some((expected, node)) = reported.min() else {
         return Vec::new();
     };
     if expected >= listed {

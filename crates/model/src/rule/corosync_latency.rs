@@ -39,9 +39,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     {
         return Vec::new();
     }
-    let told = latencies(&nodes);
-    let slow = |pair: &&NodePair| told.get(*pair).is_some_and(|us| *us >= u64::from(limit));
-    let known: BTreeSet<NodePair> = told.keys().cloned().collect();
+    let by_pair = latencies(&nodes);
+    let slow = |pair: &&NodePair| by_pair.get(*pair).is_some_and(|us| *us >= u64::from(limit));
+    let known: BTreeSet<NodePair> = by_pair.keys().cloned().collect();
     let bad: BTreeSet<NodePair> = known.iter().filter(slow).cloned().collect();
     let found = groups(&bad, &known).into_iter().map(|group| {
         let (subject, what, pairs): (Thing, String, Vec<&NodePair>) = match group {
@@ -67,7 +67,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 (pair.thing(), what, own)
             }
         };
-        let worst = pairs.iter().filter_map(|pair| told.get(*pair)).max().copied().unwrap_or_default();
+        let worst = pairs.iter().filter_map(|pair| by_pair.get(*pair)).max().copied().unwrap_or_default();
         let is_critical = worst >= u64::from(scene.thresholds.latency_critical_us);
         let severity = if is_critical { Severity::Critical } else { Severity::Warning };
         let text = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
@@ -89,9 +89,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns the latency of each pair: the higher of the two sides' measurements.
 fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
-    let mut told = BTreeMap::new();
+    let mut by_pair = BTreeMap::new();
     let Some((_, conf)) = nodelist(nodes) else {
-        return told;
+        return by_pair;
     };
     for node in nodes {
         let Some(cmap) = node.cmap() else {
@@ -115,14 +115,14 @@ fn latencies(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, u64> {
                 continue;
             };
             if name != *node.name() {
-                let most = told
+                let highest = by_pair
                     .entry(NodePair::new(link, node.name().clone(), name))
                     .or_insert(us);
-                *most = us.max(*most);
+                *highest = us.max(*highest);
             }
         }
     }
-    told
+    by_pair
 }
 
 #[cfg(test)]

@@ -56,9 +56,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 (pair.thing(), what)
             }
         };
-        let most = about.iter().filter_map(|pair| flapping.get(*pair)).max().copied().unwrap_or_default();
+        let max_changes = about.iter().filter_map(|pair| flapping.get(*pair)).max().copied().unwrap_or_default();
         let window = scene.thresholds.flap_window_s / 60;
-        let text = Text::new(what, format!("it changed {most} times within {window} min"));
+        let text = Text::new(what, format!("it changed {max_changes} times within {window} min"));
         let found = Finding::new(Severity::Warning, subject, text)
             .is_loss_of(about.iter().map(|pair| pair.thing()))
             .remedy(
@@ -110,8 +110,8 @@ fn flapping(
             let changes = past.map_or(0, |past| past.within(window_ms, scene.now));
             let changes = changes.saturating_sub(2 * boots);
             if changes >= usize::try_from(tuned.flaps()).unwrap_or(usize::MAX) {
-                let most = flapping.entry(pair.clone()).or_insert(changes);
-                *most = changes.max(*most);
+                let max_changes = flapping.entry(pair.clone()).or_insert(changes);
+                *max_changes = changes.max(*max_changes);
             }
             known.insert(pair);
         }

@@ -49,11 +49,11 @@ impl VoteMargin {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let told: Vec<(VoteMargin, &FreshNode<'_>)> = nodes
+    let margins: Vec<(VoteMargin, &FreshNode<'_>)> = nodes
         .iter()
         .filter_map(|node| Some((VoteMargin::from_node(node)?, node)))
         .collect();
-    let Some(votes) = told.iter().map(|(votes, _)| *votes).min() else {
+    let Some(votes) = margins.iter().map(|(votes, _)| *votes).min() else {
         return Vec::new();
     };
     if votes.margin > 0 || votes.total < votes.expected || votes.expected <= 1 {
@@ -70,7 +70,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let words = format!("Total votes: {}, Quorum: {}", of.total, of.needed);
         found.seen_in(node.name(), Family::Corosync, words)
     };
-    vec![told.iter().fold(found, words)]
+    vec![margins.iter().fold(found, words)]
 }
 
 #[cfg(test)]

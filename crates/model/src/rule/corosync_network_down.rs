@@ -79,12 +79,15 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 format!("link {link}: all peers disconnected"),
             )
         };
-        nodes.iter().filter(|node| speaks(node)).fold(found, words)
+        nodes
+            .iter()
+            .filter(|node| is_reporting(node))
+            .fold(found, words)
     };
     lost.iter().map(network).collect()
 }
 
-fn speaks(node: &FreshNode<'_>) -> bool {
+fn is_reporting(node: &FreshNode<'_>) -> bool {
     node.corosync()
         .is_some_and(|corosync| corosync.links.is_some())
 }

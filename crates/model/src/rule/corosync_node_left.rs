@@ -33,11 +33,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for (id, name) in names(conf) {
         let peers = nodes.iter().filter(|node| *node.name() != name);
-        let told: Vec<(&FreshNode<'_>, bool)> = peers
+        let views: Vec<(&FreshNode<'_>, bool)> = peers
             .filter_map(|node| Some((node, has_member(node, id)?)))
             .collect();
-        let is_any_quorate = told.iter().any(|(node, _)| is_quorate(node));
-        let voices: Vec<&(&FreshNode<'_>, bool)> = told
+        let is_any_quorate = views.iter().any(|(node, _)| is_quorate(node));
+        let voices: Vec<&(&FreshNode<'_>, bool)> = views
             .iter()
             .filter(|(node, _)| !is_any_quorate || is_quorate(node))
             .collect();
@@ -61,11 +61,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             links.clone()
         };
         // If the node itself reports no quorum, its links belong to that finding.
-        let tells_itself = itself
+        let reports_itself = itself
             .corosync()
             .is_some_and(|corosync| corosync.quorate == Some(false));
         let left = left.is_loss_of(symptoms);
-        found.push(if tells_itself {
+        found.push(if reports_itself {
             left
         } else {
             left.takes(links)

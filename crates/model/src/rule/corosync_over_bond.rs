@@ -44,13 +44,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     {
         return Vec::new();
     }
-    let mut told: BTreeMap<LinkNumber, (BondTrait, Vec<Bonded<'_>>)> = BTreeMap::new();
+    let mut by_link: BTreeMap<LinkNumber, (BondTrait, Vec<Bonded<'_>>)> = BTreeMap::new();
     let mut others: BTreeSet<LinkNumber> = BTreeSet::new();
     for node in &nodes {
         for (link, bond) in bonds_under(node) {
             match bond.and_then(|bond| Some((weakness(bond)?, &bond.name))) {
                 Some((weak, bond)) => {
-                    let (worst, where_) = told.entry(link).or_insert((weak, Vec::new()));
+                    let (worst, where_) = by_link.entry(link).or_insert((weak, Vec::new()));
                     *worst = weak.max(*worst);
                     where_.push((node, bond));
                 }
@@ -60,8 +60,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             }
         }
     }
-    let has_other = others.iter().any(|link| !told.contains_key(link));
-    told.iter()
+    let has_other = others.iter().any(|link| !by_link.contains_key(link));
+    by_link
+        .iter()
         .map(|(link, (weak, bonds))| finding(*link, *weak, bonds, has_other))
         .collect()
 }

@@ -82,14 +82,14 @@ fn why(corosync: &Corosync, is_configured: bool) -> Option<String> {
         .filter(|member| member.local == Some(true))
         .find_map(|member| member.qdevice_flags.as_ref());
     let flags = device.and_then(|device| device.flags.as_ref()).or(local);
-    let says =
+    let describe =
         |word: &str| flags.is_some_and(|flags| flags.split(',').any(|flag| flag.trim() == word));
     let flags = flags.map_or("", String::as_str);
-    if says("NA") {
+    if describe("NA") {
         Some(format!("it is not alive there ({flags})"))
-    } else if says("NV") {
+    } else if describe("NV") {
         Some(format!("it is registered but does not vote ({flags})"))
-    } else if is_configured && says("NR") {
+    } else if is_configured && describe("NR") {
         Some(format!("it is configured but not registered ({flags})"))
     } else if device
         .is_some_and(|device| device.votes == Some(0) && device.votes_if_cast != Some(0))

@@ -44,7 +44,7 @@ struct ReportedPartition {
 
 impl ReportedPartition {
     /// `3 votes, 5 needed`
-    fn says(&self, place: &str) -> String {
+    fn describe(&self, place: &str) -> String {
         match (self.votes, self.needed) {
             (Some(votes), Some(needed)) => {
                 format!("{}{place}, {needed} needed", counted(votes, "vote"))
@@ -81,12 +81,12 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             listed(names)
         ),
     };
-    let part = |(partition, heard): (ReportedPartition, Vec<&NodeName>)| {
-        let first = (*heard.first()?).clone();
-        let whose = if heard.len() == 1 { "has" } else { "have" };
-        let votes = partition.says("");
-        let text = Text::new(format!("{} {whose} no quorum", listed(&heard)), votes).and(&rest);
-        let of_part = nodes.iter().filter(|node| heard.contains(&node.name()));
+    let part = |(partition, reporters): (ReportedPartition, Vec<&NodeName>)| {
+        let first = (*reporters.first()?).clone();
+        let whose = if reporters.len() == 1 { "has" } else { "have" };
+        let votes = partition.describe("");
+        let text = Text::new(format!("{} {whose} no quorum", listed(&reporters)), votes).and(&rest);
+        let of_part = nodes.iter().filter(|node| reporters.contains(&node.name()));
         let has_booted =
             |node: &FreshNode<'_>| node.node.past.boots.within(BOOT_JOINS_MS, scene.now) > 0;
         let is_joining =
@@ -95,13 +95,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // Wait, because a restarted corosync is alone at first, and a partition that has just gone
         // silent last reported that it was quorate.
         let silent = silent(&nodes, &partition);
-        let found = lost(Thing::Node(first), text, &heard)
+        let found = lost(Thing::Node(first), text, &reporters)
             .settles_in(if is_joining {
                 BOOT_JOINS_MS
             } else {
                 REJOINS_MS
             })
-            .affects(heard)
+            .affects(reporters)
             .affects(silent.iter().flat_map(Thing::nodes));
         let links = cut_links(&nodes, [&partition]);
         Some(because_of(found, &links).takes(links).takes(silent))
@@ -116,12 +116,12 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
         parts => format!(" in the largest of {parts} parts"),
     };
     let votes = largest
-        .map(|largest| largest.says(&parts))
+        .map(|largest| largest.describe(&parts))
         .unwrap_or_default();
     let text = with_resets(scene, Text::new("no quorum", votes), nodes);
-    let heard: Vec<&NodeName> = partitions.values().flatten().copied().collect();
+    let reporters: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
-    let found = because_of(lost(Thing::Cluster, text, &heard), &links).settles_in(SETTLES_MS);
+    let found = because_of(lost(Thing::Cluster, text, &reporters), &links).settles_in(SETTLES_MS);
     found.takes(links).takes(outside(nodes))
 }
 
@@ -210,7 +210,7 @@ fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Thing> 
     };
     let members = partition.members.iter().filter_map(|id| name_of(conf, *id));
     members
-        .filter(|name| !is_heard(nodes, name))
+        .filter(|name| !is_reporting(nodes, name))
         .map(Thing::Node)
         .collect()
 }
@@ -221,12 +221,12 @@ fn outside(nodes: &[FreshNode<'_>]) -> Vec<Thing> {
         return Vec::new();
     };
     let all = names(conf).map(|(_, name)| name);
-    all.filter(|name| !is_heard(nodes, name))
+    all.filter(|name| !is_reporting(nodes, name))
         .map(Thing::Node)
         .collect()
 }
 
-fn is_heard(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
+fn is_reporting(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 

@@ -28,16 +28,16 @@ const WINDOW_MS: u64 = 600_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let told = nodes.iter().filter_map(|node| {
+    let per_node = nodes.iter().filter_map(|node| {
         node.cmap()?.count("stats.srp.mcast_retx")?;
         let rose = node.node.past.retransmits.rose_within(WINDOW_MS, scene.now);
         (rose >= u64::from(scene.tuned(node.name()).retransmits())).then_some((node, rose))
     });
-    let told: Vec<(&FreshNode<'_>, u64)> = told.collect();
-    if told.is_empty() {
+    let per_node: Vec<(&FreshNode<'_>, u64)> = per_node.collect();
+    if per_node.is_empty() {
         return Vec::new();
     }
-    let counts = told
+    let counts = per_node
         .iter()
         .map(|(node, rose)| format!("{} {rose}", node.name()));
     let text = Text::new(
@@ -56,7 +56,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             format!("stats.srp.mcast_retx rose by {rose}"),
         )
     };
-    vec![told.iter().fold(found, words)]
+    vec![per_node.iter().fold(found, words)]
 }
 
 #[cfg(test)]

@@ -24,8 +24,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some((node, conf)) = nodelist(&nodes) else {
         return Vec::new();
     };
-    let most = conf.nodes.iter().map(|entry| entry.addresses.len()).max();
-    if conf.nodes.len() < 2 || most != Some(1) {
+    let max_links = conf.nodes.iter().map(|entry| entry.addresses.len()).max();
+    if conf.nodes.len() < 2 || max_links != Some(1) {
         return Vec::new();
     }
     let text = Text::new(

@@ -52,15 +52,15 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 }
 
 /// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
-fn words(said: &Corosync) -> Option<String> {
-    let members = said.members.as_ref()?.iter();
+fn words(reported: &Corosync) -> Option<String> {
+    let members = reported.members.as_ref()?.iter();
     let members: BTreeSet<u32> = members.map(|member| member.node_id).collect();
     let members: Vec<String> = members.iter().map(u32::to_string).collect();
     Some(format!(
         "{} of {} votes, {} needed, members {}",
-        said.total_votes?,
-        said.expected_votes?,
-        said.quorum?,
+        reported.total_votes?,
+        reported.expected_votes?,
+        reported.quorum?,
         members.join(" ")
     ))
 }
@@ -76,14 +76,14 @@ mod tests {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         world.edit("pve-02", |report| {
-            let said = value(&mut report.corosync).clone();
-            report.quorumtool = known(said);
+            let reported = value(&mut report.corosync).clone();
+            report.quorumtool = known(reported);
         });
         assert!(world.found(RULE).is_empty());
         world.edit("pve-02", |report| {
-            let said = value(&mut report.quorumtool);
-            said.total_votes = Some(2);
-            said.members.as_mut().unwrap().pop();
+            let reported = value(&mut report.quorumtool);
+            reported.total_votes = Some(2);
+            reported.members.as_mut().unwrap().pop();
         });
         expect!["warning pve-02: corosync on pve-02 contradicts itself: 2 of 3 votes, 2 needed, members 1 2 for `pvecm status`, 3 of 3 votes, 2 needed, members 1 2 3 for the agent"].assert_eq(&world.sentences(RULE));
         world.edit("pve-02", |report| {

@@ -13,8 +13,8 @@ use facts::report::{Facts as _, Family};
 
 pub(crate) fn best<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Ha)> {
     let quorate = nodes.iter().filter(|node| is_quorate(node));
-    let told = quorate.filter_map(|node| Some((node.name(), node.ha()?)));
-    told.max_by_key(|(_, ha)| newest(ha))
+    let views = quorate.filter_map(|node| Some((node.name(), node.ha()?)));
+    views.max_by_key(|(_, ha)| newest(ha))
 }
 
 /// Returns the error if pmxcfs does not answer on this node.

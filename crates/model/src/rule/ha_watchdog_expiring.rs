@@ -82,7 +82,7 @@ mod tests {
     use expect_test::expect;
     use facts::journal::Journal;
 
-    fn says(world: &mut World, lines: &[&str]) {
+    fn log_lines(world: &mut World, lines: &[&str]) {
         let events = lines.iter().map(|line| {
             let json = format!(
                 r#"{{"time": null, "identifier": "watchdog-mux", "message": "said", {line}}}"#
@@ -101,11 +101,11 @@ mod tests {
         let mut world = World::with_nodes(3);
         assert!(world.found(RULE).is_empty());
         let late = r#""meaning": "watchdog_near""#;
-        says(&mut world, &[late]);
+        log_lines(&mut world, &[late]);
         assert_eq!(world.found(RULE).len(), 1);
-        says(&mut world, &[late, r#""meaning": "watchdog_is_fed""#]);
+        log_lines(&mut world, &[late, r#""meaning": "watchdog_is_fed""#]);
         assert!(world.found(RULE).is_empty());
-        says(&mut world, &[late, r#""meaning": "watchdog_ran_out""#]);
+        log_lines(&mut world, &[late, r#""meaning": "watchdog_ran_out""#]);
         expect!["critical pve-02: pve-02 resets itself within 10 s: its watchdog has expired"]
             .assert_eq(&world.sentences(RULE));
     }

@@ -18,11 +18,11 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 /// How long the finding lasts. The list of leases keeps the record permanently.
-const TOLD_FOR_MS: i64 = 600_000;
+const REPORTED_FOR_MS: i64 = 600_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let last = scene.leases.and_then(|leases| leases.over().next_back());
-    let is_young = |since_ms: i64| scene.now.unix_ms.saturating_sub(since_ms) < TOLD_FOR_MS;
+    let is_young = |since_ms: i64| scene.now.unix_ms.saturating_sub(since_ms) < REPORTED_FOR_MS;
     let broken =
         last.filter(|lease| lease.state == LeaseState::Broken && is_young(lease.since_unix_ms));
     let Some(lease) = broken else {

@@ -31,8 +31,8 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "it blocks other maintenance",
     );
     // The absence of the leased nodes stays part of this one finding.
-    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let links = nodelist(&heard).map(|(_, conf)| between(conf, &lease.grant.nodes));
+    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let links = nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &lease.grant.nodes));
     let nodes = lease.grant.nodes.iter().cloned().map(Thing::Node);
     let found = Finding::new(Severity::Warning, Thing::Cluster, text).affects(&lease.grant.nodes)
         .is_loss_of([])

@@ -54,13 +54,13 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
         return None;
     }
     let (name, port) = (node.name(), &link.name);
-    let said = rising.join(" and ");
+    let summary = rising.join(" and ");
     let text = Text::new(
         format!("{port} of {name} has errors"),
-        format!("{said} within 10 minutes"),
+        format!("{summary} within 10 minutes"),
     );
     let found = Finding::new(Severity::Warning, Thing::Iface(name.clone(), port.clone()), text)
-        .seen_in(name, Family::Links, format!("{port}: {said}"))
+        .seen_in(name, Family::Links, format!("{port}: {summary}"))
         .remedy(format!(
             "Replace the cable or the transceiver of {port}, then the switch port; check the switch's counters of the \
              other side too. `ip -s -s link show {port}` on {name} shows what is counted."

@@ -50,8 +50,8 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
     // time.
     let newest = journal.events.iter().filter_map(at_ms).max();
     let skew = node.node.seen.skew_ms;
-    let told = skew.map(|ahead| node.now.unix_ms.saturating_add(ahead));
-    let Some(now_ms) = newest.max(told) else {
+    let node_time = skew.map(|ahead| node.now.unix_ms.saturating_add(ahead));
+    let Some(now_ms) = newest.max(node_time) else {
         return Vec::new();
     };
     let since = now_ms.saturating_sub(i64::from(tuned.nic_hang_window_s()) * 1_000);
@@ -77,7 +77,7 @@ pub(super) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
     }
     hangs
         .into_iter()
-        .filter_map(|(iface, hang)| told_of(node, iface, &hang, tuned))
+        .filter_map(|(iface, hang)| finding_for(node, iface, &hang, tuned))
         .collect()
 }
 
@@ -85,7 +85,7 @@ fn at_ms(event: &JournalEvent) -> Option<i64> {
     Some(event.time?.as_millisecond())
 }
 
-fn told_of(
+fn finding_for(
     node: &FreshNode<'_>,
     iface: &IfaceName,
     hang: &CardHang<'_>,
@@ -99,13 +99,13 @@ fn told_of(
         format!("{} times", hang.times)
     };
     let minutes = tuned.nic_hang_window_s() / 60;
-    let said = format!("{iface} of {name} hung {times} within {minutes} minutes");
+    let sentence = format!("{iface} of {name} hung {times} within {minutes} minutes");
     let (severity, text) = if hang.is_past {
-        (Severity::Warning, Text::new(said, "it was reset since"))
+        (Severity::Warning, Text::new(sentence, "it was reset since"))
     } else {
         (
             Severity::Critical,
-            Text::new(said, "its link stays up, but it sends nothing"),
+            Text::new(sentence, "its link stays up, but it sends nothing"),
         )
     };
     let found = Finding::new(severity, Thing::Iface(name.clone(), iface.clone()), text)
@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    fn tell(world: &mut World, events: Vec<JournalEvent>) {
+    fn report_events(world: &mut World, events: Vec<JournalEvent>) {
         world
             .cluster
             .nodes
@@ -165,7 +165,7 @@ mod tests {
             event(&world, 20, Meaning::CardHung),
             event(&world, 5, Meaning::CardHung),
         ];
-        tell(&mut world, events);
+        report_events(&mut world, events);
         expect!["critical pve-03/eno3: eno3 of pve-03 hung 2 times within 30 minutes: its link stays up, but it sends nothing"].assert_eq(&world.sentences(RULE));
         let found = crate::rule::findings_of(RULE, &world.scene());
         assert!(
@@ -178,7 +178,7 @@ mod tests {
             event(&world, 20, Meaning::CardHung),
             event(&world, 5, Meaning::CardIsBack),
         ];
-        tell(&mut world, events);
+        report_events(&mut world, events);
         expect![
             "warning pve-03/eno3: eno3 of pve-03 hung once within 30 minutes: it was reset since"
         ]
@@ -189,7 +189,7 @@ mod tests {
     fn ignores_an_old_hang() {
         let mut world = World::healthy();
         let events = vec![event(&world, 4_000, Meaning::CardHung)];
-        tell(&mut world, events);
+        report_events(&mut world, events);
         assert!(world.found(RULE).is_empty());
     }
 }

@@ -49,9 +49,9 @@ pub(crate) fn has_member(node: &FreshNode<'_>, id: u32) -> Option<bool> {
 /// reports it.
 pub(crate) fn all_have(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
     let quorate = nodes.iter().filter(|node| is_quorate(node));
-    let told: Vec<bool> = quorate.filter_map(|node| has_member(node, id)).collect();
-    let first = *told.first()?;
-    told.iter().all(|has| *has == first).then_some(first)
+    let views: Vec<bool> = quorate.filter_map(|node| has_member(node, id)).collect();
+    let first = *views.first()?;
+    views.iter().all(|has| *has == first).then_some(first)
 }
 
 pub(crate) fn is_quorate(node: &FreshNode<'_>) -> bool {

@@ -68,13 +68,13 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
     }
     // An interface is often in an IPv4 and an IPv6 network. Report it once.
-    let mut told = BTreeMap::new();
+    let mut mtus = BTreeMap::new();
     for (network, ports) in networks.iter().filter(|(_, ports)| is_shared(ports)) {
         for found in differing(*network, ports) {
-            told.entry(found.subject.clone()).or_insert(found);
+            mtus.entry(found.subject.clone()).or_insert(found);
         }
     }
-    told.into_values().collect()
+    mtus.into_values().collect()
 }
 
 fn is_in_a_network(link: &Link) -> bool {

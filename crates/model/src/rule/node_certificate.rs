@@ -32,18 +32,18 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let limit = i64::from(scene.tuned(node.name()).certificate_days());
         let left = |certificate: &Certificate| {
             let seconds = certificate.expires?.as_second() - scene.now.unix_ms / 1_000;
-            (seconds < limit * DAY_S).then(|| says(certificate, seconds))
+            (seconds < limit * DAY_S).then(|| description(certificate, seconds))
         };
         let all = node.certificates().into_iter().flatten();
         let (authority, own): (Vec<&Certificate>, Vec<&Certificate>) =
             all.partition(|certificate| certificate.name == AUTHORITY);
-        if let Some(says) = authority
+        if let Some(description) = authority
             .into_iter()
             .find_map(left)
             .filter(|_| !is_authority_told)
         {
             is_authority_told = true;
-            found.push(finding(node, Thing::Cluster, &[says]));
+            found.push(finding(node, Thing::Cluster, &[description]));
         }
         let own: Vec<String> = own.into_iter().filter_map(left).collect();
         if !own.is_empty() {
@@ -53,7 +53,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-fn says(certificate: &Certificate, seconds: i64) -> String {
+fn description(certificate: &Certificate, seconds: i64) -> String {
     let days = seconds.div_euclid(DAY_S);
     if seconds < 0 {
         format!("{} has expired", certificate.name)
@@ -66,7 +66,7 @@ fn says(certificate: &Certificate, seconds: i64) -> String {
     }
 }
 
-fn finding(node: &FreshNode<'_>, subject: Thing, says: &[String]) -> Finding {
+fn finding(node: &FreshNode<'_>, subject: Thing, description: &[String]) -> Finding {
     let name = node.name();
     let whose = if subject == Thing::Cluster {
         "the cluster".to_owned()
@@ -78,10 +78,10 @@ fn finding(node: &FreshNode<'_>, subject: Thing, says: &[String]) -> Finding {
         subject,
         Text::new(
             format!("a certificate of {whose} needs renewal"),
-            listed(says),
+            listed(description),
         ),
     )
-    .seen_in(name, Family::Certificates, listed(says))
+    .seen_in(name, Family::Certificates, listed(description))
     .remedy(format!(
         "`pvecm updatecerts` on {name} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."
     ))

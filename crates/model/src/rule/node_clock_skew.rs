@@ -21,30 +21,30 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut told: Vec<(i64, &FreshNode<'_>)> = nodes
+    let mut skews: Vec<(i64, &FreshNode<'_>)> = nodes
         .iter()
         .filter_map(|node| Some((node.node.seen.skew_ms?, node)))
         .collect();
-    told.sort_by_key(|(skew, _)| *skew);
+    skews.sort_by_key(|(skew, _)| *skew);
     // With three or more nodes, their median is a better reference than the collector's clock.
-    let middle = told.get(told.len() / 2).map_or(0, |(skew, _)| *skew);
-    let truth = if told.len() >= 3 { middle } else { 0 };
-    let mut found: Vec<Finding> = told
+    let middle = skews.get(skews.len() / 2).map_or(0, |(skew, _)| *skew);
+    let truth = if skews.len() >= 3 { middle } else { 0 };
+    let mut found: Vec<Finding> = skews
         .iter()
         .filter(|(skew, node)| {
             (skew - truth).unsigned_abs() > u64::from(scene.tuned(node.name()).clock_skew_ms())
         })
-        .map(|(skew, node)| of_node(node, skew - truth, told.len() >= 3))
+        .map(|(skew, node)| of_node(node, skew - truth, skews.len() >= 3))
         .collect();
     if truth.unsigned_abs() > u64::from(scene.thresholds.clock_skew_ms)
-        && let Some((_, node)) = told.get(told.len() / 2)
+        && let Some((_, node)) = skews.get(skews.len() / 2)
     {
         let text = Text::new(
             format!(
                 "the collector's clock is {} s {} the clocks of its {} nodes",
                 seconds(truth),
                 if truth > 0 { "behind" } else { "ahead of" },
-                told.len()
+                skews.len()
             ),
             "they agree among themselves",
         );

@@ -33,8 +33,9 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
     let text = lease.describe(format!("{node} is in maintenance"), "");
-    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let links = nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
+    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let links =
+        nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
     Finding::new(Severity::Info, Thing::Node(node.clone()), text)
         .is_loss_of([])
         .takes(links.unwrap_or_default())

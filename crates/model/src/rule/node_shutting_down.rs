@@ -55,8 +55,8 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
             if away.is_empty() {
                 (Severity::Info, text)
             } else {
-                let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-                let votes = votes_left(&heard).unwrap_or_else(|| "no quorum".to_owned());
+                let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+                let votes = votes_left(&fresh_nodes).unwrap_or_else(|| "no quorum".to_owned());
                 let text = Text::new(
                     format!("{name} shuts down while {} is still down", listed(away)),
                     votes,
@@ -91,9 +91,9 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     }
     if state == PowerState::ShuttingDown {
         // The shutdown explains that the node leaves its peers and goes silent.
-        let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
+        let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let links =
-            nodelist(&heard).map(|(_, conf)| between(conf, &BTreeSet::from([name.clone()])));
+            nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &BTreeSet::from([name.clone()])));
         // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
         if !lease.is_some_and(Lease::excuses) {
             found = found.is_loss_of([]);
@@ -107,14 +107,14 @@ fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
 
 /// Returns the nodes that the quorate partition had already lost before this shutdown.
 fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
-    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((_, conf)) = nodelist(&heard) else {
+    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((_, conf)) = nodelist(&fresh_nodes) else {
         return Vec::new();
     };
     let since = |node: &Node| node.going_down().map(|down| down.since_unix_ms);
     let is_away = |(id, name): &(u32, NodeName)| {
         let other = scene.cluster.nodes.get(name).and_then(|other| since(other));
-        *name != node.name && other < since(node) && all_have(&heard, *id) == Some(false)
+        *name != node.name && other < since(node) && all_have(&fresh_nodes, *id) == Some(false)
     };
     names(conf).filter(is_away).map(|(_, name)| name).collect()
 }

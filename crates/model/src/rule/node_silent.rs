@@ -69,7 +69,7 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
         let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
         let peers = fresh.iter().copied();
         let peers: Vec<_> = peers
-            .filter(|peer| has_told_since(peer, missed_at_ms))
+            .filter(|peer| has_reported_since(peer, missed_at_ms))
             .collect();
         if all_have(&peers, id_of(conf, name)?) != Some(true) {
             return None;
@@ -91,7 +91,7 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
 }
 
 /// Returns whether the peer's corosync state was read at or after `at_ms`.
-fn has_told_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
+fn has_reported_since(peer: &FreshNode<'_>, at_ms: u64) -> bool {
     let held = peer.node.held(Family::Corosync);
     held.and_then(|held| u64::try_from(held.read_at_ms).ok())
         .is_some_and(|read_ms| read_ms >= at_ms)

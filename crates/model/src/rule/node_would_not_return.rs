@@ -47,10 +47,13 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }
     let name = node.name();
     let is_ports_alone = reasons.len() == 1 && !missing.is_empty();
-    let says: Vec<&str> = reasons.iter().map(|(_, says)| says.as_str()).collect();
+    let description: Vec<&str> = reasons
+        .iter()
+        .map(|(_, description)| description.as_str())
+        .collect();
     let text = Text::new(
         format!("{name} would not come back from a reboot as it is"),
-        says.join("; "),
+        description.join("; "),
     );
     let found = Finding::new(Severity::Warning, Thing::Node(name.clone()), text).remedy(format!(
         "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
@@ -59,8 +62,9 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let found = found.undo(
         "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
     );
-    let words =
-        |found: Finding, (family, says): &Reason| found.seen_in(name, *family, says.clone());
+    let words = |found: Finding, (family, description): &Reason| {
+        found.seen_in(name, *family, description.clone())
+    };
     let found = reasons.iter().fold(found, words);
     let is_upgrade = reasons
         .iter()
@@ -86,18 +90,18 @@ pub(super) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 /// or cannot be read.
 fn network(node: &FreshNode<'_>) -> Vec<Reason> {
     if let Some(prepared) = prepared_network(node) {
-        let says = |fatal| {
+        let description = |fatal| {
             (
                 Family::Interfaces,
                 format!("a network change is pending, and {fatal}"),
             )
         };
-        return prepared.fatal.into_iter().map(says).collect();
+        return prepared.fatal.into_iter().map(description).collect();
     }
     let is_pending = node.boot().and_then(|boot| boot.network_pending) == Some(true);
-    let says = "a pending network change cannot be read (interfaces.new)";
+    let description = "a pending network change cannot be read (interfaces.new)";
     is_pending
-        .then(|| (Family::Boot, says.to_owned()))
+        .then(|| (Family::Boot, description.to_owned()))
         .into_iter()
         .collect()
 }
@@ -105,8 +109,8 @@ fn network(node: &FreshNode<'_>) -> Vec<Reason> {
 fn ports(missing: &[(String, String)]) -> Option<Reason> {
     (!missing.is_empty()).then(|| {
         let names = listed(missing.iter().map(|(_, port)| port));
-        let says = format!("its configuration names ports that do not exist ({names})");
-        (Family::Interfaces, says)
+        let description = format!("its configuration names ports that do not exist ({names})");
+        (Family::Interfaces, description)
     })
 }
 
@@ -134,7 +138,7 @@ fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
         .flatten();
     let reason = |file_system: &facts::boot::FileSystem| {
         let at = &file_system.mount_point;
-        let says = if file_system.read_only && at == "/" {
+        let description = if file_system.read_only && at == "/" {
             "/ is read-only".to_owned()
         } else {
             let used = file_system
@@ -142,7 +146,7 @@ fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
                 .filter(|used| *used >= FULL_PERCENT)?;
             format!("{at} is {used} % full")
         };
-        Some((Family::Boot, says))
+        Some((Family::Boot, description))
     };
     all.filter_map(reason).collect()
 }

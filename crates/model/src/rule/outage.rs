@@ -119,20 +119,20 @@ pub(super) fn guests_without_room(
     let (mut left, mut left_mib) = (BTreeSet::new(), 0_u64);
     for (mib, id) in wanted.iter().rev() {
         match free.iter_mut().max()? {
-            (most, _) if *most >= *mib => *most -= mib,
+            (max_free, _) if *max_free >= *mib => *max_free -= mib,
             _ => {
                 left.insert(id);
                 left_mib = left_mib.saturating_add(*mib);
             }
         }
     }
-    let (most, roomiest) = free.iter().max().filter(|_| !left.is_empty())?;
+    let (max_free, roomiest) = free.iter().max().filter(|_| !left.is_empty())?;
     let guests = counted(left.len() as u64, "HA guest");
     Some((
         format!("no other node has memory for {guests} ({})", listed(&left)),
         format!(
             "Free {} GiB on {roomiest}.",
-            left_mib.saturating_sub(*most).div_ceil(1 << 10)
+            left_mib.saturating_sub(*max_free).div_ceil(1 << 10)
         ),
     ))
 }

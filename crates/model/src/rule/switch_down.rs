@@ -75,15 +75,21 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             counted(strays.len() as u64, "port")
         );
         let details = format!("{}; their switch is unknown", places(&strays));
-        let said = (what, details);
-        found.push(finding(scene, UNKNOWN, Severity::Critical, said, &strays));
+        let wording = (what, details);
+        found.push(finding(
+            scene,
+            UNKNOWN,
+            Severity::Critical,
+            wording,
+            &strays,
+        ));
     }
     found
 }
 
 #[allow(
     clippy::too_many_lines,
-    reason = "one manner of failing after the other, the surest first"
+    reason = "one branch per failure mode, most certain first"
 )]
 fn judged<'a>(
     scene: &Scene<'_>,
@@ -255,7 +261,7 @@ fn also_silent(silent: &[SwitchPort<'_>]) -> String {
 /// Returns whether exactly these nodes are silent, they went silent together, and others still
 /// report.
 fn are_the_silent(scene: &Scene<'_>, silent: &[SwitchPort<'_>]) -> bool {
-    let behind: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
+    let attached: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
     let expected = || {
         scene
             .cluster
@@ -264,13 +270,13 @@ fn are_the_silent(scene: &Scene<'_>, silent: &[SwitchPort<'_>]) -> bool {
             .filter(|node| node.seen.hearing != Hearing::Revoked)
     };
     let quiet = || expected().filter(|node| !node.is_speaking(scene.now));
-    let heard: BTreeSet<u64> = quiet().filter_map(|node| node.seen.heard_at_ms).collect();
-    let span = heard
+    let reporting: BTreeSet<u64> = quiet().filter_map(|node| node.seen.heard_at_ms).collect();
+    let span = reporting
         .last()
-        .zip(heard.first())
+        .zip(reporting.first())
         .map(|(last, first)| last - first);
-    quiet().all(|node| behind.contains(&node.name))
-        && expected().count() > behind.len()
+    quiet().all(|node| attached.contains(&node.name))
+        && expected().count() > attached.len()
         && quiet().all(|node| node.seen.heard_at_ms.is_some())
         && span.is_some_and(|span| span <= SILENT_TOGETHER_MS)
 }
@@ -295,19 +301,19 @@ fn finding(
             listed(networks)
         ));
     }
-    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let says = |quorate: bool| {
+    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let describe = |quorate: bool| {
         let of = |node: &FreshNode<'_>| node.corosync().and_then(|corosync| corosync.quorate);
-        heard.iter().any(|node| of(node) == Some(quorate))
+        reporting.iter().any(|node| of(node) == Some(quorate))
     };
     // A loss of quorum decides the remedy and its urgency.
-    let has_no_quorum = says(false) && !says(true);
+    let has_no_quorum = describe(false) && !describe(true);
     let what = if has_no_quorum {
         format!("no quorum: {what}")
     } else {
         what
     };
-    let text = match resets(scene, &heard) {
+    let text = match resets(scene, &reporting) {
         Some(resets) => Text::new(what, resets).and(&details),
         None => Text::new(what, details),
     };
@@ -404,13 +410,13 @@ pub(super) fn taken_at<'a>(
 
 /// Returns the corosync networks that lose every path of the reporting nodes.
 fn networks(scene: &Scene<'_>, takes: &BTreeSet<Thing>) -> BTreeSet<facts::name::LinkNumber> {
-    let heard: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((_, conf)) = nodelist(&heard) else {
+    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let Some((_, conf)) = nodelist(&reporting) else {
         return BTreeSet::new();
     };
     let mut left = BTreeSet::new();
     let mut all = BTreeSet::new();
-    for node in &heard {
+    for node in &reporting {
         for path in between(conf, &BTreeSet::from([node.name().clone()])) {
             let Thing::Knet { link, .. } = &path else {
                 continue;

@@ -103,10 +103,10 @@ fn ports<'a>(
         };
         let had_link =
             past.lost_carrier_ms.is_some() || past.chassis.is_some() || past.lacp_partner.is_some();
-        let is_told = had_link || link.carrier == Some(true);
+        let is_reported = had_link || link.carrier == Some(true);
         let tuned = scene.tuned(&node.name).interface(&link.name);
         let flaps = fresh.is_some_and(|fresh| link_flapping::times(&fresh, link, &tuned).is_some());
-        is_told.then_some(SwitchPort {
+        is_reported.then_some(SwitchPort {
             node: &node.name,
             fresh,
             iface: &link.name,

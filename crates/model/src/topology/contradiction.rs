@@ -24,12 +24,12 @@ pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradic
     if site.switches.is_empty() {
         return Vec::new();
     }
-    let heard = chassis_of_ports(cluster, now);
+    let neighbours = chassis_of_ports(cluster, now);
     let mut found = Vec::new();
     let mut of_chassis: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for declared in &site.switches {
         let mut ports = Ports::new();
-        for (port, chassis) in &heard {
+        for (port, chassis) in &neighbours {
             let first = site.switch_of(&port.0, &port.1);
             if first.is_some_and(|first| first.name == declared.name) {
                 ports.entry(chassis.clone()).or_default().insert(port);
@@ -44,23 +44,23 @@ pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradic
         }
     }
     for (chassis, names) in of_chassis.iter().filter(|(_, names)| names.len() > 1) {
-        found.extend(shared(chassis, names, &heard, site));
+        found.extend(shared(chassis, names, &neighbours, site));
     }
     found.extend(twice(cluster, now, site));
     found
 }
 
 fn chassis_of_ports(cluster: &Cluster, now: Now) -> BTreeMap<PortId, String> {
-    let mut heard = BTreeMap::new();
+    let mut chassis_by_port = BTreeMap::new();
     for fresh in cluster.fresh(now) {
         let neighbours = fresh.lldp().into_iter().flatten();
         for iface in neighbours.filter_map(|neighbour| neighbour.interface.as_ref()) {
             if let Some((chassis, _)) = switch::chassis(&fresh, iface) {
-                heard.insert((fresh.name().clone(), iface.clone()), chassis);
+                chassis_by_port.insert((fresh.name().clone(), iface.clone()), chassis);
             }
         }
     }
-    heard
+    chassis_by_port
 }
 
 /// Reports one declared switch with several chassis. The smallest group of ports is most likely the
@@ -98,12 +98,12 @@ fn several(name: &str, ports: &Ports<'_>) -> Contradiction {
 fn shared(
     chassis: &str,
     names: &BTreeSet<&str>,
-    heard: &BTreeMap<PortId, String>,
+    neighbours: &BTreeMap<PortId, String>,
     site: &Site,
 ) -> Option<Contradiction> {
     let declared = |port: &PortId| site.switch_of(&port.0, &port.1).map(|it| it.name.as_str());
     let whole = |name: &&str| {
-        let mut ports = heard
+        let mut ports = neighbours
             .iter()
             .filter(|(port, _)| declared(port) == Some(*name));
         ports.all(|(_, other)| other == chassis)
@@ -115,7 +115,7 @@ fn shared(
     let is_theirs = |(port, other): &(&PortId, &String)| {
         *other == chassis && declared(port).is_some_and(|name| whole.contains(&name))
     };
-    let seen = heard.iter().filter(is_theirs);
+    let seen = neighbours.iter().filter(is_theirs);
     let seen = seen.map(|(port, chassis)| (port.clone(), chassis.clone()));
     Some(Contradiction {
         switch: (*first).to_owned(),
@@ -142,7 +142,7 @@ fn twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
             }
         }
     }
-    let told = found.into_iter().filter_map(|((first, other), ports)| {
+    let contradictions = found.into_iter().filter_map(|((first, other), ports)| {
         let (node, iface) = ports.first()?.clone();
         let more = match ports.len() {
             1 => String::new(),
@@ -156,5 +156,5 @@ fn twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
             seen: Vec::new(),
         })
     });
-    told.collect()
+    contradictions.collect()
 }

@@ -121,9 +121,9 @@ pub struct Topology {
 impl Topology {
     pub fn from_cluster(cluster: &Cluster, now: Now, site: &Site) -> Self {
         let mut topology = Self::default();
-        let heard: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-        for (node, addresses) in corosync_addresses(&heard) {
-            let fresh = heard.iter().find(|fresh| *fresh.name() == node);
+        let fresh_nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
+        for (node, addresses) in corosync_addresses(&fresh_nodes) {
+            let fresh = fresh_nodes.iter().find(|fresh| *fresh.name() == node);
             for (link, address) in addresses {
                 let stack = match fresh {
                     Some(fresh) if fresh.links().is_some() => {

@@ -59,7 +59,7 @@ struct SwitchNames {
 }
 
 pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &Site) {
-    let mut heard: BTreeMap<PortId, SwitchNames> = BTreeMap::new();
+    let mut neighbours: BTreeMap<PortId, SwitchNames> = BTreeMap::new();
     for fresh in cluster.fresh(now) {
         for (node, iface) in topology
             .ports
@@ -73,17 +73,17 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
                 chassis: chassis(&fresh, iface),
                 system: system(&fresh, iface),
             };
-            heard.insert((node.clone(), iface.clone()), port);
+            neighbours.insert((node.clone(), iface.clone()), port);
         }
     }
-    let labels = labels(&heard);
+    let labels = labels(&neighbours);
     let mut of_system: BTreeMap<&str, BTreeSet<SwitchId>> = BTreeMap::new();
-    for port in heard.values() {
+    for port in neighbours.values() {
         if let (Some(system), Some(id)) = (&port.system, certain(port)) {
             of_system.entry(system).or_default().insert(id);
         }
     }
-    for (id, port) in &heard {
+    for (id, port) in &neighbours {
         let switch = match (certain(port), &port.system) {
             (Some(switch), _) => SwitchOf::Known(switch),
             (None, Some(system)) => match of_system.get(system.as_str()) {
@@ -121,8 +121,8 @@ fn certain(port: &SwitchNames) -> Option<SwitchId> {
 }
 
 /// Maps each chassis to its LLDP name, unless another chassis has the same name.
-fn labels(heard: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
-    let chassis = || heard.values().filter_map(|port| port.chassis.as_ref());
+fn labels(neighbours: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
+    let chassis = || neighbours.values().filter_map(|port| port.chassis.as_ref());
     let mut named: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (id, name) in chassis() {
         if let Some(name) = name {

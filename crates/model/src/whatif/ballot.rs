@@ -58,7 +58,7 @@ impl Ballot {
         let vote = if is_as_now {
             as_it_is(together)
         } else {
-            play(present, together, &asked, with_qdevice)
+            simulate(present, together, &asked, with_qdevice)
         };
         if self.kept.len() < MAX_KEPT {
             self.kept.insert(key, vote.clone());
@@ -108,7 +108,12 @@ fn as_it_is(together: &Membership) -> Vote {
     }
 }
 
-fn play(present: &Present, together: &Membership, members: &NodeMask, with_qdevice: bool) -> Vote {
+fn simulate(
+    present: &Present,
+    together: &Membership,
+    members: &NodeMask,
+    with_qdevice: bool,
+) -> Vote {
     let voters = match &together.voters {
         Ok(voters) => voters.clone(),
         Err(why) => return unknown(why),

@@ -104,12 +104,12 @@ impl Graph {
         if present.config.qdevice.is_some() {
             graph.item(Part::Qdevice, "qdevice");
         }
-        for (place, hears) in present.links.iter().enumerate() {
-            graph.item(Part::Network(hears.link), &hears.link.to_string());
+        for (place, link_state) in present.links.iter().enumerate() {
+            graph.item(Part::Network(link_state.link), &link_state.link.to_string());
             for (node, name) in present.names.iter().enumerate() {
-                let stack = topology.stacks.get(&(name.clone(), hears.link));
+                let stack = topology.stacks.get(&(name.clone(), link_state.link));
                 let stack = stack.and_then(|stack| stack.as_ref().ok());
-                let needs = vec![Part::Network(hears.link)];
+                let needs = vec![Part::Network(link_state.link)];
                 let way = EndpointKind::Link(place);
                 let endpoint = graph.endpoint(topology, (node, name), way, stack, needs);
                 graph.endpoints.push(endpoint);

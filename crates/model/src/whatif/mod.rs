@@ -104,8 +104,8 @@ impl WhatIf {
     /// Simulates a hypothesis. Fails if it names a part that does not exist.
     pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
         let failed = self.failed(hypothesis)?;
-        let played = self.played(&failed);
-        Ok(self.outcome(&played))
+        let result = self.simulate_failures(&failed);
+        Ok(self.outcome(&result))
     }
 
     /// Returns each address of a node that is not down now, with its state under the hypothesis.
@@ -180,6 +180,9 @@ impl WhatIf {
     }
 
     fn link(&self, index: usize) -> Option<LinkNumber> {
-        self.present.links.get(index).map(|hears| hears.link)
+        self.present
+            .links
+            .get(index)
+            .map(|link_state| link_state.link)
     }
 }

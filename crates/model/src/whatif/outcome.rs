@@ -97,27 +97,27 @@ impl Outcome {
 }
 
 impl WhatIf {
-    pub(super) fn outcome(&self, played: &PlayResult) -> Outcome {
+    pub(super) fn outcome(&self, result: &PlayResult) -> Outcome {
         let mut outcome = Outcome {
             sentence: String::new(),
-            premise: self.premise(played),
-            consequence: self.consequence(played),
-            rank: played.rank,
-            worst: played.worst,
-            camps: self.camps(played),
-            gone: self.names(&played.removed),
-            networks: self.networks(played),
-            fencing: self.fencing(played),
-            reforming: self.reforming(played),
+            premise: self.premise(result),
+            consequence: self.consequence(result),
+            rank: result.rank,
+            worst: result.worst,
+            camps: self.camps(result),
+            gone: self.names(&result.removed),
+            networks: self.networks(result),
+            fencing: self.fencing(result),
+            reforming: self.reforming(result),
             trace: Vec::new(),
-            unknown: self.unknowns(played),
+            unknown: self.unknowns(result),
         };
-        outcome.sentence = self.sentence(played);
-        outcome.trace = self.trace(played, &outcome);
+        outcome.sentence = self.sentence(result);
+        outcome.trace = self.trace(result, &outcome);
         outcome
     }
 
-    fn camps(&self, played: &PlayResult) -> Vec<Partition> {
+    fn camps(&self, result: &PlayResult) -> Vec<Partition> {
         let camp = |raw: &super::play::RawPartition| Partition {
             nodes: self.names(&raw.nodes),
             votes: raw.vote.votes,
@@ -126,13 +126,13 @@ impl WhatIf {
             quorate: raw.vote.quorate,
             reason: self.reason(raw),
         };
-        played.camps.iter().map(camp).collect()
+        result.camps.iter().map(camp).collect()
     }
 
-    pub(super) fn networks(&self, played: &PlayResult) -> Vec<NetworkLoss> {
+    pub(super) fn networks(&self, result: &PlayResult) -> Vec<NetworkLoss> {
         let lost = |(index, link): (usize, LinkNumber)| {
-            let nodes = self.names(&self.losing(played, index, false));
-            let perhaps = self.names(&self.losing(played, index, true));
+            let nodes = self.names(&self.losing(result, index, false));
+            let perhaps = self.names(&self.losing(result, index, true));
             let is_any = !nodes.is_empty() || !perhaps.is_empty();
             is_any.then_some(NetworkLoss {
                 link,
@@ -142,32 +142,32 @@ impl WhatIf {
         };
         let links = self.present.links.iter().enumerate();
         links
-            .filter_map(|(index, hears)| lost((index, hears.link)))
+            .filter_map(|(index, link_state)| lost((index, link_state.link)))
             .collect()
     }
 
     /// Returns the surviving nodes that lose the link at `index`, or with `perhaps`, might lose it.
-    pub(super) fn losing(&self, played: &PlayResult, index: usize, perhaps: bool) -> NodeMask {
-        let affected = &played.affected;
+    pub(super) fn losing(&self, result: &PlayResult, index: usize, perhaps: bool) -> NodeMask {
+        let affected = &result.affected;
         let masks = if perhaps {
             &affected.unknown
         } else {
             &affected.down
         };
         let had = |node: &usize| {
-            let hears = self.present.links.get(index);
-            hears
-                .and_then(|hears| hears.up.get(*node))
+            let link_state = self.present.links.get(index);
+            link_state
+                .and_then(|link_state| link_state.up.get(*node))
                 .is_some_and(|up| !up.is_empty())
         };
         let nodes = masks.get(index).copied().unwrap_or_default();
-        NodeMask::from_places(nodes.minus(&played.removed).iter().filter(had))
+        NodeMask::from_places(nodes.minus(&result.removed).iter().filter(had))
     }
 
-    pub(super) fn fencing(&self, played: &PlayResult) -> Vec<Fencing> {
-        let slow = self.reforming(played).is_some_and(|it| it.is_dangerous);
+    pub(super) fn fencing(&self, result: &PlayResult) -> Vec<Fencing> {
+        let slow = self.reforming(result).is_some_and(|it| it.is_dangerous);
         let mut fencing = Vec::new();
-        for camp in &played.camps {
+        for camp in &result.camps {
             let loses = camp.had_quorum != Some(false) && camp.vote.quorate != Certainty::Yes;
             if !camp.is_changed || !(loses || slow) {
                 continue;
@@ -201,8 +201,8 @@ impl WhatIf {
     }
 
     /// Returns `None` unless a surviving membership loses a member.
-    pub(super) fn reforming(&self, played: &PlayResult) -> Option<Reforming> {
-        let loses_members = played.camps.iter().any(|camp| {
+    pub(super) fn reforming(&self, result: &PlayResult) -> Option<Reforming> {
+        let loses_members = result.camps.iter().any(|camp| {
             let before = self.present.memberships.get(camp.membership);
             before.is_some_and(|before| before.members != camp.nodes)
         });

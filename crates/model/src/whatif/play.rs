@@ -56,7 +56,7 @@ enum DeviceVote {
 }
 
 impl WhatIf {
-    pub(crate) fn played(&mut self, failed: &[(ItemId, FailureMode)]) -> PlayResult {
+    pub(crate) fn simulate_failures(&mut self, failed: &[(ItemId, FailureMode)]) -> PlayResult {
         let mut removed = NodeMask::default();
         for (id, _) in failed {
             // A node outside all memberships cannot be lost again.
@@ -81,7 +81,7 @@ impl WhatIf {
             let device = self.device(*membership, &mask, &groups, failed, &removed, &affected);
             self.camps_of(*membership, group, device, &mut camps);
         }
-        let mut played = PlayResult {
+        let mut result = PlayResult {
             failed: failed.to_vec(),
             removed,
             affected,
@@ -89,8 +89,8 @@ impl WhatIf {
             rank: Rank::Nothing,
             worst: Rank::Nothing,
         };
-        (played.rank, played.worst) = self.rank(&played);
-        played
+        (result.rank, result.worst) = self.rank(&result);
+        result
     }
 
     fn camps_of(
@@ -261,7 +261,7 @@ impl WhatIf {
     }
 
     /// Returns the certain rank and the worst possible rank.
-    fn rank(&self, played: &PlayResult) -> (Rank, Rank) {
+    fn rank(&self, result: &PlayResult) -> (Rank, Rank) {
         let mut rank = Rank::Nothing;
         let had = self
             .present
@@ -269,14 +269,14 @@ impl WhatIf {
             .iter()
             .any(|it| it.quorate == Some(true));
         let keeps = |answer: fn(Certainty) -> bool| {
-            let mut camps = played.camps.iter();
+            let mut camps = result.camps.iter();
             camps.any(|camp| answer(camp.vote.quorate))
         };
-        if !played.removed.is_empty() || self.loses_redundancy(played) {
+        if !result.removed.is_empty() || self.loses_redundancy(result) {
             rank = Rank::RedundancyLost;
         }
         let mut worst = rank;
-        for camp in &played.camps {
+        for camp in &result.camps {
             let armed = || self.may_fence(&camp.nodes);
             if camp.is_changed && camp.had_quorum != Some(false) {
                 let lost = if armed() {
@@ -293,7 +293,7 @@ impl WhatIf {
                         }
                     }
                 }
-                let is_slow = self.reforming(played).is_some_and(|it| it.is_dangerous);
+                let is_slow = self.reforming(result).is_some_and(|it| it.is_dangerous);
                 if is_slow && camp.vote.quorate == Certainty::Yes && armed() {
                     worst = worst.max(Rank::Fencing);
                 }
@@ -309,11 +309,11 @@ impl WhatIf {
         (rank, worst.max(rank))
     }
 
-    fn loses_redundancy(&self, played: &PlayResult) -> bool {
-        let affected = &played.affected;
+    fn loses_redundancy(&self, result: &PlayResult) -> bool {
+        let affected = &result.affected;
         let masks = affected.down.iter().chain(&affected.unknown);
-        let alive = |mask: &NodeMask| !mask.minus(&played.removed).is_empty();
-        let qdevice_goes = played.camps.iter().any(|camp| {
+        let alive = |mask: &NodeMask| !mask.minus(&result.removed).is_empty();
+        let qdevice_goes = result.camps.iter().any(|camp| {
             let now = self.present.memberships.get(camp.membership);
             let had = now.is_some_and(|now| !now.with_qdevice.is_empty());
             had && camp.is_changed

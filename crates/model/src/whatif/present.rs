@@ -75,8 +75,8 @@ pub(crate) struct Present {
 
 impl Present {
     pub(crate) fn from_cluster(cluster: &Cluster, now: Now) -> Result<Self, NotKnown> {
-        let heard: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-        let conf = newest_conf(&heard).ok_or(NotKnown::NoConfiguration)?;
+        let fresh_nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
+        let conf = newest_conf(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
         let config = QuorumConfig::new(conf).map_err(NotKnown::Refused)?;
         let ids: Vec<NodeId> = config.votes.keys().copied().collect();
         let named = |id: &NodeId| {
@@ -88,12 +88,12 @@ impl Present {
         let mut present = Self {
             memberships: Vec::new(),
             links: Vec::new(),
-            armed: names.iter().map(|name| armed(&heard, name)).collect(),
-            token_ms: heard
+            armed: names.iter().map(|name| armed(&fresh_nodes, name)).collect(),
+            token_ms: fresh_nodes
                 .iter()
                 .filter_map(|fresh| fresh.cmap()?.count("runtime.config.totem.token"))
                 .min(),
-            reforming_ms: heard.iter().filter_map(reforming).max(),
+            reforming_ms: fresh_nodes.iter().filter_map(reforming).max(),
             config,
             ids,
             names,
@@ -104,7 +104,7 @@ impl Present {
         }
         // Include configured links that no node reports.
         let configured = conf.nodes.iter().flat_map(|node| node.addresses.keys());
-        present.hear(cluster, now, configured.copied().collect());
+        present.read_links(cluster, now, configured.copied().collect());
         Ok(present)
     }
 
@@ -132,7 +132,7 @@ impl Present {
             if !is_in {
                 continue;
             }
-            let mut said = vec![corosync];
+            let mut reported = vec![corosync];
             let mut agree = true;
             // A node in two memberships at once is moving from one to the other.
             groups.retain(|(others, theirs, agreed)| {
@@ -140,41 +140,41 @@ impl Present {
                 if !apart {
                     agree &= *agreed && *others == members;
                     members = members.or(others);
-                    said.extend(theirs.iter().copied());
+                    reported.extend(theirs.iter().copied());
                 }
                 apart
             });
-            groups.push((members, said, agree));
+            groups.push((members, reported, agree));
         }
         groups.sort_by_key(|(members, _, _)| members.iter().next());
-        let together = |(members, said, agree): (NodeMask, Vec<&Corosync>, bool)| {
-            self.together(members, &said, agree)
+        let together = |(members, reported, agree): (NodeMask, Vec<&Corosync>, bool)| {
+            self.together(members, &reported, agree)
         };
         self.memberships = groups.into_iter().map(together).collect();
     }
 
-    fn together(&self, members: NodeMask, said: &[&Corosync], agree: bool) -> Membership {
-        let all_say = |of: fn(&Corosync) -> Option<u32>| {
-            let mut values = said.iter().map(|corosync| of(corosync));
+    fn together(&self, members: NodeMask, reports: &[&Corosync], agree: bool) -> Membership {
+        let unanimous = |of: fn(&Corosync) -> Option<u32>| {
+            let mut values = reports.iter().map(|corosync| of(corosync));
             let first = values.next().flatten()?;
             values.all(|value| value == Some(first)).then_some(first)
         };
-        let quorate = all_say(|corosync| corosync.quorate.map(u32::from)).map(|is| is == 1);
-        let numbers = all_say(|corosync| corosync.expected_votes).zip(all_say(|it| it.quorum));
+        let quorate = unanimous(|corosync| corosync.quorate.map(u32::from)).map(|is| is == 1);
+        let numbers = unanimous(|corosync| corosync.expected_votes).zip(unanimous(|it| it.quorum));
         let mut votes = BTreeMap::new();
         let mut with_qdevice = NodeMask::default();
         for place in members.iter() {
             let Some(id) = self.ids.get(place) else {
                 continue;
             };
-            let rows = said
+            let rows = reports
                 .iter()
                 .flat_map(|corosync| corosync.members.iter().flatten());
             let mut rows = rows.filter(|row| row.node_id == id.get());
             let row = rows.find_map(|row| row.votes);
             let filed = self.config.votes.get(id).copied();
             votes.insert(*id, row.or(filed).unwrap_or(1));
-            if has_qdevice(*id, said) {
+            if has_qdevice(*id, reports) {
                 with_qdevice.set(place);
             }
         }
@@ -235,11 +235,13 @@ impl Present {
     /// The kernel reports a lost carrier at once, corosync only seconds later. In between the link
     /// cannot be relied on, but corosync has not yet confirmed that it is down.
     pub(crate) fn doubt(&mut self, node: usize, link: usize) {
-        let Some(hears) = self.links.get_mut(link) else {
+        let Some(link_state) = self.links.get_mut(link) else {
             return;
         };
         let mut doubt = |of: usize, whom: NodeMask| {
-            if let (Some(up), Some(unknown)) = (hears.up.get_mut(of), hears.unknown.get_mut(of)) {
+            if let (Some(up), Some(unknown)) =
+                (link_state.up.get_mut(of), link_state.unknown.get_mut(of))
+            {
                 *unknown = unknown.or(&up.and(&whom));
                 *up = up.minus(&whom);
             }
@@ -259,17 +261,17 @@ impl Present {
 
     /// Computes the reachability. A link is up if one end reports that and the other does not deny
     /// it.
-    fn hear(&mut self, cluster: &Cluster, now: Now, configured: BTreeSet<LinkNumber>) {
+    fn read_links(&mut self, cluster: &Cluster, now: Now, configured: BTreeSet<LinkNumber>) {
         let many = self.names.len();
         let none = |link| (link, Vec::<(usize, usize, bool)>::new());
-        let mut said: BTreeMap<LinkNumber, _> = configured.into_iter().map(none).collect();
+        let mut reports: BTreeMap<LinkNumber, _> = configured.into_iter().map(none).collect();
         for fresh in cluster.fresh(now) {
             let Some(from) = self.place(fresh.name()) else {
                 continue;
             };
             let links = fresh.corosync().and_then(|it| it.links.as_ref());
             for status in links.into_iter().flatten() {
-                let rows = said.entry(status.link).or_default();
+                let rows = reports.entry(status.link).or_default();
                 for peer in status.peers.iter().flatten() {
                     let to = self.place_of(peer.node_id);
                     if let (Some(to), Some(connected)) = (to, peer.connected) {
@@ -278,7 +280,7 @@ impl Present {
                 }
             }
         }
-        for (link, rows) in said.into_iter().take(MAX_LINKS) {
+        for (link, rows) in reports.into_iter().take(MAX_LINKS) {
             let mut yes = vec![NodeMask::default(); many];
             let mut no = vec![NodeMask::default(); many];
             for (from, to, connected) in rows {
@@ -306,12 +308,12 @@ impl Present {
 }
 
 /// Returns whether the node has the qdevice's vote, by its own report or else by a peer's.
-fn has_qdevice(id: NodeId, said: &[&Corosync]) -> bool {
-    let own = said.iter().find(|it| it.node_id == Some(id.get()));
+fn has_qdevice(id: NodeId, reports: &[&Corosync]) -> bool {
+    let own = reports.iter().find(|it| it.node_id == Some(id.get()));
     if let Some(votes) = own.and_then(|it| it.qdevice.as_ref()?.votes) {
         return votes > 0;
     }
-    let rows = said
+    let rows = reports
         .iter()
         .flat_map(|corosync| corosync.members.iter().flatten());
     let mut flags = rows
@@ -331,9 +333,9 @@ fn reforming(fresh: &FreshNode<'_>) -> Option<u64> {
 
 /// Returns whether the node's watchdog is armed, according to `/etc/pve` on a quorate node. The
 /// node itself is preferred, and the LRM status must be recent.
-fn armed(heard: &[FreshNode<'_>], node: &NodeName) -> Armed {
-    let own = heard.iter().filter(|fresh| fresh.name() == node);
-    let others = heard.iter().filter(|fresh| fresh.name() != node);
+fn armed(fresh_nodes: &[FreshNode<'_>], node: &NodeName) -> Armed {
+    let own = fresh_nodes.iter().filter(|fresh| fresh.name() == node);
+    let others = fresh_nodes.iter().filter(|fresh| fresh.name() != node);
     let is_quorate = |fresh: &&FreshNode<'_>| {
         let quorate = fresh.corosync().and_then(|it| it.quorate);
         quorate == Some(true)

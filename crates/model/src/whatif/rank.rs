@@ -53,27 +53,27 @@ impl WhatIf {
 
     /// Returns the worst possible rank and the certain rank.
     pub(crate) fn rank_of(&mut self, failed: &[Known]) -> (Rank, Rank) {
-        let played = self.played(failed);
-        (played.worst, played.rank)
+        let result = self.simulate_failures(failed);
+        (result.worst, result.rank)
     }
 
     pub(crate) fn risk(&mut self, failed: &[Known]) -> Risk {
-        let played = self.played(failed);
+        let result = self.simulate_failures(failed);
         let failure = |(id, mode): &Known| {
             let part = self.graph.items.get(*id)?.part.clone();
             Some(Failure { part, mode: *mode })
         };
         Risk {
             failures: failed.iter().filter_map(failure).collect(),
-            rank: played.rank,
-            worst: played.worst,
-            sentence: self.sentence(&played),
-            consequence: self.consequence(&played),
-            effect: self.effect(&played),
+            rank: result.rank,
+            worst: result.worst,
+            sentence: self.sentence(&result),
+            consequence: self.consequence(&result),
+            effect: self.effect(&result),
         }
     }
 
-    fn effect(&self, played: &PlayResult) -> RiskEffect {
+    fn effect(&self, result: &PlayResult) -> RiskEffect {
         let partition = |raw: &RawPartition| PartitionEffect {
             quorate: raw.vote.quorate,
             votes: raw.vote.votes,
@@ -85,9 +85,9 @@ impl WhatIf {
             },
         };
         RiskEffect {
-            networks: self.networks(played),
-            partitions: played.camps.iter().map(partition).collect(),
-            fencing: self.fencing(played),
+            networks: self.networks(result),
+            partitions: result.camps.iter().map(partition).collect(),
+            fencing: self.fencing(result),
         }
     }
 

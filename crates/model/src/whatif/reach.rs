@@ -57,12 +57,12 @@ impl Rows {
                 NodeMask::default(),
                 NodeMask::default(),
             );
-            for (index, hears) in links.iter().enumerate() {
+            for (index, link_state) in links.iter().enumerate() {
                 let down = affected.down.get(index).copied().unwrap_or_default();
                 let doubtful = affected.unknown.get(index).copied().unwrap_or_default();
                 let affected = down.or(&doubtful);
-                let up = hears.up.get(node).copied().unwrap_or_default();
-                let linked = up.or(&hears.unknown.get(node).copied().unwrap_or_default());
+                let up = link_state.up.get(node).copied().unwrap_or_default();
+                let linked = up.or(&link_state.unknown.get(node).copied().unwrap_or_default());
                 touched = touched.or(&if affected.has(node) {
                     linked
                 } else {
@@ -125,11 +125,11 @@ impl Rows {
         let core = component.minus(&perhaps);
         let core_is_whole = !core.is_empty() && is_clique(&core);
         let mut over = Vec::new();
-        for (index, hears) in links.iter().enumerate() {
+        for (index, link_state) in links.iter().enumerate() {
             let unknown = affected.unknown.get(index).copied().unwrap_or_default();
             let down = affected.down.get(index).copied().unwrap_or_default();
             for node in perhaps.and(&unknown).iter() {
-                let up = row(&hears.up, node).minus(&down);
+                let up = row(&link_state.up, node).minus(&down);
                 if !up.and(&component).is_empty() {
                     over.push((node, index, up));
                 }

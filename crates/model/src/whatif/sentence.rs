@@ -18,45 +18,45 @@ const MAX_REASONS: usize = 8;
 impl WhatIf {
     /// `If switch sw-a dies, all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5
     /// needed.`
-    pub(crate) fn sentence(&self, played: &PlayResult) -> String {
-        let consequence = self.consequence(played);
-        match played.failed.is_empty() {
+    pub(crate) fn sentence(&self, result: &PlayResult) -> String {
+        let consequence = self.consequence(result);
+        match result.failed.is_empty() {
             true => format!("Now {consequence}."),
-            false => format!("If {}, {consequence}.", self.premise(played)),
+            false => format!("If {}, {consequence}.", self.premise(result)),
         }
     }
 
     /// `all eight nodes lose corosync link 0; quorum is kept: 8 of 8 votes, 5 needed`
-    pub(super) fn consequence(&self, played: &PlayResult) -> String {
-        let mut clauses = vec![self.losses(played)];
-        clauses.extend(self.quorum(played));
-        clauses.extend(self.resets(played));
+    pub(super) fn consequence(&self, result: &PlayResult) -> String {
+        let mut clauses = vec![self.losses(result)];
+        clauses.extend(self.quorum(result));
+        clauses.extend(self.resets(result));
         clauses.retain(|clause| !clause.is_empty());
         clauses.join("; ")
     }
 
     /// `switch sw-a dies and node pve-01 fails`
-    pub(super) fn premise(&self, played: &PlayResult) -> String {
-        if played.failed.is_empty() {
+    pub(super) fn premise(&self, result: &PlayResult) -> String {
+        if result.failed.is_empty() {
             return "nothing fails".to_owned();
         }
         let words = |(id, mode): &(usize, FailureMode)| {
             let item = self.graph.items.get(*id)?;
             Some(what_fails(&item.part, &item.label, *mode))
         };
-        let words: Vec<String> = played.failed.iter().filter_map(words).collect();
+        let words: Vec<String> = result.failed.iter().filter_map(words).collect();
         words.join(" and ")
     }
 
-    fn losses(&self, played: &PlayResult) -> String {
+    fn losses(&self, result: &PlayResult) -> String {
         let mut losses = Vec::new();
         for (index, _) in self.present.links.iter().enumerate() {
             let Some(link) = self.link(index) else {
                 continue;
             };
             let (lost, perhaps) = (
-                self.losing(played, index, false),
-                self.losing(played, index, true),
+                self.losing(result, index, false),
+                self.losing(result, index, true),
             );
             if !lost.is_empty() {
                 let verb = if lost.len() == 1 { "loses" } else { "lose" };
@@ -72,14 +72,14 @@ impl WhatIf {
         losses.join(", ")
     }
 
-    fn quorum(&self, played: &PlayResult) -> Vec<String> {
-        let kept = played
+    fn quorum(&self, result: &PlayResult) -> Vec<String> {
+        let kept = result
             .camps
             .iter()
             .find(|camp| camp.vote.quorate == Certainty::Yes);
         let mut clauses = Vec::new();
-        let largest = played.camps.iter().max_by_key(|camp| camp.vote.votes);
-        let verb = if played.failed.is_empty() {
+        let largest = result.camps.iter().max_by_key(|camp| camp.vote.votes);
+        let verb = if result.failed.is_empty() {
             "is OK"
         } else {
             "is kept"
@@ -89,32 +89,32 @@ impl WhatIf {
                 clauses.push(format!("quorum {verb}: {}", numbers(camp)));
             }
             (None, Some(camp))
-                if played
+                if result
                     .camps
                     .iter()
                     .all(|it| it.vote.quorate == Certainty::No) =>
             {
-                let had = played
+                let had = result
                     .camps
                     .iter()
                     .any(|camp| camp.had_quorum == Some(true));
-                let lost = if had && !played.failed.is_empty() {
+                let lost = if had && !result.failed.is_empty() {
                     "quorum is lost everywhere"
                 } else {
                     "there is no quorum"
                 };
-                clauses.push(if played.camps.len() == 1 {
+                clauses.push(if result.camps.len() == 1 {
                     format!("{lost}: {}", numbers(camp))
                 } else {
                     format!(
                         "{lost}: the largest of {} parts has {}",
-                        played.camps.len(),
+                        result.camps.len(),
                         numbers(camp)
                     )
                 });
             }
             (None, Some(camp)) => {
-                let doubtful = played
+                let doubtful = result
                     .camps
                     .iter()
                     .find(|it| it.vote.quorate == Certainty::Unknown);
@@ -124,7 +124,7 @@ impl WhatIf {
             (None, None) => clauses.push("no node is left".to_owned()),
         }
         if kept.is_some() {
-            for camp in &played.camps {
+            for camp in &result.camps {
                 let who = self.who(&camp.nodes);
                 let be = if camp.nodes.len() == 1 { "is" } else { "are" };
                 let parted = camp.vote.quorate;
@@ -143,10 +143,10 @@ impl WhatIf {
         clauses
     }
 
-    fn resets(&self, played: &PlayResult) -> Vec<String> {
+    fn resets(&self, result: &PlayResult) -> Vec<String> {
         let mut clauses = Vec::new();
         let lose = |wanted: Certainty| {
-            let camps = played.camps.iter().filter(move |camp| {
+            let camps = result.camps.iter().filter(move |camp| {
                 camp.is_changed && camp.had_quorum != Some(false) && camp.vote.quorate == wanted
             });
             camps.fold(NodeMask::default(), |all, camp| all.or(&camp.nodes))
@@ -187,7 +187,7 @@ impl WhatIf {
                 self.who(&unarmed)
             ));
         }
-        if let Some(slow) = self.reforming(played).filter(|it| it.is_dangerous) {
+        if let Some(slow) = self.reforming(result).filter(|it| it.is_dangerous) {
             let armed = with(lose(Certainty::Yes), |armed| armed != Armed::No);
             if !armed.is_empty() {
                 clauses.push(format!(
@@ -236,9 +236,9 @@ impl WhatIf {
         }
     }
 
-    pub(super) fn trace(&self, played: &PlayResult, outcome: &Outcome) -> Vec<String> {
+    pub(super) fn trace(&self, result: &PlayResult, outcome: &Outcome) -> Vec<String> {
         let mut trace = Vec::new();
-        for (id, mode) in &played.failed {
+        for (id, mode) in &result.failed {
             trace.extend(self.what_it_carries(*id, *mode));
         }
         for loss in &outcome.networks {
@@ -268,7 +268,7 @@ impl WhatIf {
             let who = self.who(&NodeMask::from_places(places));
             trace.push(format!("{who} might lose corosync link {}.", loss.link));
         }
-        for camp in &played.camps {
+        for camp in &result.camps {
             let decided = match camp.vote.quorate {
                 Certainty::Yes => "quorate",
                 Certainty::No => "not quorate",
@@ -281,7 +281,7 @@ impl WhatIf {
                 self.reason(camp)
             ));
         }
-        trace.extend(self.resets(played).into_iter().map(|clause| clause + "."));
+        trace.extend(self.resets(result).into_iter().map(|clause| clause + "."));
         if let Some(it) = outcome.reforming {
             let mut words = format!(
                 "Writes to /etc/pve pause for {}, until corosync has formed a new membership.",
@@ -339,19 +339,19 @@ impl WhatIf {
         })
     }
 
-    pub(super) fn unknowns(&self, played: &PlayResult) -> Vec<String> {
+    pub(super) fn unknowns(&self, result: &PlayResult) -> Vec<String> {
         let mut unknown = Vec::new();
-        let is_open = played
+        let is_open = result
             .camps
             .iter()
             .any(|camp| camp.vote.quorate == Certainty::Unknown);
-        let is_struck = played.affected.unknown.iter().any(|mask| !mask.is_empty());
+        let is_struck = result.affected.unknown.iter().any(|mask| !mask.is_empty());
         if is_struck {
             unknown.extend(self.unknown_stacks());
             unknown.extend(self.unknown_switches());
         }
         if is_open
-            && played
+            && result
                 .camps
                 .iter()
                 .any(|camp| camp.doubt == Some(UnknownReason::NoClique))
@@ -362,7 +362,7 @@ impl WhatIf {
                     .to_owned(),
             );
         }
-        if played
+        if result
             .camps
             .iter()
             .any(|camp| camp.doubt == Some(UnknownReason::Qdevice))

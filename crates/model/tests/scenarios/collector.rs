@@ -40,7 +40,7 @@ struct Stream {
     /// The earliest time at which the agent reconnects.
     from_ms: u64,
     /// When the agent last sent a full report.
-    told_ms: Option<u64>,
+    reported_ms: Option<u64>,
     /// The port states last reported. The agent notices a change in them at once.
     carriers: Vec<(bool, bool, u32)>,
 }
@@ -58,11 +58,11 @@ pub(crate) struct Collector {
     room: Option<(SimulatedSite, Ring)>,
     changed_ms: u64,
     started_ms: u64,
-    looked_ms: u64,
+    evaluated_ms: u64,
     /// The operator's declaration of where the qdevice runs.
     declared: Arc<topology::Site>,
     /// The rule and subject of each incident that was a root cause and more severe than info.
-    told: BTreeMap<Number, String>,
+    reported: BTreeMap<Number, String>,
     alerts: Alerts,
     /// The number of messages that notified somebody. Edits of earlier messages do not count.
     calls: usize,
@@ -79,7 +79,7 @@ impl Collector {
                     seen: NodeFacts::never_heard(),
                     through_ms: None,
                     from_ms: 0,
-                    told_ms: None,
+                    reported_ms: None,
                     carriers: Vec::new(),
                 },
             )
@@ -109,8 +109,8 @@ impl Collector {
             room: None,
             changed_ms: 0,
             started_ms: 0,
-            looked_ms: 0,
-            told: BTreeMap::new(),
+            evaluated_ms: 0,
+            reported: BTreeMap::new(),
             alerts: Alerts::default(),
             calls: 0,
             log: String::new(),
@@ -141,7 +141,7 @@ impl Collector {
         }
         self.cluster.recall(self.incidents.recalls());
         self.started_ms = now_ms;
-        self.looked_ms = now_ms;
+        self.evaluated_ms = now_ms;
         for (id, stream) in &mut self.streams {
             stream.seen = NodeFacts::never_heard();
             stream.through_ms = None;
@@ -150,7 +150,7 @@ impl Collector {
     }
 
     /// Receives the agents' reports, and runs the rules if something changed or they are due.
-    pub(crate) fn hears(&mut self, site: &SimulatedSite, ring: &Ring, now_ms: u64) {
+    pub(crate) fn receive(&mut self, site: &SimulatedSite, ring: &Ring, now_ms: u64) {
         let now = self.now(now_ms);
         let is_same = (self.room.as_ref()).is_some_and(|(one, other)| one == site && other == ring);
         if !is_same || node_report::changes_by_itself(site, now_ms) {
@@ -167,12 +167,12 @@ impl Collector {
             let Some(stream) = self.streams.get_mut(&node.id) else {
                 continue;
             };
-            has_news |= stream.hears(site, ring, node, &moment, now);
+            has_news |= stream.receive(site, ring, node, &moment, now);
         }
         let settled_ms = self.watch.settled_ms();
         let has_settled = settled_ms.is_some_and(|at| now.mono_ms >= at);
-        if has_news || has_settled || now_ms >= self.looked_ms + LOOK_AGAIN_MS {
-            self.looked_ms = now_ms;
+        if has_news || has_settled || now_ms >= self.evaluated_ms + LOOK_AGAIN_MS {
+            self.evaluated_ms = now_ms;
             self.look(now_ms);
         }
     }
@@ -212,14 +212,14 @@ impl Collector {
     fn lease_goes_on(&mut self, step: &lease::LeaseTransition, now_ms: u64) {
         self.leases.fold(step);
         let at = self.clock(now_ms);
-        self.say(&format!("{at} lease {} {}", step.number, step.step.name()));
+        self.log_line(&format!("{at} lease {} {}", step.number, step.step.name()));
     }
 
     fn look(&mut self, now_ms: u64) {
         let now = self.now(now_ms);
         for (id, stream) in &mut self.streams {
             if stream.seen.hearing == Hearing::Connected && stream.through_ms == Some(now_ms) {
-                stream.says_the_same(now);
+                stream.refresh_unchanged(now);
             }
             self.cluster
                 .apply(&node_report::node_name(*id), stream.seen.clone(), now);
@@ -231,9 +231,9 @@ impl Collector {
         let steps = self.watch.update(&self.incidents, &found, &scene);
         let lease_steps = self.lease_watch.update(&self.leases, &found, &scene);
         let is_news = |step: &&IncidentTransition| match &step.step {
-            IncidentStep::Changed { said } => {
+            IncidentStep::Changed { said: details } => {
                 let was = self.incidents.get(step.number).map(|open| &open.said);
-                was.is_none_or(|was| (was.severity, &was.text) != (said.severity, &said.text))
+                was.is_none_or(|was| (was.severity, &was.text) != (details.severity, &details.text))
             }
             _ => true,
         };
@@ -248,7 +248,7 @@ impl Collector {
         for open in self.incidents.open() {
             if open.under.is_none() && open.said.severity > Severity::Info {
                 let what = format!("{} {}", open.rule, open.subject);
-                self.told.entry(open.number).or_insert(what);
+                self.reported.entry(open.number).or_insert(what);
             }
         }
         self.written.extend(steps);
@@ -261,7 +261,7 @@ impl Collector {
         let now = self.now(now_ms);
         let votes = glance::votes(&self.cluster, now);
         loop {
-            let sight = AlertInput {
+            let input = AlertInput {
                 endings: &[],
                 incidents: &self.incidents,
                 findings: found,
@@ -270,20 +270,20 @@ impl Collector {
                 votes: &votes,
                 unix_ms: now.unix_ms,
             };
-            let steps = alert::decide(&self.alerts, &policy(), &sight);
+            let steps = alert::decide(&self.alerts, &policy(), &input);
             if steps.is_empty() {
                 return;
             }
             for step in &steps {
                 self.alerts.fold(step);
             }
-            let owed: Vec<_> = self.alerts.owed().cloned().collect();
-            for owed in owed {
+            let pending: Vec<_> = self.alerts.owed().cloned().collect();
+            for pending in pending {
                 let at = self.clock_or_before(now_ms);
-                let (kind, head) = (owed.message.kind.name(), owed.message.summary());
-                self.say(&format!("{at} chat, {kind}: {head}"));
+                let (kind, head) = (pending.message.kind.name(), pending.message.summary());
+                self.log_line(&format!("{at} chat, {kind}: {head}"));
                 if !matches!(
-                    owed.message.kind,
+                    pending.message.kind,
                     MessageKind::Changed | MessageKind::Joined
                 ) {
                     self.calls += 1;
@@ -291,7 +291,7 @@ impl Collector {
                 self.alerts.fold(&alert::AlertTransition {
                     at_unix_ms: now.unix_ms,
                     step: alert::AlertStep::Delivered {
-                        id: owed.id,
+                        id: pending.id,
                         receiver: "chat".to_owned(),
                         receipt: None,
                     },
@@ -317,7 +317,7 @@ impl Collector {
         )
     }
 
-    pub(crate) fn say(&mut self, line: &str) {
+    pub(crate) fn log_line(&mut self, line: &str) {
         writeln!(self.log, "{line}").unwrap();
     }
 
@@ -341,26 +341,26 @@ impl Collector {
                 IncidentStep::Opened {
                     rule,
                     subject,
-                    said,
+                    said: details,
                 } => {
                     placed.insert(*number);
                     format!(
                         "{at} #{number} opened{place}: {} {rule} {subject}\n          {}",
-                        said.severity,
-                        said.text.attributed()
+                        details.severity,
+                        details.text.attributed()
                     )
                 }
-                IncidentStep::Changed { said } => format!(
+                IncidentStep::Changed { said: details } => format!(
                     "{at} #{number} changed: {}\n          {}",
-                    said.severity,
-                    said.text.attributed()
+                    details.severity,
+                    details.text.attributed()
                 ),
-                IncidentStep::CameBack { said } => {
+                IncidentStep::CameBack { said: details } => {
                     placed.insert(*number);
                     format!(
                         "{at} #{number} came back{place}: {}\n          {}",
-                        said.severity,
-                        said.text.attributed()
+                        details.severity,
+                        details.text.attributed()
                     )
                 }
                 IncidentStep::Under { .. } if placed.contains(number) => continue,
@@ -373,32 +373,32 @@ impl Collector {
                     format!("{at} #{number} tells of {node}: {words}")
                 }
             };
-            self.say(&line);
+            self.log_line(&line);
         }
     }
 
     /// Logs the summary: the root incidents, the number of messages, and the incidents still open.
     pub(crate) fn ends(&mut self) {
-        let told: Vec<String> = self
-            .told
+        let reported: Vec<String> = self
+            .reported
             .iter()
             .map(|(number, what)| format!("#{number} {what}"))
             .collect();
-        self.say(&format!(
+        self.log_line(&format!(
             "\ntold: {}",
-            if told.is_empty() {
+            if reported.is_empty() {
                 "nothing".to_owned()
             } else {
-                told.join("; ")
+                reported.join("; ")
             }
         ));
-        self.say(&format!("messages: {}", self.calls));
+        self.log_line(&format!("messages: {}", self.calls));
         let open: Vec<String> = self
             .incidents
             .open()
             .map(|open| format!("#{}", open.number))
             .collect();
-        self.say(&format!(
+        self.log_line(&format!(
             "open: {}",
             if open.is_empty() {
                 "nothing".to_owned()
@@ -434,12 +434,12 @@ impl Collector {
             ),
             Err(why) => format!("{} what if {}: {why}", self.clock(now_ms), asked.join(", ")),
         };
-        self.say(&line);
+        self.log_line(&line);
     }
 }
 
 impl Stream {
-    fn hears(
+    fn receive(
         &mut self,
         site: &SimulatedSite,
         ring: &Ring,
@@ -465,14 +465,14 @@ impl Stream {
             return false;
         }
         self.carriers = carriers;
-        if !is_new && self.told_ms >= Some(moment.changed_ms) {
-            self.says_the_same(now);
+        if !is_new && self.reported_ms >= Some(moment.changed_ms) {
+            self.refresh_unchanged(now);
             return false;
         }
         let report = node_report::report(site, ring, node, moment);
         let mut facts = node_report::shared(&report, &self.seen.facts, now.mono_ms.cast_signed());
         if is_new || is_turn {
-            self.told_ms = Some(moment.ms);
+            self.reported_ms = Some(moment.ms);
         } else {
             for family in [facts::report::Family::Corosync, facts::report::Family::Cmap] {
                 if let Some(held) = self.seen.facts.get(&family) {
@@ -496,7 +496,7 @@ impl Stream {
     }
 
     /// Marks all facts as read again, unchanged.
-    fn says_the_same(&mut self, now: Now) {
+    fn refresh_unchanged(&mut self, now: Now) {
         for held in std::sync::Arc::make_mut(&mut self.seen.facts).values_mut() {
             held.read_at_ms = now.mono_ms.cast_signed();
         }
@@ -508,9 +508,9 @@ impl Stream {
             return false;
         };
         // A stopped agent closes its stream. An agent that is cut off just times out.
-        let says_goodbye = !node.agent_runs && node.has_power();
+        let closes_stream = !node.agent_runs && node.has_power();
         if self.seen.hearing == Hearing::Connected
-            && (says_goodbye || now_ms >= through_ms + SILENT_MS)
+            && (closes_stream || now_ms >= through_ms + SILENT_MS)
         {
             self.seen.hearing = Hearing::Silent;
             return true;

@@ -13,7 +13,7 @@
     clippy::indexing_slicing,
     clippy::too_many_lines,
     clippy::disallowed_methods,
-    reason = "a world that is built for tests: what does not fit ends the test"
+    reason = "test fixtures panic on invalid input"
 )]
 
 mod collector;
@@ -44,7 +44,7 @@ fn folders() -> Vec<PathBuf> {
     folders
 }
 
-fn told(folder: &Path) -> String {
+fn transcript(folder: &Path) -> String {
     let path = folder.join("story.txt");
     let text = std::fs::read_to_string(&path).unwrap();
     let name = path
@@ -61,7 +61,7 @@ fn every_story_matches_its_expected_log() {
     assert!(!folders.is_empty(), "there is no story of this name");
     let wrong = |folder: &&PathBuf| {
         let check =
-            || expect_test::expect_file![folder.join("expect.txt")].assert_eq(&told(folder));
+            || expect_test::expect_file![folder.join("expect.txt")].assert_eq(&transcript(folder));
         catch_unwind(AssertUnwindSafe(check)).is_err()
     };
     let half = |odd: usize| -> Vec<&PathBuf> {

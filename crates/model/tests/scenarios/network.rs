@@ -98,7 +98,7 @@ impl SimulatedSite {
             if carrier != card.carrier {
                 (card.carrier, card.carrier_since_ms) = (carrier, now_ms);
             }
-            let speaks = carrier
+            let sends_lacp = carrier
                 && !card.is_hung
                 && far.is_some_and(|(port, switch)| port.is_in_group && !switch.is_mute);
             let misses_ms = if slow.contains(name.as_str()) {
@@ -106,12 +106,12 @@ impl SimulatedSite {
             } else {
                 FAST_MS
             };
-            if speaks == card.is_answered {
+            if sends_lacp == card.is_answered {
                 card.agreed_until = Ticking(now_ms);
             }
-            let takes_ms = if speaks { AGREE_MS } else { misses_ms };
+            let takes_ms = if sends_lacp { AGREE_MS } else { misses_ms };
             if (!carrier && card.is_answered) || now_ms >= card.agreed_until.0 + takes_ms {
-                (card.is_answered, card.answered_since_ms) = (speaks, now_ms);
+                (card.is_answered, card.answered_since_ms) = (sends_lacp, now_ms);
             }
         }
         for bond in &self.shape.bonds {

@@ -54,7 +54,7 @@ pub(crate) fn play(story: &[Line]) -> Result<String, BadLine> {
             return Err(line.bad("the site is built before anything happens"));
         }
         let text = line.text.clone();
-        room.collector.say(&format!("> {text}"));
+        room.collector.log_line(&format!("> {text}"));
         room.happens(line)?;
         room.has_news = true;
     }
@@ -337,7 +337,7 @@ impl Room {
             self.ring.settle(&mut self.site, self.now_ms);
             self.has_news |= std::mem::take(&mut self.ring.has_fenced);
             self.settle_qdevice();
-            self.collector.hears(&self.site, &self.ring, self.now_ms);
+            self.collector.receive(&self.site, &self.ring, self.now_ms);
         }
     }
 

@@ -175,7 +175,7 @@ impl Ring {
         if clean.is_empty() {
             return;
         }
-        self.tell(&Event::Leave(ids(&clean)));
+        self.apply_event(&Event::Leave(ids(&clean)));
         self.members.retain(|id, _| !clean.contains(id));
         for members in self.members.values_mut() {
             members.retain(|id| !clean.contains(id));
@@ -190,8 +190,8 @@ impl Ring {
         passing: &BTreeSet<(u32, u32)>,
         now_ms: u64,
     ) {
-        let hears = |one: u32, other: u32| passing.contains(&(one, other));
-        let groups = cliques(running, &hears, &self.members);
+        let reaches = |one: u32, other: u32| passing.contains(&(one, other));
+        let groups = cliques(running, &reaches, &self.members);
         let is_so =
             |group: &BTreeSet<u32>| group.iter().all(|id| self.members.get(id) == Some(group));
         if groups.iter().all(is_so) && self.members.len() == running.len() {
@@ -228,14 +228,14 @@ impl Ring {
             .copied()
             .collect();
         if !dead.is_empty() {
-            self.tell(&Event::Down(ids(&dead)));
+            self.apply_event(&Event::Down(ids(&dead)));
         }
         if !new.is_empty() {
-            self.tell(&Event::Up(ids(&new)));
+            self.apply_event(&Event::Up(ids(&new)));
         }
         match groups.as_slice() {
-            [_] => self.tell(&Event::Join),
-            groups => self.tell(&Event::Split(groups.iter().map(ids).collect())),
+            [_] => self.apply_event(&Event::Join),
+            groups => self.apply_event(&Event::Split(groups.iter().map(ids).collect())),
         }
         self.sequence += 4;
         self.members = groups
@@ -252,11 +252,11 @@ impl Ring {
             } else {
                 QdeviceState::Away
             };
-            self.tell(&Event::Qdevice(state));
+            self.apply_event(&Event::Qdevice(state));
         }
     }
 
-    fn tell(&mut self, event: &Event) {
+    fn apply_event(&mut self, event: &Event) {
         self.votes = self.votes.step(event).unwrap();
     }
 }
@@ -269,7 +269,7 @@ fn ids(group: &BTreeSet<u32>) -> BTreeSet<NodeId> {
 /// already together stay together; the real corosync is unpredictable in that case.
 fn cliques(
     running: &BTreeSet<u32>,
-    hears: &dyn Fn(u32, u32) -> bool,
+    reaches: &dyn Fn(u32, u32) -> bool,
     before: &BTreeMap<u32, BTreeSet<u32>>,
 ) -> Vec<BTreeSet<u32>> {
     let mut rest: BTreeSet<u32> = running.clone();
@@ -282,7 +282,7 @@ fn cliques(
         for id in others {
             if group
                 .iter()
-                .all(|member| hears(*member, id) && hears(id, *member))
+                .all(|member| reaches(*member, id) && reaches(id, *member))
             {
                 group.insert(id);
                 rest.remove(&id);

@@ -275,11 +275,11 @@ impl Dumb {
     /// started sends its state before it receives the others'.
     fn form(&mut self, members: &Nodes, newcomer: Option<NodeId>) {
         let waits_for_all = self.config.wait_for_all;
-        let told: BTreeMap<NodeId, u32> = members
+        let reported: BTreeMap<NodeId, u32> = members
             .iter()
             .map(|node| (*node, self.lives[node].now().expected))
             .collect();
-        let highest_told = told.values().copied().max().unwrap_or(0);
+        let highest_reported = reported.values().copied().max().unwrap_or(0);
         let mut after: BTreeMap<NodeId, Chapter> = BTreeMap::new();
         let mut kept_quorum = Nodes::new();
         for node in members {
@@ -303,18 +303,18 @@ impl Dumb {
             }
             // `expected_votes_tracking` adopts the expected votes of every node.
             let tracked = if self.config.expected_votes_tracking {
-                highest_told
+                highest_reported
             } else {
                 0
             };
-            let heard = Question {
+            let received = Question {
                 members,
                 others_expect: tracked,
                 floor: alone.quorum,
                 waits: waits_for_all && !alone.quorate,
                 ..missed
             };
-            after.insert(*node, self.judge(life, heard, true));
+            after.insert(*node, self.judge(life, received, true));
             if starts {
                 self.lives.get_mut(node).unwrap().window_runs = true;
             }
@@ -361,12 +361,12 @@ impl Dumb {
             return;
         };
         let first = after[believed.first().unwrap()].expected;
-        let told = after.clone();
+        let reported = after.clone();
         for node in members {
             let life = &self.lives[node];
             let is_believed =
                 believed.contains(node) || (after[node].quorate && kept_quorum.contains(node));
-            let heard = |other: &&NodeId| {
+            let received = |other: &&NodeId| {
                 *other != node && (believed.contains(other) || self.config.expected_votes_tracking)
             };
             // The node remembers its old expected votes while former partition mates, which shared
@@ -380,8 +380,8 @@ impl Dumb {
             };
             let others = members
                 .iter()
-                .filter(heard)
-                .map(|other| told[other].expected)
+                .filter(received)
+                .map(|other| reported[other].expected)
                 .max()
                 .unwrap_or(0);
             let question = Question {
@@ -389,12 +389,16 @@ impl Dumb {
                 there: members,
                 before: &life.now().members,
                 expected: if is_believed {
-                    told[node].expected
+                    reported[node].expected
                 } else {
                     first
                 },
                 others_expect: others.max(remembered),
-                floor: if is_believed { told[node].quorum } else { 0 },
+                floor: if is_believed {
+                    reported[node].quorum
+                } else {
+                    0
+                },
                 waits: false,
                 device_votes: self.device_votes_for.contains(node),
             };

@@ -73,8 +73,8 @@ impl CorosyncPage<'_> {
             }
             _ => None,
         });
-        let is_told = worst > 2 * median && worst >= WORTH_TELLING_US;
-        let slowest = slowest.filter(|_| is_told).unwrap_or_default();
+        let is_notable = worst > 2 * median && worst >= NOTABLE_LATENCY_US;
+        let slowest = slowest.filter(|_| is_notable).unwrap_or_default();
         Some(format!("{}{slowest}", ms(median)))
     }
 
@@ -92,12 +92,12 @@ impl CorosyncPage<'_> {
             {
                 let mut pair = [node.as_str(), peer.as_str()];
                 pair.sort_unstable();
-                let most = pairs.entry(pair).or_default();
-                *most = (*times).max(*most);
+                let highest = pairs.entry(pair).or_default();
+                *highest = (*times).max(*highest);
             }
         }
-        let most = *pairs.values().max()?;
-        let worst = pairs.iter().filter(|(_, times)| **times == most);
+        let highest = *pairs.values().max()?;
+        let worst = pairs.iter().filter(|(_, times)| **times == highest);
         let worst: Vec<String> = worst
             .map(|([one, other], _)| format!("{one} to {other}"))
             .collect();
@@ -105,10 +105,10 @@ impl CorosyncPage<'_> {
             0..=MAX_PAIRS => worst.join(", "),
             many => format!("{many} pairs"),
         };
-        let times = match most {
+        let times = match highest {
             1 => "once".to_owned(),
             MAX_COUNTED.. => format!("{MAX_COUNTED} times or more"),
-            _ => format!("{most} times"),
+            _ => format!("{highest} times"),
         };
         let others = match pairs.len() - worst.len() {
             0 => String::new(),
@@ -166,7 +166,7 @@ const MAX_PAIRS: usize = 3;
 /// The history remembers at most this many losses of one link.
 const MAX_COUNTED: usize = 16;
 /// The slowest pair is named only from this latency up.
-const WORTH_TELLING_US: u64 = 1_000;
+const NOTABLE_LATENCY_US: u64 = 1_000;
 
 fn ms(us: u64) -> String {
     format!("{}.{} ms", us / 1_000, us % 1_000 / 100)

@@ -53,10 +53,10 @@ struct MapRows(Vec<u32>);
 
 impl MapRows {
     fn of(cabling: &Cabling) -> Self {
-        let mut most = vec![0; cabling.switches.len() + 1];
+        let mut max_ports = vec![0; cabling.switches.len() + 1];
         for node in &cabling.nodes {
-            for (most, ports) in most.iter_mut().zip(by_row(cabling, node)) {
-                *most = size(ports.len()).max(*most);
+            for (max_ports, ports) in max_ports.iter_mut().zip(by_row(cabling, node)) {
+                *max_ports = size(ports.len()).max(*max_ports);
             }
         }
         let height = |ports: &u32| {
@@ -66,7 +66,7 @@ impl MapRows {
                 ports * GRID_STEP + 2
             }
         };
-        Self(most.iter().map(height).collect())
+        Self(max_ports.iter().map(height).collect())
     }
 
     fn height(&self, row: usize) -> u32 {

@@ -63,13 +63,13 @@ impl NowPage<'_> {
                 details: "`quorate-collector token create`, on the collector, shows how".to_owned(),
             };
         }
-        let speaks = |node: &&NodeStatus| node.agent_state() == AgentState::Connected;
-        let (speaking, silent): (Vec<_>, Vec<_>) = nodes.iter().partition(speaks);
+        let is_reporting = |node: &&NodeStatus| node.agent_state() == AgentState::Connected;
+        let (speaking, silent): (Vec<_>, Vec<_>) = nodes.iter().partition(is_reporting);
         let oldest = speaking
             .iter()
             .filter_map(|node| node.last_seen_ago_ms)
             .max();
-        let oldest = text::age(at_most(oldest.unwrap_or_default()));
+        let oldest = text::age(round_up_age(oldest.unwrap_or_default()));
         if silent.is_empty() && self.is_all_seen() {
             return Calm {
                 symbol: Symbol::Good,
@@ -138,10 +138,10 @@ impl NowPage<'_> {
                     .to_owned(),
             );
         }
-        let strangers = self.without_agent();
-        if !strangers.is_empty() {
-            let names = parts::names(&strangers);
-            let verb = if strangers.len() == 1 { "has" } else { "have" };
+        let agentless = self.without_agent();
+        if !agentless.is_empty() {
+            let names = parts::names(&agentless);
+            let verb = if agentless.len() == 1 { "has" } else { "have" };
             notices.push(format!(
                 "{names} {verb} no agent: Quorate knows only what other nodes report"
             ));
@@ -156,7 +156,7 @@ impl NowPage<'_> {
 }
 
 /// Rounds an age up, so that it does not change with every heartbeat.
-fn at_most(ms: u64) -> u64 {
+fn round_up_age(ms: u64) -> u64 {
     let steps = [1_500, 3_000, 5_000, 10_000, 30_000];
     let step = steps.into_iter().find(|step| ms <= *step);
     step.unwrap_or(ms + 999)

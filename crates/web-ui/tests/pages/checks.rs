@@ -10,8 +10,8 @@ pub(crate) fn check(name: &str, html: &str, base: &str) {
     let mut open: Vec<&str> = Vec::new();
     let mut ids = BTreeSet::new();
     let mut rest = html;
-    while let Some((_, behind)) = rest.split_once('<') {
-        let (tag, after) = behind.split_once('>').unwrap();
+    while let Some((_, remainder)) = rest.split_once('<') {
+        let (tag, after) = remainder.split_once('>').unwrap();
         rest = after;
         if tag.starts_with('!') {
             continue;

@@ -551,7 +551,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         v1::Severity::Critical,
         SWITCH_DOWN,
     );
-    let told = |receiver: &str, kind: v1::AlertKind, seconds: Option<i64>| v1::AlertDelivery {
+    let delivery = |receiver: &str, kind: v1::AlertKind, seconds: Option<i64>| v1::AlertDelivery {
         receiver: receiver.to_owned(),
         kind: kind.into(),
         at_unix_ms: seconds.map(ago),
@@ -559,10 +559,10 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
     };
     let mut incidents = vec![v1::Incident {
         deliveries: vec![
-            told("ops-slack", v1::AlertKind::Opened, Some(388)),
-            told("oncall", v1::AlertKind::Opened, Some(386)),
-            told("ops-slack", v1::AlertKind::More, Some(9)),
-            told("oncall", v1::AlertKind::More, None),
+            delivery("ops-slack", v1::AlertKind::Opened, Some(388)),
+            delivery("oncall", v1::AlertKind::Opened, Some(386)),
+            delivery("ops-slack", v1::AlertKind::More, Some(9)),
+            delivery("oncall", v1::AlertKind::More, None),
         ],
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
         undo: "Undo the last change of its configuration.".to_owned(),

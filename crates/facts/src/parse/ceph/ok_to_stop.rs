@@ -15,25 +15,25 @@ use crate::text::{MAX_BAD_LINE_CHARS, Unreadable};
 pub fn parse(what: DaemonKind, text: &str) -> Result<OkToStop, Unreadable> {
     let mut lines = text.lines().map(str::trim);
     let error = lines.find(|line| line.starts_with("Error "));
-    let said = if what == DaemonKind::Osd {
+    let answer = if what == DaemonKind::Osd {
         OkToStopJson::read(text)?
     } else {
         named(&what, text)
     };
-    let ok = match (error.and_then(|error| error.split(':').next()), &said) {
+    let ok = match (error.and_then(|error| error.split(':').next()), &answer) {
         (Some("Error EBUSY"), _) => Some(false),
         (Some("Error EAGAIN"), _) => None,
-        (None, Some(said)) => Some(said.is_yes()),
+        (None, Some(answer)) => Some(answer.is_yes()),
         (Some(_) | None, _) => return Err(Unreadable::complaint(error.unwrap_or(text))),
     };
-    let said = said.unwrap_or_default();
+    let answer = answer.unwrap_or_default();
     let words = error.unwrap_or_default().chars();
     Ok(OkToStop {
         what,
-        ids: said.osds.iter().map(DaemonId::to_string).collect(),
+        ids: answer.osds.iter().map(DaemonId::to_string).collect(),
         ok,
         text: words.take(MAX_BAD_LINE_CHARS).collect(),
-        inactive_pgs: [said.bad_already_inactive, said.bad_become_inactive].concat(),
+        inactive_pgs: [answer.bad_already_inactive, answer.bad_become_inactive].concat(),
     })
 }
 
@@ -55,8 +55,9 @@ impl OkToStopJson {
     /// Parses the JSON object in the text. An error line may follow it.
     fn read(text: &str) -> Result<Option<Self>, Unreadable> {
         let json = text.find('{').and_then(|at| text.get(at..));
-        let said = json.and_then(|json| Deserializer::from_str(json).into_iter().next());
-        said.transpose()
+        let answer = json.and_then(|json| Deserializer::from_str(json).into_iter().next());
+        answer
+            .transpose()
             .map_err(|error| Unreadable::from_json(text, &error))
     }
 

@@ -115,8 +115,8 @@ fn ok_to_stop_omits_empty_lists() {
 
 #[test]
 fn rejects_errors_foreign_and_truncated_text() {
-    let said = "[errno 110] RADOS timed out (error connecting to the cluster)";
-    assert_eq!(parse(said), Err(Unreadable::tool_failed(said)));
+    let stderr = "[errno 110] RADOS timed out (error connecting to the cluster)";
+    assert_eq!(parse(stderr), Err(Unreadable::tool_failed(stderr)));
     assert_eq!(parse(" \r\n"), Err(Unreadable::Empty));
     let foreign = parse(r#"{"active":true,"mode":"upmap"}"#);
     assert!(matches!(foreign, Err(Unreadable::Foreign { .. })));

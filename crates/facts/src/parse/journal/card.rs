@@ -42,9 +42,9 @@ struct Card<'a> {
 impl<'a> Card<'a> {
     fn parse(message: &'a str) -> Option<Self> {
         Self::with_bus_id(message)
-            .or_else(|| Self::behind_driver(message))
+            .or_else(|| Self::after_driver_prefix(message))
             .or_else(|| Self::in_brackets(message))
-            .or_else(|| Self::behind_watchdog(message))
+            .or_else(|| Self::after_watchdog_prefix(message))
     }
 
     /// `igb 0000:01:00.0 eno1: igb: eno1 NIC Link is Up …`, `tg3 0000:02:00.0 eno3: Link is down`.
@@ -75,7 +75,7 @@ impl<'a> Card<'a> {
     }
 
     /// `e1000e: eno1 NIC Link is Up …`, `mlx4_en: ens1: Link Up`, `tg3: eth0: Link is down`.
-    fn behind_driver(message: &'a str) -> Option<Self> {
+    fn after_driver_prefix(message: &'a str) -> Option<Self> {
         let (driver, rest) = message.split_once(": ")?;
         let (iface, what) = rest.split_once(' ')?;
         let iface = iface.trim_end_matches(':');
@@ -86,13 +86,13 @@ impl<'a> Card<'a> {
 
     /// qede: `[qede_link_update:2451(eno1)]Link is up`.
     fn in_brackets(message: &'a str) -> Option<Self> {
-        let (_, behind_place) = message.strip_prefix('[')?.split_once('(')?;
-        let (iface, what) = behind_place.split_once(")]")?;
+        let (_, after_location) = message.strip_prefix('[')?.split_once('(')?;
+        let (iface, what) = after_location.split_once(")]")?;
         Some(Self { iface, what })
     }
 
     /// Before kernel 6.5: `NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out`.
-    fn behind_watchdog(message: &'a str) -> Option<Self> {
+    fn after_watchdog_prefix(message: &'a str) -> Option<Self> {
         let rest = message.strip_prefix("NETDEV WATCHDOG: ")?;
         let (iface, _) = rest.split_once(" (")?;
         let what = message;

@@ -42,8 +42,8 @@ fn check_bad(text: &str, line_number: usize, why: &Expect) -> Corosync {
     let parsed = parse(text).unwrap();
     assert_eq!(parsed.bad_lines.len(), 1, "{:?}", parsed.bad_lines);
     assert_eq!(parsed.bad_lines[0].line_number, line_number);
-    let said = &parsed.bad_lines[0];
-    why.assert_eq(&said.why);
+    let bad_line = &parsed.bad_lines[0];
+    why.assert_eq(&bad_line.why);
     parsed.value
 }
 

@@ -40,7 +40,11 @@ impl AlertPipeline {
             self.chat.now = self.cluster.now.unix_ms;
             self.chat.decide_with(findings);
         }
-        let sent = self.chat.owed_since.drain(..).map(|owed| owed.message);
+        let sent = self
+            .chat
+            .newly_pending
+            .drain(..)
+            .map(|pending| pending.message);
         sent.filter(|sent| !matches!(sent.kind, MessageKind::Changed | MessageKind::Joined))
             .collect()
     }

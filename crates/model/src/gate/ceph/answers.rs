@@ -36,8 +36,8 @@ pub fn ceph_asking(scene: &Scene<'_>, request: &Request) -> Option<CephQuestions
 }
 
 pub(super) fn askable<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a NodeName> {
-    let tell = case.others().filter(|node| node.ceph().is_some());
-    tell.map(|node| node.name())
+    let ceph_nodes = case.others().filter(|node| node.ceph().is_some());
+    ceph_nodes.map(|node| node.name())
 }
 
 /// The current state of the answer to one question.
@@ -66,26 +66,26 @@ pub(super) fn latest_answer<'a>(scene: &Scene<'a>, question: &CephQuestion) -> A
             OLDEST_ANSWER_MS / 1_000
         ));
     }
-    let said = match &answer.said {
-        Ok(said) => said,
+    let reply = match &answer.said {
+        Ok(reply) => reply,
         Err(why) => return AnswerState::None(why.clone()),
     };
-    let ids: BTreeSet<String> = said.ids.iter().cloned().collect();
-    let is_other = said.what != question.what.kind();
-    match said.ok {
+    let ids: BTreeSet<String> = reply.ids.iter().cloned().collect();
+    let is_other = reply.what != question.what.kind();
+    match reply.ok {
         _ if is_other || (!ids.is_empty() && ids != question.ids) => {
             AnswerState::None(format!("the answer from {node} is about other daemons"))
         }
         // A no counts even if it names no daemons. A yes does not.
-        Some(false) => AnswerState::No(answer, said),
+        Some(false) => AnswerState::No(answer, reply),
         Some(true) if ids.is_empty() => {
             AnswerState::None(format!("the answer from {node} names no daemon"))
         }
         Some(true) => AnswerState::Yes(answer),
-        None if said.text.is_empty() => {
+        None if reply.text.is_empty() => {
             AnswerState::None(format!("asked on {node}, Ceph says neither yes nor no"))
         }
-        None => AnswerState::None(format!("asked on {node}, Ceph cannot say: {}", said.text)),
+        None => AnswerState::None(format!("asked on {node}, Ceph cannot say: {}", reply.text)),
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) struct DaemonList<'a> {
 impl<'a> DaemonList<'a> {
     pub(super) fn from_case(case: &'a Case<'_>) -> Self {
         let mut listing = Self::default();
-        for node in &case.heard {
+        for node in &case.fresh_nodes {
             let Some(ceph) = node.ceph() else { continue };
             listing.daemons.extend(ceph.daemons.iter().flatten());
             let gap = if case.is_whole(node, Family::Ceph) {
@@ -50,33 +50,33 @@ impl<'a> DaemonList<'a> {
     /// none.
     fn lacks(&self, case: &Case<'_>) -> Option<String> {
         let ids = |kind| self.of_kind(kind).map(|daemon| daemon.id.as_str());
-        let told = || case.heard.iter().filter_map(|node| node.ceph());
-        let osds = told().filter_map(|ceph| ceph.osdmap.as_ref()?.num_osds);
+        let reports = || case.fresh_nodes.iter().filter_map(|node| node.ceph());
+        let osds = reports().filter_map(|ceph| ceph.osdmap.as_ref()?.num_osds);
         let short = too_few(ids(DaemonKind::Osd), osds.max().unwrap_or(0), "OSDs");
         if short.is_some() {
             return short;
         }
         let mons: BTreeSet<&str> = ids(DaemonKind::Mon).collect();
-        let maps = told().filter_map(|ceph| ceph.monmap.as_ref()?.mons.as_ref());
+        let maps = reports().filter_map(|ceph| ceph.monmap.as_ref()?.mons.as_ref());
         let mut names = maps.flatten().map(|mon| mon.name.as_str());
         if let Some(name) = names.find(|name| !mons.contains(name)) {
             return Some(nowhere(name));
         }
-        let mds = told().filter_map(|ceph| ceph.fsmap.as_ref()?.num_daemons());
+        let mds = reports().filter_map(|ceph| ceph.fsmap.as_ref()?.num_daemons());
         let short = too_few(ids(DaemonKind::Mds), mds.max().unwrap_or(0), "MDS");
         if short.is_some() {
             return short;
         }
         let names = &case.names;
         let is_placed = |daemon: &Daemon| names.iter().any(|(_, name)| is_on(daemon, name));
-        let stranger = self.daemons.iter().find(|daemon| !is_placed(daemon))?;
+        let unplaced = self.daemons.iter().find(|daemon| !is_placed(daemon))?;
         let mut targets = case.targets().filter(|node| node.ceph().is_some());
         let bare = targets.find(|node| !self.daemons.iter().any(|it| is_on(it, node.name())))?;
         Some(format!(
             "no daemon is listed on {}, and {} on {:?}, which is not a node of the cluster",
             bare.name(),
-            stranger.id,
-            stranger.host
+            unplaced.id,
+            unplaced.host
         ))
     }
 

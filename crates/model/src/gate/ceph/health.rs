@@ -59,12 +59,12 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
 
 /// The most recently read health. All nodes report on the same Ceph cluster.
 fn newest<'a>(case: &'a Case<'_>) -> Option<(&'a FreshNode<'a>, &'a CephHealth, &'a HealthStatus)> {
-    let told = case.heard.iter().filter_map(|node| {
+    let reports = case.fresh_nodes.iter().filter_map(|node| {
         let health = node.ceph()?.health.as_ref()?;
         let age_ms = node.node.held(Family::Ceph)?.age_ms(case.scene.now);
         Some((age_ms, node, health, health.status.as_ref()?))
     });
-    let newest = told.min_by_key(|(age_ms, node, ..)| (*age_ms, node.name()));
+    let newest = reports.min_by_key(|(age_ms, node, ..)| (*age_ms, node.name()));
     newest.map(|(_, node, health, status)| (node, health, status))
 }
 

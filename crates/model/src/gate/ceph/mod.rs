@@ -34,8 +34,8 @@ const FEW_PGS: usize = 5;
 pub(super) struct MayStop(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<MayStop> {
-    let mut heard = case.heard.iter();
-    if heard.all(|node| case.is_absent(node, FAMILY)) {
+    let mut fresh_nodes = case.fresh_nodes.iter();
+    if fresh_nodes.all(|node| case.is_absent(node, FAMILY)) {
         return Some(MayStop(()));
     }
     let listing = DaemonList::from_case(case);
@@ -82,9 +82,13 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     if listing.is_whole {
         return None;
     }
-    let is_told = case.heard.iter().any(|node| node.ceph().is_some());
-    let is_denied = || case.heard.iter().any(|node| case.is_absent(node, FAMILY));
-    let is_somewhere = is_told || !is_denied();
+    let is_reported = case.fresh_nodes.iter().any(|node| node.ceph().is_some());
+    let is_denied = || {
+        case.fresh_nodes
+            .iter()
+            .any(|node| case.is_absent(node, FAMILY))
+    };
+    let is_somewhere = is_reported || !is_denied();
     let is_here = case.targets().any(|node| node.ceph().is_some());
     let is_unseen = case.silent_targets().next().is_some() || !case.request.things.is_empty();
     let is_needed = is_here || (is_unseen && is_somewhere);
@@ -142,10 +146,10 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Reason {
             missing(ReasonKind::CephNotAsked, why.to_owned())
         }
         AnswerState::None(why) => missing(ReasonKind::CephNoAnswer, why),
-        AnswerState::No(answer, said) => {
+        AnswerState::No(answer, reply) => {
             let sentence = Text::new(
                 format!("Ceph says that {daemons} cannot stop now"),
-                words(said),
+                words(reply),
             );
             let (remedy, undo) = way_out(question.what);
             let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), sentence);
@@ -185,10 +189,10 @@ fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence
 }
 
 /// Ceph's explanation, and the placement groups that would block I/O.
-fn words(said: &OkToStop) -> String {
-    let text = Some(said.text.trim().to_owned()).filter(|text| !text.is_empty());
+fn words(reply: &OkToStop) -> String {
+    let text = Some(reply.text.trim().to_owned()).filter(|text| !text.is_empty());
     // A group can be listed twice: as inactive now, and as becoming inactive.
-    let groups: BTreeSet<&str> = said.inactive_pgs.iter().map(String::as_str).collect();
+    let groups: BTreeSet<&str> = reply.inactive_pgs.iter().map(String::as_str).collect();
     let few: Vec<&str> = groups.iter().copied().take(FEW_PGS).collect();
     let more = match groups.len() - few.len() {
         0 => String::new(),

@@ -81,7 +81,7 @@ fn standing(
     let Ok(addresses) = what_if.addresses(name, &failures) else {
         return PathState::Unknown;
     };
-    let told = case.heard.iter();
+    let told = case.fresh_nodes.iter();
     let told: Vec<&CephNetworks> = told
         .filter_map(|node| node.ceph()?.networks.as_ref())
         .collect();

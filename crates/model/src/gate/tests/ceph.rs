@@ -67,17 +67,17 @@ fn ids(ids: &[&str]) -> BTreeSet<String> {
 }
 
 /// Adds an answer to a question that was put to pve-05 a second ago.
-fn answer(world: &mut World, what: CephDaemons, of: &[&str], said: Result<OkToStop, String>) {
+fn answer(world: &mut World, what: CephDaemons, of: &[&str], reply: Result<OkToStop, String>) {
     let answer = CephAnswer {
         question: CephQuestion { what, ids: ids(of) },
         node: name("pve-05"),
         asked_at_ms: world.now.mono_ms - 1_000,
-        said,
+        said: reply,
     };
     world.ceph_answers.push(answer);
 }
 
-fn said(what: CephDaemons, of: &[&str], ok: Option<bool>, text: &str) -> OkToStop {
+fn ceph_reply(what: CephDaemons, of: &[&str], ok: Option<bool>, text: &str) -> OkToStop {
     OkToStop {
         what: what.kind(),
         ids: ids(of).into_iter().collect(),
@@ -88,7 +88,7 @@ fn said(what: CephDaemons, of: &[&str], ok: Option<bool>, text: &str) -> OkToSto
 }
 
 fn yes(world: &mut World, what: CephDaemons, of: &[&str]) {
-    answer(world, what, of, Ok(said(what, of, Some(true), "")));
+    answer(world, what, of, Ok(ceph_reply(what, of, Some(true), "")));
 }
 
 fn sentences(verdict: &Verdict, kind: ReasonKind) -> Vec<String> {
@@ -162,7 +162,7 @@ fn refusal_is_no_go_and_quotes_ceph() {
         ["4", "5"],
         "Error EBUSY: unsafe to stop osd(s) at this time",
     );
-    let mut no = said(CephDaemons::Osd, &osds, Some(false), text);
+    let mut no = ceph_reply(CephDaemons::Osd, &osds, Some(false), text);
     no.inactive_pgs = (0..7).map(|nth| format!("1.{nth}")).collect();
     answer(&mut world, CephDaemons::Osd, &osds, Ok(no.clone()));
     let verdict = reboot(&world, "pve-03");
@@ -183,20 +183,20 @@ fn refusal_is_no_go_and_quotes_ceph() {
 }
 
 #[track_caller]
-fn check_no_answer(said: Result<OkToStop, String>, age_ms: u64, snapshot: &Expect) {
+fn check_no_answer(reply: Result<OkToStop, String>, age_ms: u64, snapshot: &Expect) {
     let mut world = with_ceph();
-    answer(&mut world, CephDaemons::Osd, &["8", "9"], said);
+    answer(&mut world, CephDaemons::Osd, &["8", "9"], reply);
     world.ceph_answers[0].asked_at_ms = world.now.mono_ms - age_ms;
     let verdict = reboot(&world, "pve-05");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNoAnswer);
-    let told = sentences(&verdict, ReasonKind::CephNoAnswer);
-    snapshot.assert_eq(&format!("{}\n", told[0]));
+    let actual = sentences(&verdict, ReasonKind::CephNoAnswer);
+    snapshot.assert_eq(&format!("{}\n", actual[0]));
 }
 
 #[test]
 fn stale_mismatched_or_unclear_answer_is_unknown() {
     let osds = ["8", "9"];
-    let yes = || said(CephDaemons::Osd, &osds, Some(true), "");
+    let yes = || ceph_reply(CephDaemons::Osd, &osds, Some(true), "");
     check_no_answer(
         Ok(yes()),
         OLDEST_ANSWER_MS + 1,
@@ -239,7 +239,7 @@ fn stale_mismatched_or_unclear_answer_is_unknown() {
         "#]],
     );
     let text = "Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions";
-    let unclear = said(CephDaemons::Osd, &osds, None, text);
+    let unclear = ceph_reply(CephDaemons::Osd, &osds, None, text);
     check_no_answer(
         Ok(unclear),
         0,
@@ -269,19 +269,19 @@ fn node_without_daemons_needs_a_complete_list() {
     });
     let verdict = reboot(&world, "pve-04");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNotAsked);
-    let told = sentences(&verdict, ReasonKind::CephNotAsked);
+    let actual = sentences(&verdict, ReasonKind::CephNotAsked);
     expect![[r#"
         the Ceph daemons on pve-04 are unknown: the monitors know the nodes of only 8 of 9 OSDs"#]]
-    .assert_eq(&told[0]);
+    .assert_eq(&actual[0]);
     // So could a monitor.
     let mut world = with_ceph();
     world.edit_all(|_, report| {
         let daemons = value(&mut report.ceph).daemons.as_mut().unwrap();
         daemons.retain(|daemon| daemon.id != "pve-01");
     });
-    let told = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
+    let actual = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
     expect!["the Ceph daemons on pve-05 are unknown: the node of monitor pve-01 is unknown"]
-        .assert_eq(&told[0]);
+        .assert_eq(&actual[0]);
 }
 
 #[test]
@@ -328,11 +328,11 @@ fn no_remaining_ceph_node_means_no_question() {
         world.edit(node, |report| report.ceph = Reading::Absent);
     }
     assert_eq!(asked(&world, &["pve-05"], Action::Reboot), None);
-    let told = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
+    let actual = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
     expect![
         "Ceph has not confirmed that OSDs 8 and 9 can stop: no other node with Ceph can ask it"
     ]
-    .assert_eq(&told[0]);
+    .assert_eq(&actual[0]);
 }
 
 #[test]
@@ -348,8 +348,8 @@ fn too_many_osds_are_unknown() {
         ceph.daemons.as_mut().unwrap().extend(more);
         ceph.osdmap.as_mut().unwrap().num_osds = Some(80);
     });
-    let told = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
-    expect!["Ceph was not asked about the daemons on pve-05: 72 daemons are too many for one check; the limit is 64"].assert_eq(&told[0]);
+    let actual = sentences(&reboot(&world, "pve-05"), ReasonKind::CephNotAsked);
+    expect!["Ceph was not asked about the daemons on pve-05: 72 daemons are too many for one check; the limit is 64"].assert_eq(&actual[0]);
 }
 
 fn complains(world: &mut World, name: &str, severity: &HealthStatus, summary: &str) {
@@ -375,8 +375,8 @@ fn only_unusual_health_warns() {
         complains(&mut world, name, &severity, summary);
         let verdict = reboot(&world, "pve-05");
         expect(&verdict, answer, ReasonKind::CephHealth);
-        let told = sentences(&verdict, ReasonKind::CephHealth);
-        assert!(told[0].contains(summary), "{told:?}");
+        let actual = sentences(&verdict, ReasonKind::CephHealth);
+        assert!(actual[0].contains(summary), "{actual:?}");
     };
     use HealthStatus::{Err, Warn};
     check("OSD_DOWN", Warn, "1 osds down", Answer::Warn);

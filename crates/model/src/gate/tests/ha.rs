@@ -20,10 +20,10 @@ fn with(state: &ServiceState) -> World {
 }
 
 #[track_caller]
-fn service_is_said(verdict: &Verdict, expect: &Expect) {
+fn check_service_reason(verdict: &Verdict, expect: &Expect) {
     let of_service = |reason: &&Reason| reason.kind == ReasonKind::ServiceMoves;
-    let said = verdict.reasons.iter().find(of_service);
-    expect.assert_eq(&format!("{}\n", said.unwrap().text));
+    let found = verdict.reasons.iter().find(of_service);
+    expect.assert_eq(&format!("{}\n", found.unwrap().text));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn disarmed_service_goes_down_with_its_node() {
     let world = disarmed(&ServiceState::Freeze);
     let verdict = reboot(&world, "pve-03");
     assert_eq!(verdict.answer, Answer::Warn);
-    service_is_said(
+    check_service_reason(
         &verdict,
         &expect![[r#"
             vm:100 goes down with pve-03: HA is disarmed and does not move it
@@ -126,7 +126,7 @@ fn other_node_in_ha_maintenance_warns() {
 fn service_in_error_does_not_move() {
     let verdict = reboot(&with(&ServiceState::Error), "pve-03");
     assert_eq!(verdict.answer, Answer::Go);
-    service_is_said(
+    check_service_reason(
         &verdict,
         &expect![[r#"
             vm:100 is in state error: HA does not move it

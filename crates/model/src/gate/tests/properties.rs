@@ -49,7 +49,7 @@ impl fmt::Display for Table {
 }
 
 /// The number of cases to run. The quick `cargo xtask test` runs a third of them.
-fn drawn(cases: u32) -> u32 {
+fn case_count(cases: u32) -> u32 {
     match std::env::var_os("QUORATE_QUICK") {
         Some(_) => cases / 3,
         None => cases,
@@ -93,7 +93,7 @@ fn spoiling(
         (node, Spoiling::of(random, family))
     } else {
         let node = random.u32(1..=situation.nodes);
-        (node, Spoiling::drawn(random))
+        (node, Spoiling::random(random))
     };
     let missed: Vec<u32> = situation.silent.union(&situation.away).copied().collect();
     let asked: Vec<u32> = question.nodes.iter().copied().collect();
@@ -109,7 +109,7 @@ fn spoiling(
 fn spoiled_reading_never_produces_a_go() {
     let mut random = Rng::with_seed(6);
     let (mut tried, mut made) = (0, Table::default());
-    let cases = drawn(1_000);
+    let cases = case_count(1_000);
     for _ in 0..cases {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
@@ -125,7 +125,7 @@ fn spoiled_reading_never_produces_a_go() {
             // Flipping a wrong `quorate` flag makes the node agree with the others again.
             let is_mended = matches!(how, Spoiling::Contradict(Word::Quorate))
                 && situation.has(|fault| matches!(fault, Fault::SaysNoQuorum(on) if *on == node));
-            if !situation.is_heard(node) || is_news || is_mended {
+            if !situation.is_reporting(node) || is_news || is_mended {
                 continue;
             }
             tried += 1;
@@ -152,7 +152,7 @@ fn allowed_request_leaves_enough_votes() {
     let mut random = Rng::with_seed(7);
     let (mut answers, mut wrong) = (BTreeMap::<Answer, u32>::new(), Table::default());
     let mut by_tie_breaker = 0;
-    let cases = drawn(3_000);
+    let cases = case_count(3_000);
     for _ in 0..cases {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
@@ -186,7 +186,7 @@ fn allowed_request_leaves_enough_votes() {
 fn renaming_nodes_does_not_change_verdicts() {
     let mut random = Rng::with_seed(8);
     let mut answers = BTreeMap::<Answer, u32>::new();
-    for _ in 0..drawn(500) {
+    for _ in 0..case_count(500) {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
         let world = situation.world();
@@ -195,7 +195,7 @@ fn renaming_nodes_does_not_change_verdicts() {
             question.ask_by(&world, |id| names.of(id))
         };
         let one = judge(&Names::as_they_are(situation.nodes));
-        let two = judge(&Names::drawn(&mut random, situation.nodes));
+        let two = judge(&Names::random(&mut random, situation.nodes));
         let weighed = |verdict: &Verdict| {
             let reasons = verdict.reasons.iter();
             let mut all: Vec<(ReasonKind, Weight)> =
@@ -228,13 +228,17 @@ fn healthy_cluster_of_any_size_is_go() {
             };
             let question = Question::of(random.u32(1..=nodes), draw::action(&mut random));
             let verdict = question.ask(&situation.world());
-            let said = (verdict.answer, against(&verdict));
+            let actual = (verdict.answer, against(&verdict));
             let expect = (Answer::Go, BTreeSet::new());
-            assert_eq!(said, expect, "{situation:?}: {}", verdict.sentence());
+            assert_eq!(actual, expect, "{situation:?}: {}", verdict.sentence());
             // With three or four votes, a reboot never leaves a spare one.
             let mut kinds = verdict.reasons.iter().map(|reason| reason.kind);
-            let is_told = kinds.any(|kind| kind == ReasonKind::NoMargin);
-            assert_eq!(is_told, !by_hand::has_margin(&situation), "{situation:?}");
+            let is_reported = kinds.any(|kind| kind == ReasonKind::NoMargin);
+            assert_eq!(
+                is_reported,
+                !by_hand::has_margin(&situation),
+                "{situation:?}"
+            );
             *answers.entry(verdict.answer).or_default() += 1;
         }
     }
@@ -247,11 +251,11 @@ fn only_harmless_requests_are_allowed() {
     let mut harmless = BTreeMap::<Answer, u32>::new();
     let (mut harmful, mut let_go) = (Table::default(), Table::default());
     let mut refused = Table::default();
-    let cases = drawn(800);
+    let cases = case_count(800);
     for _ in 0..cases {
         let (situation, target) = draw::everyday(&mut random);
         let question = Question {
-            ceph: draw::ceph_says(&mut random),
+            ceph: draw::ceph_reply(&mut random),
             ..Question::of(target, draw::action(&mut random))
         };
         let verdict = question.ask(&situation.world());
@@ -317,7 +321,7 @@ fn one_of_two_nodes_needs_surviving_quorum() {
 fn stored_basis_reproduces_the_verdict() {
     let mut random = Rng::with_seed(11);
     let mut answers = BTreeMap::<Answer, u32>::new();
-    for _ in 0..drawn(300) {
+    for _ in 0..case_count(300) {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
         let world = situation.world();

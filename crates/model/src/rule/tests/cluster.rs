@@ -30,11 +30,11 @@ fn found(world: &World) -> Vec<Finding> {
 
 #[track_caller]
 fn check(world: &World, expect: &[&str]) {
-    let said: Vec<&str> = found(world)
+    let actual: Vec<&str> = found(world)
         .iter()
         .map(|finding| finding.rule.name)
         .collect();
-    assert_eq!(said, expect);
+    assert_eq!(actual, expect);
 }
 
 /// Checks the findings that no other finding explains.

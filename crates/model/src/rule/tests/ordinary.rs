@@ -19,22 +19,22 @@ fn check(world: &mut World) {
     for wait_s in [0, 120, 3_600] {
         world.advance_s(wait_s);
         let findings = crate::rule::findings(&world.scene()).into_iter();
-        let is_told = |found: &crate::finding::Finding| {
+        let is_reported = |found: &crate::finding::Finding| {
             found.severity > Severity::Info
                 || FAMILIES
                     .iter()
                     .any(|family| found.rule.name.starts_with(family))
         };
-        let told: Vec<String> = findings
-            .filter(is_told)
+        let reported: Vec<String> = findings
+            .filter(is_reported)
             .map(|found| format!("{}: {}", found.rule.name, found.text))
             .collect();
-        assert!(told.is_empty(), "{told:#?}");
+        assert!(reported.is_empty(), "{reported:#?}");
     }
 }
 
 /// Clears the history as a collector restart does, so that earlier edits do not count as changes.
-fn begun_anew(world: &mut World) {
+fn clear_history(world: &mut World) {
     world
         .cluster
         .nodes
@@ -123,7 +123,7 @@ fn unusual_bonds_raise_no_alarm() {
         (port.speed_mbps, link.speed_mbps) = (Some(1_000), Some(1_000));
         link.driver = Some("igb".to_owned());
     });
-    begun_anew(&mut world);
+    clear_history(&mut world);
     check(&mut world);
 }
 
@@ -150,7 +150,7 @@ fn different_hardware_and_agents_raise_no_alarm() {
             ..Statistics::default()
         });
     });
-    begun_anew(&mut world);
+    clear_history(&mut world);
     check(&mut world);
 }
 
@@ -195,7 +195,7 @@ fn internal_bridges_and_jumbo_vlans_raise_no_alarm() {
             });
         }
     });
-    begun_anew(&mut world);
+    clear_history(&mut world);
     check(&mut world);
 }
 
@@ -214,10 +214,10 @@ fn missing_readings_raise_no_network_alarm() {
         report.interfaces = Reading::Failed(ReadError::other(why()))
     });
     let findings = crate::rule::findings(&world.scene());
-    let told = findings.iter().filter(|found| {
+    let reported = findings.iter().filter(|found| {
         FAMILIES
             .iter()
             .any(|family| found.rule.name.starts_with(family))
     });
-    assert_eq!(told.count(), 0);
+    assert_eq!(reported.count(), 0);
 }

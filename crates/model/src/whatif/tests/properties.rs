@@ -98,9 +98,9 @@ fn empty_hypothesis_matches_corosync() {
             (Rank::Nothing, Rank::Nothing)
         );
         assert!(outcome.networks.is_empty() && outcome.gone.is_empty());
-        let told = world.cluster.fresh(world.now);
-        let told = told.filter_map(|node| facts::report::Facts::corosync(&node).cloned());
-        for corosync in told {
+        let reports = world.cluster.fresh(world.now);
+        let reports = reports.filter_map(|node| facts::report::Facts::corosync(&node).cloned());
+        for corosync in reports {
             let mut camps = outcome.camps.iter();
             assert!(
                 camps.any(|camp| Some(camp.votes) == corosync.total_votes
@@ -154,8 +154,8 @@ fn more_failures_never_improve_the_outcome() {
         for _ in 0..20 {
             let mut parts = some_parts(&what_if, &mut rng);
             let failed = what_if.failed(&Hypothesis::dark(parts.clone())).unwrap();
-            let played = what_if.played(&failed);
-            let before = what_if.outcome(&played);
+            let result = what_if.simulate_failures(&failed);
+            let before = what_if.outcome(&result);
             parts.extend(some_parts(&what_if, &mut rng));
             let after = what_if.play(&Hypothesis::dark(parts.clone())).unwrap();
             if before.is_quorum_kept() == Certainty::No {
@@ -167,7 +167,7 @@ fn more_failures_never_improve_the_outcome() {
             }
             // If connectivity is partial or unknown, removing one node can leave the rest fully
             // connected, so the outcome can improve.
-            let hangs_on_reach = played.camps.iter().any(|camp| {
+            let hangs_on_reach = result.camps.iter().any(|camp| {
                 matches!(
                     camp.doubt,
                     Some(UnknownReason::NoClique | UnknownReason::WhoReachesWhom)

@@ -21,7 +21,7 @@ fn read(text: &str) -> Parsed<Journal> {
 
 /// Returns the meanings of the entries, and asserts that there are no bad lines.
 #[track_caller]
-fn told(text: &str) -> Vec<Option<Meaning>> {
+fn meanings(text: &str) -> Vec<Option<Meaning>> {
     let parsed = read(text);
     assert_eq!(parsed.bad_lines, [], "{text}");
     parsed
@@ -79,7 +79,7 @@ fn odd_json_field_loses_only_itself() {
         r#""_BOOT_ID":[[1,2],null,"x",-1,2.5,{"a":1}]"#,
     ] {
         let line = format!(r#"{{"SYSLOG_IDENTIFIER":"corosync",{message},{rest}}}"#);
-        assert_eq!(told(&line), [Some(Meaning::PeerUnreachable)], "{line}");
+        assert_eq!(meanings(&line), [Some(Meaning::PeerUnreachable)], "{line}");
     }
     let bytes: Vec<String> = "[status] notice: node lost quorum"
         .bytes()
@@ -89,12 +89,12 @@ fn odd_json_field_loses_only_itself() {
         r#"{{"SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":[{}]}}"#,
         bytes.join(",")
     );
-    assert_eq!(told(&line), [Some(Meaning::QuorumLost)]);
+    assert_eq!(meanings(&line), [Some(Meaning::QuorumLost)]);
     let several =
         r#"{"SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":["[status] notice: node lost quorum","x"]}"#;
-    assert_eq!(told(several), [Some(Meaning::QuorumLost)]);
+    assert_eq!(meanings(several), [Some(Meaning::QuorumLost)]);
     let too_large = r#"{"SYSLOG_IDENTIFIER":"pmxcfs","MESSAGE":null}"#;
-    assert_eq!(told(too_large), [None]);
+    assert_eq!(meanings(too_large), [None]);
 }
 
 #[test]

@@ -207,18 +207,20 @@ pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static
     if situation.silent.iter().filter(|id| **id != target).count() > 1 {
         return Some("several agents are silent");
     }
-    let tells_votes = |id: &u32| situation.is_heard(*id) && !situation.lacks(*id, Family::Corosync);
-    let tells_nodes =
-        |id: &u32| situation.is_heard(*id) && !situation.lacks(*id, Family::CorosyncConf);
+    let reports_votes =
+        |id: &u32| situation.is_reporting(*id) && !situation.lacks(*id, Family::Corosync);
+    let reports_nodes =
+        |id: &u32| situation.is_reporting(*id) && !situation.lacks(*id, Family::CorosyncConf);
     let members = || (1..=situation.nodes).filter(|id| !situation.away.contains(id));
-    if members().filter(tells_votes).count() < 2 {
+    if members().filter(reports_votes).count() < 2 {
         return Some("nobody confirms the votes");
     }
-    if !(1..=situation.nodes).any(|id| tells_nodes(&id)) {
+    if !(1..=situation.nodes).any(|id| reports_nodes(&id)) {
         return Some("nobody tells the nodes");
     }
-    let can_ask =
-        |id: &u32| *id != target && situation.is_heard(*id) && !situation.lacks(*id, Family::Ceph);
+    let can_ask = |id: &u32| {
+        *id != target && situation.is_reporting(*id) && !situation.lacks(*id, Family::Ceph)
+    };
     match situation.ceph {
         Ceph::None => {}
         Ceph::Unlisted => return Some("nobody tells of Ceph's daemons"),

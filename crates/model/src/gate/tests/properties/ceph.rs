@@ -23,7 +23,7 @@ pub(super) enum Ceph {
 }
 
 impl Ceph {
-    pub(super) fn told(self, nodes: u32) -> Reading<ceph::Ceph> {
+    pub(super) fn reading_for(self, nodes: u32) -> Reading<ceph::Ceph> {
         match self {
             Self::None => Reading::Absent,
             Self::Listed => known(of_nodes(nodes)),
@@ -84,7 +84,7 @@ impl CephSays {
         node: &facts::name::NodeName,
     ) -> Option<CephAnswer> {
         let mut question = question.clone();
-        let mut said = OkToStop {
+        let mut reply = OkToStop {
             what: question.what.kind(),
             ids: question.ids.iter().cloned().collect(),
             ok: Some(true),
@@ -94,30 +94,30 @@ impl CephSays {
         let mut asked_at_ms = scene.now.mono_ms - 1_000;
         match self {
             Self::Yes | Self::Failed => {}
-            Self::No => said.ok = Some(false),
-            Self::Unclear => said.ok = None,
+            Self::No => reply.ok = Some(false),
+            Self::Unclear => reply.ok = None,
             Self::NotAsked => return None,
             Self::Old => asked_at_ms = scene.now.mono_ms - OLDEST_ANSWER_MS - 1,
-            Self::OfOthers => said.ids = vec!["99".to_owned()],
+            Self::OfOthers => reply.ids = vec!["99".to_owned()],
             Self::ToAnother => {
                 question.ids = ["99".to_owned()].into();
-                said.ids = vec!["99".to_owned()];
+                reply.ids = vec!["99".to_owned()];
             }
             Self::ToAPart => {
-                said.ids.push("99".to_owned());
+                reply.ids.push("99".to_owned());
                 question.ids.insert("99".to_owned());
             }
-            Self::OfNobody => said.ids.clear(),
+            Self::OfNobody => reply.ids.clear(),
         }
-        let said = match self {
+        let reply = match self {
             Self::Failed => Err("asked too often".to_owned()),
-            _ => Ok(said),
+            _ => Ok(reply),
         };
         Some(CephAnswer {
             question,
             node: node.clone(),
             asked_at_ms,
-            said,
+            said: reply,
         })
     }
 }
@@ -126,7 +126,7 @@ impl CephSays {
 fn only_a_valid_yes_allows_a_request() {
     let mut random = Rng::with_seed(11);
     let (mut allowed, mut refused) = (0, 0);
-    let cases = super::drawn(600);
+    let cases = super::case_count(600);
     for _ in 0..cases {
         let mut situation = draw::anything(&mut random);
         situation.ceph = Ceph::Listed;
@@ -148,8 +148,8 @@ fn only_a_valid_yes_allows_a_request() {
                 .reasons
                 .iter()
                 .any(|it| it.kind == ReasonKind::CephNotOk);
-            let is_said = ceph == CephSays::No && question.asks_ceph(&world);
-            assert_eq!(is_no, is_said, "{spoiled:?}; {situation:?}");
+            let expects_refusal = ceph == CephSays::No && question.asks_ceph(&world);
+            assert_eq!(is_no, expects_refusal, "{spoiled:?}; {situation:?}");
             assert!(!is_no || verdict.answer == Answer::NoGo);
         }
     }

@@ -32,7 +32,7 @@ const NEVER_NEEDED: &[Family] = &[
 ];
 
 /// The families that verdicts use most often.
-const TELLING: &[Family] = &[
+const COMMON_FAMILIES: &[Family] = &[
     Family::Corosync,
     Family::CorosyncConf,
     Family::Cmap,
@@ -55,14 +55,18 @@ fn one_in(random: &mut Rng, many: u32) -> bool {
     random.u32(..many) == 0
 }
 
-fn some_nodes(random: &mut Rng, nodes: u32, most: usize) -> BTreeSet<u32> {
-    (0..random.usize(1..=most))
+fn some_nodes(random: &mut Rng, nodes: u32, max: usize) -> BTreeSet<u32> {
+    (0..random.usize(1..=max))
         .map(|_| random.u32(1..=nodes))
         .collect()
 }
 
 pub(super) fn family(random: &mut Rng) -> Family {
-    let all = if random.bool() { TELLING } else { Family::ALL };
+    let all = if random.bool() {
+        COMMON_FAMILIES
+    } else {
+        Family::ALL
+    };
     one(random, all)
 }
 
@@ -86,37 +90,38 @@ pub(super) fn question(random: &mut Rng, situation: &Situation) -> Question {
     let half = Some(half).filter(|_| situation.rules == Rules::TieBreaker && random.bool());
     Question {
         nodes: own.or(half).unwrap_or_else(|| {
-            let most = one(random, &[1, 1, 1, 2, 3]);
-            some_nodes(random, nodes, most)
+            let max = one(random, &[1, 1, 1, 2, 3]);
+            some_nodes(random, nodes, max)
         }),
         action: action(random),
         is_holder: one_in(random, 3),
-        ceph: ceph_says(random),
+        ceph: ceph_reply(random),
     }
 }
 
 /// A small cluster with arbitrary faults.
 pub(super) fn anything(random: &mut Rng) -> Situation {
-    let mut drawn = Situation::nothing_wrong(random.u32(3..=8));
-    let nodes = drawn.nodes;
-    drawn.is_one_link = one_in(random, 3);
-    drawn.device = device(random, nodes);
-    drawn.collector = collector(random, nodes);
-    if drawn.device == Device::None {
-        drawn.rules = rules(random, nodes);
+    let mut situation = Situation::nothing_wrong(random.u32(3..=8));
+    let nodes = situation.nodes;
+    situation.is_one_link = one_in(random, 3);
+    situation.device = device(random, nodes);
+    situation.collector = collector(random, nodes);
+    if situation.device == Device::None {
+        situation.rules = rules(random, nodes);
     }
     if one_in(random, 5) {
-        drawn.away = some_nodes(random, nodes, 2);
+        situation.away = some_nodes(random, nodes, 2);
     } else if one_in(random, 6) {
-        drawn.away = (1..=nodes / 2).collect();
+        situation.away = (1..=nodes / 2).collect();
     }
     if one_in(random, 3) {
-        drawn.accepted.clone_from(&drawn.away);
+        situation.accepted.clone_from(&situation.away);
     }
     // Do not split a cluster that hosts its own qnetd. Which side reaches it is not modelled.
-    drawn.is_split = matches!(drawn.device, Device::None | Device::External) && random.bool();
+    situation.is_split =
+        matches!(situation.device, Device::None | Device::External) && random.bool();
     if one_in(random, 5) {
-        drawn.silent = some_nodes(random, nodes, 2);
+        situation.silent = some_nodes(random, nodes, 2);
     }
     if one_in(random, 5) {
         let state = one(
@@ -127,10 +132,10 @@ pub(super) fn anything(random: &mut Rng) -> Situation {
                 LeaseState::Departed,
             ],
         );
-        drawn.lease = Some((some_nodes(random, nodes, 2), state));
+        situation.lease = Some((some_nodes(random, nodes, 2), state));
     }
-    drawn.policy = policy(random);
-    drawn.ceph = ceph(random);
+    situation.policy = policy(random);
+    situation.ceph = ceph(random);
     for _ in 0..random.u32(0..3) {
         let fault = if one_in(random, 3) {
             lost(random, nodes)
@@ -138,56 +143,57 @@ pub(super) fn anything(random: &mut Rng) -> Situation {
             let on = random.u32(1..=nodes);
             fault(random, on, nodes)
         };
-        drawn.faults.push(fault);
+        situation.faults.push(fault);
     }
     if one_in(random, 10) {
-        drawn
+        situation
             .faults
             .push(Fault::SaysNoQuorum(random.u32(1..=nodes)));
     }
-    drawn.settle();
-    drawn
+    situation.settle();
+    situation
 }
 
 /// A cluster of any size with everyday faults, and a target node.
 pub(super) fn everyday(random: &mut Rng) -> (Situation, u32) {
-    let mut drawn = Situation::nothing_wrong(random.u32(3..=32));
-    let nodes = drawn.nodes;
+    let mut situation = Situation::nothing_wrong(random.u32(3..=32));
+    let nodes = situation.nodes;
     let target = random.u32(1..=nodes);
     let another = random.u32(1..=nodes);
-    drawn.is_one_link = one_in(random, 3);
-    drawn.device = device(random, nodes);
-    drawn.collector = collector(random, nodes);
+    situation.is_one_link = one_in(random, 3);
+    situation.device = device(random, nodes);
+    situation.collector = collector(random, nodes);
     if one_in(random, 8) {
-        drawn.away = BTreeSet::from([one(random, &[target, another])]);
-        drawn.is_split = matches!(drawn.device, Device::None | Device::External) && random.bool();
+        situation.away = BTreeSet::from([one(random, &[target, another])]);
+        situation.is_split =
+            matches!(situation.device, Device::None | Device::External) && random.bool();
     }
     if one_in(random, 4) {
-        drawn.silent = some_nodes(random, nodes, 1);
+        situation.silent = some_nodes(random, nodes, 1);
     }
     if one_in(random, 12) {
-        drawn.lease = Some((some_nodes(random, nodes, 2), LeaseState::Granted));
+        situation.lease = Some((some_nodes(random, nodes, 2), LeaseState::Granted));
     }
-    drawn.policy = policy(random);
-    drawn.ceph = ceph(random);
+    situation.policy = policy(random);
+    situation.ceph = ceph(random);
     for _ in 0..random.u32(0..3) {
         let on = one(random, &[target, another, another]);
-        drawn.faults.push(fault(random, on, nodes));
+        situation.faults.push(fault(random, on, nodes));
     }
     for _ in 0..random.u32(0..4) {
         let (on, is_failed) = (random.u32(1..=nodes), random.bool());
         let family = one(random, NEVER_NEEDED);
-        drawn.faults.push(Fault::Lost {
+        situation.faults.push(Fault::Lost {
             on,
             family,
             is_failed,
         });
     }
     if one_in(random, 3) {
-        drawn.faults.push(lost(random, nodes));
+        situation.faults.push(lost(random, nodes));
     }
-    drawn.settle();
-    (drawn, target)
+    situation.settle();
+    (situation, target)
 }
 
 impl Situation {
@@ -209,8 +215,8 @@ impl Situation {
                 let kind = (std::mem::discriminant(fault), fault.on());
                 let is_first = !had.contains(&kind);
                 had.push(kind);
-                let is_told = |on: u32| !silent.contains(&on) && !lost.contains(&on);
-                is_first && fault.on().is_none_or(is_told)
+                let is_reported = |on: u32| !silent.contains(&on) && !lost.contains(&on);
+                is_first && fault.on().is_none_or(is_reported)
             }
         });
         if let Device::On(host) | Device::FoundOn(host) = self.device
@@ -231,7 +237,7 @@ impl Fault {
     /// The node whose other faults this fault hides.
     fn hides(&self) -> Option<u32> {
         match self {
-            Self::Lost { on, family, .. } if TELLING.contains(family) => Some(*on),
+            Self::Lost { on, family, .. } if COMMON_FAMILIES.contains(family) => Some(*on),
             _ => None,
         }
     }
@@ -289,7 +295,7 @@ fn ceph(random: &mut Rng) -> Ceph {
 }
 
 /// A random answer, most often a yes.
-pub(super) fn ceph_says(random: &mut Rng) -> CephSays {
+pub(super) fn ceph_reply(random: &mut Rng) -> CephSays {
     if random.bool() {
         return CephSays::Yes;
     }

@@ -74,7 +74,7 @@ impl Fault {
     }
 
     /// Applies the fault to the report of node `id`.
-    pub(super) fn tell(&self, situation: &Situation, id: u32, report: &mut NodeReport) {
+    pub(super) fn apply_to(&self, situation: &Situation, id: u32, report: &mut NodeReport) {
         match self {
             Self::LinkDown(on) => link_down(*on, id, report),
             Self::PairCut(one, other) if id == *one => cut(report, 0, Some(*other)),
@@ -86,12 +86,12 @@ impl Fault {
                 }
             }
             Self::SlowToken => report.cmap = known(slow_token()),
-            _ if self.on() == Some(id) => self.tell_own(report),
+            _ if self.on() == Some(id) => self.apply_to_own_report(report),
             _ => {}
         }
     }
 
-    fn tell_own(&self, report: &mut NodeReport) {
+    fn apply_to_own_report(&self, report: &mut NodeReport) {
         match self {
             Self::Power { state, .. } => {
                 if let Some(power) = known_mut(&mut report.power) {

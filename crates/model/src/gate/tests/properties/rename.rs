@@ -17,7 +17,7 @@ pub(super) struct Names(Vec<NodeName>);
 
 impl Names {
     /// Random names that sort differently from the node ids.
-    pub(super) fn drawn(random: &mut Rng, nodes: u32) -> Self {
+    pub(super) fn random(random: &mut Rng, nodes: u32) -> Self {
         let mut numbers: Vec<u32> = (1..=nodes).collect();
         random.shuffle(&mut numbers);
         let called = |number: &u32| name(&format!("host{number}.rack-{}", number % 3));

@@ -124,7 +124,7 @@ impl Situation {
         self.faults.iter().any(is)
     }
 
-    pub(super) fn is_heard(&self, id: u32) -> bool {
+    pub(super) fn is_reporting(&self, id: u32) -> bool {
         !self.silent.contains(&id) && (self.is_split || !self.away.contains(&id))
     }
 
@@ -137,15 +137,15 @@ impl Situation {
             let id = id_of(name);
             self.configure(report);
             if let Some(partition) = partition_of(&voters, id) {
-                self.tell_votes(id, &voters, &partition, report);
+                self.report_votes(id, &voters, &partition, report);
             }
-            self.tell_the_rest(id, now, report);
+            self.report_other_facts(id, now, report);
             for fault in &self.faults {
-                fault.tell(self, id, report);
+                fault.apply_to(self, id, report);
             }
         });
         for id in 1..=self.nodes {
-            if !self.is_heard(id) {
+            if !self.is_reporting(id) {
                 world.hearing(node_name(id).as_str(), Hearing::Silent);
             }
         }
@@ -222,7 +222,7 @@ impl Situation {
         QuorumConfig::new(&self.conf(&World::with_nodes(self.nodes))).unwrap()
     }
 
-    fn tell_votes(
+    fn report_votes(
         &self,
         id: u32,
         voters: &Voters,
@@ -263,14 +263,14 @@ impl Situation {
         }
     }
 
-    fn tell_the_rest(&self, id: u32, now: Timestamp, report: &mut NodeReport) {
+    fn report_other_facts(&self, id: u32, now: Timestamp, report: &mut NodeReport) {
         value(&mut report.power).boot_id = Some(format!("boot-{id}"));
         let guests = value(&mut report.guests);
         guests.here = vec![super::super::guest(guest_of(id))];
         if self.device == Device::FoundOn(id) {
             guests.with_qnetd = Some(guest_of(id));
         }
-        report.ceph = self.ceph.told(self.nodes);
+        report.ceph = self.ceph.reading_for(self.nodes);
         value(&mut report.tasks).backups = Some(Backups {
             newest_of_several: Some(now),
             ..Backups::default()

@@ -59,7 +59,7 @@ const WORDS: &[Word] = &[
 ];
 
 impl Spoiling {
-    pub(super) fn drawn(random: &mut Rng) -> Self {
+    pub(super) fn random(random: &mut Rng) -> Self {
         let family = draw::family(random);
         match random.u32(0..8) {
             0 | 1 => Self::of(random, family),
@@ -219,10 +219,10 @@ fn miscount(word: Word, random: &mut Rng, other: u32, corosync: &mut Corosync) {
 /// Flips a link's state, but only if the other end reports too. Otherwise nobody is contradicted.
 fn deny_a_link(world: &mut World, id: u32, other: u32) {
     let scene = world.scene();
-    let is_told = scene
+    let is_reported = scene
         .node(&node_name(other))
         .is_some_and(|node| node.corosync().is_some());
-    if other == id || !is_told {
+    if other == id || !is_reported {
         return;
     }
     world.edit(node_name(id).as_str(), |report| {
