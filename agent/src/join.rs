@@ -90,7 +90,7 @@ fn joined(args: &Args) -> anyhow::Result<Vec<String>> {
 
 /// Reads the token from the argument, standard input or a file.
 fn token(args: &Args) -> anyhow::Result<Option<String>> {
-    let said = match (&args.token, &args.token_file) {
+    let claim = match (&args.token, &args.token_file) {
         (Some(token), _) if token != "-" => return Ok(Some(token.clone())),
         (Some(_), _) => {
             first_line(io::stdin()).context("cannot read the token from standard input")?
@@ -100,7 +100,7 @@ fn token(args: &Args) -> anyhow::Result<Option<String>> {
             .with_context(|| format!("cannot read the token in {}", file.display()))?,
         (None, None) => return Ok(None),
     };
-    Ok(Some(said))
+    Ok(Some(claim))
 }
 
 fn first_line(from: impl Read) -> io::Result<String> {
@@ -124,12 +124,12 @@ fn invited(args: &Args, address: &str, token: &str) -> anyhow::Result<Vec<String
         address: with_port(address, ENROLMENT_PORT)?,
     };
     let place = args.place.open("join")?;
-    let said = NodeClaim {
+    let claim = NodeClaim {
         node: args.node.clone(),
         cluster: args.cluster_id.clone(),
     };
     let host = place.host();
-    let member = ClusterMembership::read(&host, &place.state_dir, &said)?;
+    let member = ClusterMembership::read(&host, &place.state_dir, &claim)?;
     if args.cluster && !member.is_pve {
         bail!(
             "--cluster needs Proxmox VE; without it, run `quorate-agent join --cluster-id {}` on each other node",
@@ -148,7 +148,9 @@ fn invited(args: &Args, address: &str, token: &str) -> anyhow::Result<Vec<String
     );
     let (enrolled, mut lines) = match runtime.block_on(joined)? {
         JoinOutcome::Now(enrolled) => (enrolled.clone(), started(&place, &enrolled, &member)),
-        JoinOutcome::Already(enrolled) => (enrolled.clone(), vec![said_of_known(&enrolled)]),
+        JoinOutcome::Already(enrolled) => {
+            (enrolled.clone(), vec![already_enrolled_message(&enrolled)])
+        }
     };
     if args.cluster {
         let asked = join_file::ask(&enrolled, &member.nodelist, Timestamp::now());
@@ -191,11 +193,11 @@ pub(crate) fn by_invitation(
     if !force && known.is_some_and(is_good) {
         return Ok(Vec::new());
     }
-    let said = NodeClaim {
+    let claim = NodeClaim {
         node,
         cluster: Some(file.cluster),
     };
-    let member = ClusterMembership::read(host, state_dir, &said)?;
+    let member = ClusterMembership::read(host, state_dir, &claim)?;
     if !standing.invites(&member.node) {
         return Ok(vec![format!(
             "{} is not invited yet. An enrolled agent invites it within a minute; then it joins automatically.",
@@ -268,7 +270,7 @@ fn started(place: &NodePaths, enrolled: &NodeEnrolment, member: &ClusterMembersh
     lines
 }
 
-fn said_of_known(enrolled: &NodeEnrolment) -> String {
+fn already_enrolled_message(enrolled: &NodeEnrolment) -> String {
     format!(
         "{} of {} is already enrolled with that collector, at {}, until {}; --replace gets a new certificate.",
         enrolled.node,

@@ -204,14 +204,14 @@ mod tests {
             })
             .arg(std::env::current_exe().unwrap())
             .args(["--exact", "--nocapture"])
-            .arg("privilege::tests::as_root::nothing_but_net_admin_is_left_however_it_began")
+            .arg("privilege::tests::as_root::only_net_admin_remains")
             .env(BEGIN, how)
             .output()
             .unwrap();
-        let said = String::from_utf8(child.stdout).unwrap();
+        let output = String::from_utf8(child.stdout).unwrap();
         let wrong = String::from_utf8_lossy(&child.stderr);
-        assert!(child.status.success(), "{how}: {said} {wrong}");
-        let (own, started) = said.split_once(BETWEEN).unwrap();
+        assert!(child.status.success(), "{how}: {output} {wrong}");
+        let (own, started) = output.split_once(BETWEEN).unwrap();
         let (started, remarks) = started.split_once("remarks:").unwrap();
         (
             Status::of(own),
@@ -239,7 +239,7 @@ mod tests {
 
         /// The test process keeps its privileges; a child drops them.
         #[test]
-        fn nothing_but_net_admin_is_left_however_it_began() {
+        fn only_net_admin_remains() {
             if let Ok(how) = std::env::var(BEGIN) {
                 return begin(&how);
             }
@@ -288,8 +288,8 @@ mod tests {
         let only_lacp = blind_spots_of(true, false);
         assert!(only_lacp[0].contains("LACP") && only_lacp.len() == 1);
         let nobody = blind_spots_of(false, false).join(" ");
-        for thing in ["LACP", "corosync", "journal", "/etc/pve", "lldpd"] {
-            assert!(nobody.contains(thing), "{thing}");
+        for topic in ["LACP", "corosync", "journal", "/etc/pve", "lldpd"] {
+            assert!(nobody.contains(topic), "{topic}");
         }
         assert_eq!(
             blind_spots().is_empty(),

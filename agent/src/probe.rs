@@ -21,13 +21,13 @@ use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
 /// Maximum number of Ceph probes per daemon kind within `IN`.
-const MAX_OF_CEPH: usize = 6;
+const MAX_CEPH_PROBES: usize = 6;
 /// The limit for `/etc/pve` probes, each of which is one small read.
-const MAX_OF_ETC_PVE: usize = 600;
+const MAX_ETC_PVE_PROBES: usize = 600;
 const IN: Duration = Duration::from_secs(60);
 /// `/etc/pve` answers in a millisecond, or a little later if its disk is slow.
-const ETC_PVE_WITHIN: Duration = Duration::from_secs(2);
-const TOLD_WITHIN: Duration = Duration::from_millis(1_500);
+const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
+const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
 const MAX_ID_BYTES: usize = 64;
@@ -41,13 +41,13 @@ enum ProbeRefusal {
         "unknown probe; this agent supports only the /etc/pve check, joining nodes, and ceph ok-to-stop"
     )]
     Unknown,
-    #[error("asked {most} times in {} s; ask again later", IN.as_secs())]
-    TooOften { most: usize },
+    #[error("asked {limit} times in {} s; ask again later", IN.as_secs())]
+    TooOften { limit: usize },
     #[error("name 1 to {MAX_IDS} daemons")]
     HowMany,
     #[error("{id:?} is not the name or number of a daemon")]
     Id { id: String },
-    #[error("/etc/pve did not answer within {} s", ETC_PVE_WITHIN.as_secs())]
+    #[error("/etc/pve did not answer within {} s", ETC_PVE_TIMEOUT.as_secs())]
     EtcPveHangs,
     #[error("ceph is not set up on this node")]
     NoCeph,
@@ -87,10 +87,10 @@ enum ProbeKind {
 
 impl ProbeKind {
     /// Returns the maximum number of probes of this kind within `IN`.
-    fn most(&self) -> usize {
+    fn limit(&self) -> usize {
         match self {
-            Self::EtcPve | Self::JoiningNode => MAX_OF_ETC_PVE,
-            Self::CephOkToStop(_) => MAX_OF_CEPH,
+            Self::EtcPve | Self::JoiningNode => MAX_ETC_PVE_PROBES,
+            Self::CephOkToStop(_) => MAX_CEPH_PROBES,
         }
     }
 }
@@ -100,18 +100,22 @@ impl ProbeKind {
 pub(crate) struct Prober {
     timeouts: Timeouts,
     latest_facts: LatestFacts,
-    looks: CounterChecks,
+    counter_checks: CounterChecks,
     /// Allows one Ceph probe at a time.
     turn: Arc<tokio::sync::Mutex<()>>,
     asked: Arc<Mutex<ProbeHistory>>,
 }
 
 impl Prober {
-    pub(crate) fn new(timeouts: Timeouts, latest_facts: LatestFacts, looks: CounterChecks) -> Self {
+    pub(crate) fn new(
+        timeouts: Timeouts,
+        latest_facts: LatestFacts,
+        counter_checks: CounterChecks,
+    ) -> Self {
         Self {
             timeouts,
             latest_facts,
-            looks,
+            counter_checks,
             turn: Arc::default(),
             asked: Arc::default(),
         }
@@ -138,7 +142,9 @@ impl Prober {
             .may(checked.kind(), Instant::now())?;
         let timeouts = self.timeouts.clone();
         let asked = match checked {
-            ProbeQuestion::EtcPve => return etc_pve(&self.looks, &self.latest_facts).await,
+            ProbeQuestion::EtcPve => {
+                return etc_pve(&self.counter_checks, &self.latest_facts).await;
+            }
             ProbeQuestion::JoiningNode(node) => {
                 spawn_blocking(move || joining(&Host::live(&timeouts), &node))
             }
@@ -157,22 +163,22 @@ impl Prober {
 
 /// Checks that `/etc/pve` answers, and waits until recent changes there are published.
 async fn etc_pve(
-    looks: &CounterChecks,
+    counter_checks: &CounterChecks,
     latest_facts: &LatestFacts,
 ) -> Result<String, ProbeRefusal> {
-    let look = timeout(ETC_PVE_WITHIN, looks.now()).await;
-    let look = look.map_err(|_| ProbeRefusal::EtcPveHangs)?;
-    if let Some(error) = look.failed {
+    let check = timeout(ETC_PVE_TIMEOUT, counter_checks.now()).await;
+    let check = check.map_err(|_| ProbeRefusal::EtcPveHangs)?;
+    if let Some(error) = check.failed {
         return Err(error.into());
     }
-    let told = async {
+    let reported = async {
         for (kind, family) in [(Wake::Pve, Family::Ha), (Wake::Guests, Family::Guests)] {
-            let changed_ms = look.changed_ms.get(&kind).copied().unwrap_or_default();
+            let changed_ms = check.changed_ms.get(&kind).copied().unwrap_or_default();
             latest_facts.has_since(family, changed_ms).await;
         }
     };
     // After the timeout the facts are stale, which the gate sees from their age.
-    let _ = timeout(TOLD_WITHIN, told).await;
+    let _ = timeout(REPORT_TIMEOUT, reported).await;
     Ok("true".to_owned())
 }
 
@@ -191,9 +197,9 @@ impl ProbeHistory {
     fn may(&mut self, kind: ProbeKind, now: Instant) -> Result<(), ProbeRefusal> {
         self.times
             .retain(|(_, at)| now.saturating_duration_since(*at) < IN);
-        let most = kind.most();
-        if self.times.iter().filter(|(of, _)| of == &kind).count() >= most {
-            return Err(ProbeRefusal::TooOften { most });
+        let limit = kind.limit();
+        if self.times.iter().filter(|(of, _)| of == &kind).count() >= limit {
+            return Err(ProbeRefusal::TooOften { limit });
         }
         self.times.push_back((kind, now));
         Ok(())
@@ -277,11 +283,11 @@ fn ok_to_stop(host: &Host, what: DaemonKind, ids: &[String]) -> Result<String, P
     };
     let mut args = vec![word, "ok-to-stop"];
     args.extend(ids.iter().map(String::as_str));
-    let said = ceph(host, &args)?;
+    let output = ceph(host, &args)?;
     // Take the daemon ids from ceph's output: a yes that names none does not cover those requested.
-    let answer = ceph::ok_to_stop::parse(what, &said.text).map_err(ReadError::from)?;
+    let answer = ceph::ok_to_stop::parse(what, &output.text).map_err(ReadError::from)?;
     // A yes with a failing exit code is contradictory.
-    if answer.ok == Some(true) && !said.is_success {
+    if answer.ok == Some(true) && !output.is_success {
         return Err(ProbeRefusal::Contradicts);
     }
     serde_json::to_string(&answer).map_err(|error| failed(&error))
@@ -294,13 +300,13 @@ fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRef
         DaemonKind::Mon => &["quorum_status", "-f", "json"],
         _ => &["node", "ls", "-f", "json"],
     };
-    let said = ceph(host, args)?;
-    let said = ceph::parse(&said.text).map_err(ReadError::from)?;
+    let output = ceph(host, args)?;
+    let output = ceph::parse(&output.text).map_err(ReadError::from)?;
     if *what == DaemonKind::Mon {
-        let mons = said.monmap.and_then(|map| map.mons).into_iter().flatten();
+        let mons = output.monmap.and_then(|map| map.mons).into_iter().flatten();
         return Ok(mons.map(|mon| mon.name).collect());
     }
-    let daemons = said.daemons.into_iter().flatten();
+    let daemons = output.daemons.into_iter().flatten();
     let of_kind = daemons.filter(|daemon| daemon.kind == *what);
     Ok(of_kind.map(|daemon| daemon.id).collect())
 }

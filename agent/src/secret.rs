@@ -63,7 +63,7 @@ pub(crate) fn cleaned<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
             line.starts_with('[') || guests::config::is_read(key)
         });
     }
-    if let Some(keep) = of_proxmox(path) {
+    if let Some(keep) = proxmox_line_filter(path) {
         return only(text, keep);
     }
     let holds_options = path.starts_with("etc/network/")
@@ -79,7 +79,7 @@ pub(crate) fn cleaned<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
 
 /// Returns the line filter for a Proxmox VE file. Only lines that a source reads are kept; others
 /// can hold a password, a key, a name or free text.
-fn of_proxmox(path: &str) -> Option<fn(&str) -> bool> {
+fn proxmox_line_filter(path: &str) -> Option<fn(&str) -> bool> {
     let below = path.strip_prefix("etc/pve/")?;
     match below.rsplit('/').next().unwrap_or(below) {
         "storage.cfg" => Some(|line| is_section_or(line, storage::READ_OPTIONS)),
@@ -139,13 +139,11 @@ fn secret_begins(line: &str) -> Option<usize> {
         if !names_a_secret(word) {
             continue;
         }
-        let behind = line.get(offset..)?;
+        let tail = line.get(offset..)?;
         // In corosync's map, the value's type is not part of the secret.
-        let value = match behind.split_once(" = ") {
+        let value = match tail.split_once(" = ") {
             Some((kind, value)) if kind.starts_with('(') => value,
-            _ => {
-                behind.trim_start_matches(|sign: char| sign.is_whitespace() || "=:".contains(sign))
-            }
+            _ => tail.trim_start_matches(|sign: char| sign.is_whitespace() || "=:".contains(sign)),
         };
         return (!value.is_empty()).then(|| line.len() - value.len());
     }

@@ -27,13 +27,13 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let host = match &args.root {
-        None => Host::live(&Timeouts::new(Timeouts::OF_A_REPORT)),
+        None => Host::live(&Timeouts::new(Timeouts::FOR_REPORT)),
         Some(root) => match tree(root) {
             Ok(host) => host,
             Err(why) => return refuse(args, &why),
         },
     };
-    let report = patiently(|| source::report(&host));
+    let report = with_slow_notice(|| source::report(&host));
     let whole = FamilySummary::from_report(&report);
     if !whole.anything_there {
         return refuse(args, &nothing(args.root.as_deref()));
@@ -60,16 +60,16 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 const LONG: Duration = Duration::from_secs(2);
 
 /// Runs `read`, and prints a notice on a terminal if it is slow.
-fn patiently<T>(read: impl FnOnce() -> T) -> T {
+fn with_slow_notice<T>(read: impl FnOnce() -> T) -> T {
     let (is_read, waits) = mpsc::channel::<()>();
     std::thread::spawn(move || {
         if waits.recv_timeout(LONG) == Err(RecvTimeoutError::Timeout) && io::stderr().is_terminal()
         {
-            let most_s = Timeouts::OF_A_REPORT.as_secs();
+            let max_s = Timeouts::FOR_REPORT.as_secs();
             // The report is printed even if this notice cannot be written.
             let _ = writeln!(
                 io::stderr(),
-                "a source does not answer; waiting up to {most_s} s"
+                "a source does not answer; waiting up to {max_s} s"
             );
         }
     });

@@ -70,23 +70,23 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
     std::env::set_current_dir("/")?;
     // Start now: `snapshot` shows the earlier journal entries.
     let mut eyes = SourceSet::open(SourceSetOptions {
-        timeouts: Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT),
+        timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
         disabled: config.sources_disabled.clone(),
         journal: config.journal(),
         start: Start::Now,
         limits: Limits::default(),
-        looks: CounterChecks::default(),
+        counter_checks: CounterChecks::default(),
     })?;
     let mut hub = Hub::new();
     let mut is_ready = false;
     while let Some(news) = eyes.next().await {
-        for told in hub.take(news) {
-            printer.print(&told)?;
+        for timed in hub.take(news) {
+            printer.print(&timed)?;
         }
         if !is_ready && hub.missing().next().is_none() {
             is_ready = true;
-            for told in ready(hub.report(), eyes.opened) {
-                printer.print(&told)?;
+            for timed in ready(hub.report(), eyes.opened) {
+                printer.print(&timed)?;
             }
         }
     }
@@ -114,7 +114,7 @@ fn ready(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
         sentence.push_str("; not here: ");
         sentence.push_str(&list(&absent));
     }
-    let told = |change| TimedChange {
+    let timed = |change| TimedChange {
         change,
         noticed: None,
         at: jiff::Timestamp::now(),
@@ -123,7 +123,7 @@ fn ready(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
     let own = report.agent.known();
     let blind = own.into_iter().flat_map(|agent| &agent.blind_spots);
     failed.extend(blind.map(Change::of_the_agent));
-    std::iter::once(first).chain(failed).map(told).collect()
+    std::iter::once(first).chain(failed).map(timed).collect()
 }
 
 fn list(names: &[&str]) -> String {
@@ -165,11 +165,11 @@ impl Printer {
         }
     }
 
-    fn print(&mut self, told: &TimedChange) -> io::Result<()> {
-        let after_ms = told
+    fn print(&mut self, timed: &TimedChange) -> io::Result<()> {
+        let after_ms = timed
             .noticed
             .map(|noticed| noticed.elapsed().as_secs_f64() * 1000.0);
-        let TimedChange { change, at, .. } = told;
+        let TimedChange { change, at, .. } = timed;
         if self.json {
             let line = ChangeLine {
                 at: *at,

@@ -1,8 +1,5 @@
 //! Tests `capture`, and `snapshot` on its result.
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests may stop at once, as tests do"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -44,7 +41,7 @@ const NOT_COMPARED: &[&str] = &[
     "used_inodes_percent",
 ];
 /// Families that differ between two reads: the journal grows, and the time is measured again.
-const NEVER_THE_SAME: &[&str] = &["journal", "time"];
+const VOLATILE_FAMILIES: &[&str] = &["journal", "time"];
 
 /// Returns the report without the keys in `NOT_COMPARED`.
 fn facts(report: &Value) -> Value {
@@ -64,10 +61,10 @@ fn captured_report_matches_live_report() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("node");
     let captured = agent(&["capture", "--out", path(&out)]);
-    let said = String::from_utf8(captured.stdout).unwrap();
-    assert_eq!(captured.status.code(), Some(0), "{said}");
+    let output = String::from_utf8(captured.stdout).unwrap();
+    assert_eq!(captured.status.code(), Some(0), "{output}");
     let hint = format!("quorate-agent snapshot --root {}\n", path(&out));
-    assert!(said.ends_with(&hint), "{said}");
+    assert!(output.ends_with(&hint), "{output}");
 
     let live = agent(&["snapshot", "--json"]);
     let from_tree = agent(&["snapshot", "--json", "--root", path(&out)]);
@@ -80,7 +77,7 @@ fn captured_report_matches_live_report() {
             continue;
         }
         // A tool's error message can contain a time.
-        if !NEVER_THE_SAME.contains(&family.as_str()) && !reading["failed"].is_object() {
+        if !VOLATILE_FAMILIES.contains(&family.as_str()) && !reading["failed"].is_object() {
             assert_eq!(facts(reading), facts(&from_tree[family]), "{family}");
         }
         assert_eq!(
@@ -122,24 +119,24 @@ fn refuses_directory_writable_by_others() {
     fs::set_permissions(dir.path(), open_to_all).unwrap();
     let refused = agent(&["capture", "--out", path(dir.path())]);
     assert_eq!(refused.status.code(), Some(3));
-    let said = String::from_utf8(refused.stderr).unwrap();
+    let output = String::from_utf8(refused.stderr).unwrap();
     expect!["error: DIR belongs to another user or is writable by others; choose a new directory"]
-        .assert_eq(&said.trim_end().replace(path(dir.path()), "DIR"));
+        .assert_eq(&output.trim_end().replace(path(dir.path()), "DIR"));
     let mode = fs::metadata(dir.path()).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o777);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }
 
 #[test]
-fn a_capture_overwrites_nothing() {
+fn capture_does_not_overwrite() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("mine");
     fs::write(&file, "precious").unwrap();
     let [of_dir, of_file] = [dir.path(), &file].map(|out| {
         let refused = agent(&["capture", "--out", path(out)]);
-        let said = String::from_utf8(refused.stderr).unwrap();
-        assert_eq!(refused.status.code(), Some(3), "{said}");
-        said.trim_end().replace(path(out), "OUT")
+        let output = String::from_utf8(refused.stderr).unwrap();
+        assert_eq!(refused.status.code(), Some(3), "{output}");
+        output.trim_end().replace(path(out), "OUT")
     });
     assert_eq!(of_dir, of_file);
     expect![

@@ -1,9 +1,6 @@
 //! Tests the program as a user or script runs it: one test for each row of the exit code table in
 //! docs/agent.md.
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests may stop at once, as tests do"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::fs;
 use std::io::Read as _;
@@ -24,19 +21,19 @@ fn agent(args: &[&str]) -> Command {
 #[track_caller]
 fn check(args: &[&str], code: i32) -> Output {
     let output = agent(args).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(code), "{args:?}: {said}");
-    assert!(!said.contains("panicked"), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
+    assert!(!printed.contains("panicked"), "{printed}");
     output
 }
 
 #[track_caller]
 fn check_refusal(args: &[&str], expect: &Expect) {
     let output = check(args, 3);
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.starts_with("error: "), "{said}");
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert!(printed.starts_with("error: "), "{printed}");
     let root = args.iter().skip_while(|arg| **arg != "--root").nth(1);
-    expect.assert_eq(&said.trim_end().replace(root.unwrap(), "ROOT"));
+    expect.assert_eq(&printed.trim_end().replace(root.unwrap(), "ROOT"));
 }
 
 fn tree(files: &[(&str, &str)]) -> tempfile::TempDir {
@@ -149,11 +146,11 @@ fn nothing_to_join_or_leave_exits_0() {
     let found = check(&["join", "--found", "--root", path(root.path())], 0);
     assert_eq!((found.stdout.len(), found.stderr.len()), (0, 0));
     let left = check(&["leave", "--root", path(root.path())], 0);
-    let said = String::from_utf8(left.stdout).unwrap();
-    expect!["Nothing to do: this node is not enrolled."].assert_eq(said.trim_end());
+    let printed = String::from_utf8(left.stdout).unwrap();
+    expect!["Nothing to do: this node is not enrolled."].assert_eq(printed.trim_end());
     let left = check(&["leave", "--cluster", "--root", path(root.path())], 0);
-    let said = String::from_utf8(left.stdout).unwrap();
-    expect!["Nothing to do: there is no invitation."].assert_eq(said.trim_end());
+    let printed = String::from_utf8(left.stdout).unwrap();
+    expect!["Nothing to do: there is no invitation."].assert_eq(printed.trim_end());
     assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
 }
 
@@ -164,13 +161,13 @@ fn reboot_guard_defaults_off_and_needs_systemd() {
     check(&["guard-reboot"], 64);
     check(&["guard-reboot", "on"], 64);
     check(&["guard-reboot", "--help"], 0);
-    let said = |what: &str| {
+    let printed = |what: &str| {
         let output = check(&["guard-reboot", what, "--root", root], 0);
         String::from_utf8(output.stdout).unwrap()
     };
-    let off = said("status");
+    let off = printed("status");
     expect!["The reboot guard is off."].assert_eq(off.trim_end());
-    expect!["The reboot guard is already off."].assert_eq(said("disable").trim_end());
+    expect!["The reboot guard is already off."].assert_eq(printed("disable").trim_end());
     // This root has no sign of systemd.
     check_refusal(
         &["guard-reboot", "enable", "--root", root],
@@ -178,16 +175,16 @@ fn reboot_guard_defaults_off_and_needs_systemd() {
             "error: systemd does not report its version: a block inhibitor might not stop root"
         ],
     );
-    assert_eq!(said("status"), off);
+    assert_eq!(printed("status"), off);
     let state = Path::new(root).join("var/lib/quorate/agent");
     fs::create_dir_all(&state).unwrap();
     fs::write(state.join("guard-reboot"), "").unwrap();
     expect![
         "The reboot guard is on: the agent blocks reboots of this node while the verdict is NO-GO."
     ]
-    .assert_eq(said("status").lines().next().unwrap());
+    .assert_eq(printed("status").lines().next().unwrap());
     expect!["Disabled: the agent does not block reboots of this node."]
-        .assert_eq(said("disable").trim_end());
+        .assert_eq(printed("disable").trim_end());
     assert!(!state.join("guard-reboot").exists());
 }
 
@@ -212,15 +209,15 @@ fn closed_pipe_prints_no_error() {
             .spawn()
             .unwrap();
         drop(child.stdout.take());
-        let mut said = String::new();
+        let mut printed = String::new();
         child
             .stderr
             .take()
             .unwrap()
-            .read_to_string(&mut said)
+            .read_to_string(&mut printed)
             .unwrap();
         child.wait().unwrap();
-        assert_eq!(said, "");
+        assert_eq!(printed, "");
     }
 }
 
@@ -238,9 +235,9 @@ fn output_error_exits_3() {
             .unwrap();
         let output = agent(&args).stdout(full).output().unwrap();
         assert_eq!(output.status.code(), Some(3));
-        let said = String::from_utf8(output.stderr).unwrap();
+        let printed = String::from_utf8(output.stderr).unwrap();
         expect!["error: cannot write the output: No space left on device (os error 28)"]
-            .assert_eq(said.trim_end());
+            .assert_eq(printed.trim_end());
     }
 }
 

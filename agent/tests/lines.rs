@@ -1,8 +1,5 @@
 //! Tests the text output of `snapshot` on trees captured in the lab machine.
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests may stop at once, as tests do"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::path::Path;
 use std::process::Command;

@@ -5,10 +5,7 @@
 //! agree.
 //!
 //! Needs iproute2, util-linux and root.
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests may stop at once, as tests do"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::fmt::Write as _;
 use std::process::Command;
@@ -98,13 +95,13 @@ mod as_root {
     fn netlink_matches_ip_and_bridge() {
         let dir = tempfile::tempdir().unwrap();
         let (live, captured) = both(dir.path());
-        let mut said = String::new();
+        let mut differences = String::new();
         for family in ["links", "bridges"] {
             let (live, captured) = (&live[family], &captured[family]);
             assert!(live["problems"].is_null(), "{}", live["problems"]);
-            compare(family, &live["known"], &captured["known"], &mut said);
+            compare(family, &live["known"], &captured["known"], &mut differences);
         }
-        assert_eq!(said, "");
+        assert_eq!(differences, "");
         let links = live["links"]["known"].as_array().unwrap();
         let names: Vec<_> = links
             .iter()
@@ -130,14 +127,14 @@ mod as_root {
             serde_json::from_str(&text).unwrap()
         };
         let (full, bare) = (read("full.json"), read("bare.json"));
-        let mut said = String::new();
+        let mut differences = String::new();
         for family in ["links", "bridges"] {
             assert!(bare[family]["problems"].is_null(), "{}", bare[family]);
             // Pass the later reading first: its counters have grown.
             let (bare, full) = (&bare[family]["known"], &full[family]["known"]);
-            compare(family, bare, full, &mut said);
+            compare(family, bare, full, &mut differences);
         }
-        assert_eq!(said, "");
+        assert_eq!(differences, "");
     }
 }
 
@@ -172,33 +169,33 @@ fn both(dir: &std::path::Path) -> (Value, Value) {
     (read(&live), read(&captured))
 }
 
-/// Appends to `said` each difference between the netlink value and the slightly older text value.
+/// Appends to `differences` each difference between the netlink value and the slightly older text value.
 /// Counters can have grown, and the text can lack `seen` and statistics.
-fn compare(path: &str, live: &Value, text: &Value, said: &mut String) {
+fn compare(path: &str, live: &Value, text: &Value, differences: &mut String) {
     let key = path.rsplit('.').next().unwrap_or(path);
     match (live, text) {
         (Value::Object(live), Value::Object(text)) => {
             for (key, live) in live {
-                compare(&format!("{path}.{key}"), live, &text[key], said);
+                compare(&format!("{path}.{key}"), live, &text[key], differences);
             }
         }
         (Value::Array(live), Value::Array(text)) if live.len() == text.len() => {
             for (index, (live, text)) in live.iter().zip(text).enumerate() {
                 let name = live["name"].as_str().map(str::to_owned);
                 let place = name.unwrap_or_else(|| index.to_string());
-                compare(&format!("{path}.{place}"), live, text, said);
+                compare(&format!("{path}.{place}"), live, text, differences);
             }
         }
         (Value::Number(live), Value::Number(text)) if path.contains(".statistics.") => {
             if live.as_u64() < text.as_u64() {
-                let _ = writeln!(said, "{path} netlink {live}, text {text}");
+                let _ = writeln!(differences, "{path} netlink {live}, text {text}");
             }
         }
         (_, Value::Null) if path.contains(".statistics.") => {}
         (_, Value::Null) if key == "seen" => {}
         (live, text) if live == text => {}
         (live, text) => {
-            let _ = writeln!(said, "{path} netlink {live}, text {text}");
+            let _ = writeln!(differences, "{path} netlink {live}, text {text}");
         }
     }
 }

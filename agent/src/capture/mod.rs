@@ -98,7 +98,7 @@ struct SkippedFile {
 
 #[expect(
     clippy::trivially_copy_pass_by_ref,
-    reason = "serde asks with a reference"
+    reason = "serde passes a reference"
 )]
 fn is_zero(count: &usize) -> bool {
     *count == 0
@@ -107,7 +107,7 @@ fn is_zero(count: &usize) -> bool {
 /// Fills the directory and returns the number of captured files.
 fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
     let tree = Tree::make(dir)?;
-    let host = Host::live(&Timeouts::new(Timeouts::OF_A_REPORT));
+    let host = Host::live(&Timeouts::new(Timeouts::FOR_REPORT));
     let first_line = |path| {
         let text = host.read(path).ok().flatten()?;
         Some(text.text.trim().to_owned())
@@ -231,7 +231,7 @@ impl Contents {
         text: &str,
         cut: bool,
     ) -> Result<(), tree::TreeError> {
-        let whole_lines = if cut { behind_first_line(text) } else { text };
+        let whole_lines = if cut { skip_first_line(text) } else { text };
         let (clean, lines_left_out) = cleaned(path, whole_lines);
         tree.write(path, &clean)?;
         self.taken.push(CapturedFile {
@@ -256,7 +256,7 @@ impl Contents {
 }
 
 /// Drops the first line, which is incomplete in a truncated text.
-fn behind_first_line(text: &str) -> &str {
+fn skip_first_line(text: &str) -> &str {
     text.split_once('\n')
         .map_or("", |(_, whole_lines)| whole_lines)
 }

@@ -19,8 +19,8 @@ fn check_wrong(text: &str, expect: &Expect) {
 /// Checks the start of the error message, which names the line and the key.
 #[track_caller]
 fn check_names(text: &str, expect: &str) {
-    let said = parse(text).unwrap_err().to_string();
-    assert!(said.starts_with(expect), "{said}");
+    let message = parse(text).unwrap_err().to_string();
+    assert!(message.starts_with(expect), "{message}");
 }
 
 #[test]
@@ -129,9 +129,9 @@ fn only_the_default_file_is_optional() {
     assert!(Config::read(Some(dir.path())).is_err());
     std::fs::write(&named, b"socket = '/a'\nstate_dir = '\xff'\n").unwrap();
     let error = Config::read(Some(&named)).unwrap_err();
-    let said = error_chain(&error);
+    let message = error_chain(&error);
     expect!["cannot read the configuration FILE: line 2 is not UTF-8"]
-        .assert_eq(&said.replace(named.to_str().unwrap(), "FILE"));
+        .assert_eq(&message.replace(named.to_str().unwrap(), "FILE"));
     std::fs::write(&named, "socket = '/a'\n").unwrap();
     assert_eq!(Config::read(Some(&named)).unwrap().socket, Path::new("/a"));
     if !Path::new(DEFAULT_FILE).exists() {

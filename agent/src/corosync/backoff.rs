@@ -7,7 +7,7 @@ use std::time::Duration;
 const SOON: Duration = Duration::from_secs(1);
 /// Number of attempts at the initial interval: about a minute.
 const SOON_TRIES: u32 = 60;
-const LONGEST: Duration = Duration::from_secs(30);
+const MAX_DELAY: Duration = Duration::from_secs(30);
 
 /// Exponential backoff with jitter, so that the agents of a cluster do not retry in step.
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ impl CorosyncBackoff {
     pub(super) fn next(&mut self) -> Duration {
         let doublings = self.tries.saturating_sub(SOON_TRIES).min(16);
         self.tries = self.tries.saturating_add(1);
-        let whole = SOON.saturating_mul(1 << doublings).min(LONGEST);
+        let whole = SOON.saturating_mul(1 << doublings).min(MAX_DELAY);
         let share = u32::from(random_byte());
         whole / 2 + whole / 2 * share / u32::from(u8::MAX)
     }
@@ -41,8 +41,8 @@ mod tests {
         assert!(first <= Duration::from_secs(60) && first >= Duration::from_secs(30));
         for _ in 0..100 {
             let next = pause.next();
-            assert!(next >= SOON / 2 && next <= LONGEST, "{next:?}");
+            assert!(next >= SOON / 2 && next <= MAX_DELAY, "{next:?}");
         }
-        assert!(pause.next() >= LONGEST / 2);
+        assert!(pause.next() >= MAX_DELAY / 2);
     }
 }

@@ -27,8 +27,8 @@ use crate::host::Host;
 
 /// Maximum number of polls for the first membership notification, which arrives with the reply to
 /// the tracking request.
-const FIRST_LOOKS: u32 = 100;
-const BETWEEN_FIRST_LOOKS: Duration = Duration::from_millis(10);
+const MAX_MEMBERSHIP_POLLS: u32 = 100;
+const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Twice the size of the buffer that the libraries put on the stack.
 const DISPATCH_STACK_BYTES: usize = 2 << 20;
 /// Maximum number of members queried for votes: corosync's `PROCESSOR_COUNT_MAX`.
@@ -57,41 +57,41 @@ pub(super) struct Notifications {
 }
 
 thread_local! {
-    static HEARD: RefCell<Notifications> = RefCell::default();
+    static NOTIFICATIONS: RefCell<Notifications> = RefCell::default();
 }
 
-fn hear(note: impl FnOnce(&mut Notifications)) {
-    HEARD.with_borrow_mut(|heard| {
-        heard.anything = true;
-        note(heard);
+fn record_notification(note: impl FnOnce(&mut Notifications)) {
+    NOTIFICATIONS.with_borrow_mut(|notifications| {
+        notifications.anything = true;
+        note(notifications);
     });
 }
 
-fn hear_membership(ring: &quorum::RingId, members: &[NodeId]) {
+fn record_membership(ring: &quorum::RingId, members: &[NodeId]) {
     let membership = RingMembership {
         ring_node: ring.nodeid.into(),
         ring_sequence: ring.seq,
         members: members.iter().map(|&id| id.into()).collect(),
     };
-    hear(|heard| heard.membership = Some(membership));
+    record_notification(|notifications| notifications.membership = Some(membership));
 }
 
-const OF_QUORUM: quorum::ModelData = quorum::ModelData::ModelV1(quorum::Model1Data {
+const QUORUM_CALLBACKS: quorum::ModelData = quorum::ModelData::ModelV1(quorum::Model1Data {
     flags: quorum::Model1Flags::None,
-    quorum_notification_fn: Some(|_, _, ring, members| hear_membership(&ring, &members)),
-    nodelist_notification_fn: Some(|_, ring, members, _, _| hear_membership(&ring, &members)),
+    quorum_notification_fn: Some(|_, _, ring, members| record_membership(&ring, &members)),
+    nodelist_notification_fn: Some(|_, ring, members, _, _| record_membership(&ring, &members)),
 });
 
-const OF_VOTES: votequorum::Callbacks = votequorum::Callbacks {
-    quorum_notification_fn: Some(|_, _, _, _| hear(|_| ())),
+const VOTEQUORUM_CALLBACKS: votequorum::Callbacks = votequorum::Callbacks {
+    quorum_notification_fn: Some(|_, _, _, _| record_notification(|_| ())),
     nodelist_notification_fn: None,
-    expectedvotes_notification_fn: Some(|_, _, _| hear(|_| ())),
+    expectedvotes_notification_fn: Some(|_, _, _| record_notification(|_| ())),
 };
 
-const OF_KEYS: cmap::NotifyCallback = cmap::NotifyCallback {
+const CMAP_CALLBACK: cmap::NotifyCallback = cmap::NotifyCallback {
     notify_fn: Some(|_, _, _, key, _, _, _| {
         let is_runtime = key.starts_with("runtime.");
-        hear(|heard| heard.configuration |= !is_runtime);
+        record_notification(|notifications| notifications.configuration |= !is_runtime);
     }),
 };
 
@@ -164,8 +164,8 @@ impl CorosyncConnection {
     pub(super) fn open() -> Result<Self, CorosyncError> {
         let maps = Maps::open()?;
         let (quorum, _) =
-            quorum::initialize(&OF_QUORUM, 0).map_err(CorosyncError::closed("quorum"))?;
-        let votes = match votequorum::initialize(&OF_VOTES) {
+            quorum::initialize(&QUORUM_CALLBACKS, 0).map_err(CorosyncError::closed("quorum"))?;
+        let votes = match votequorum::initialize(&VOTEQUORUM_CALLBACKS) {
             Ok(votes) => Some(votes),
             // The socket does not exist if another quorum provider, or none, is configured.
             Err(_) if !has_votequorum(&maps)? => None,
@@ -190,12 +190,12 @@ impl CorosyncConnection {
         };
         retry_while_busy(|| quorum::trackstart(&connection.quorum, TrackFlags::Changes))
             .map_err(CorosyncError::lost("quorum_trackstart"))?;
-        for _ in 0..FIRST_LOOKS {
+        for _ in 0..MAX_MEMBERSHIP_POLLS {
             connection.dispatch()?;
             if !connection.membership.members.is_empty() {
                 return Ok(connection);
             }
-            thread::sleep(BETWEEN_FIRST_LOOKS);
+            thread::sleep(MEMBERSHIP_POLL_INTERVAL);
         }
         Err(CorosyncError::NoMembership)
     }
@@ -211,8 +211,9 @@ impl CorosyncConnection {
         let branches = TRACKED_BELOW.iter().map(|key| (key, below()));
         for (key, kind) in branches.chain(TRACKED.iter().map(|key| (key, any()))) {
             let kind = || cmap::TrackType::from_bits_retain(kind.bits());
-            let track =
-                retry_while_busy(|| cmap::track_add(&self.maps.icmap, key, kind(), &OF_KEYS, 0));
+            let track = retry_while_busy(|| {
+                cmap::track_add(&self.maps.icmap, key, kind(), &CMAP_CALLBACK, 0)
+            });
             self.tracks
                 .push(track.map_err(CorosyncError::lost("cmap_track_add"))?);
         }
@@ -230,7 +231,7 @@ impl CorosyncConnection {
     /// Processes all pending notifications.
     pub(super) fn dispatch(&mut self) -> Result<Notifications, CorosyncError> {
         let this = &*self;
-        let mut heard = thread::scope(|scope| {
+        let mut notifications = thread::scope(|scope| {
             let thread = thread::Builder::new()
                 .name("corosync-news".to_owned())
                 .stack_size(DISPATCH_STACK_BYTES);
@@ -244,10 +245,10 @@ impl CorosyncConnection {
                 })
             })
         })?;
-        if let Some(membership) = heard.membership.take() {
+        if let Some(membership) = notifications.membership.take() {
             self.membership = membership;
         }
-        Ok(heard)
+        Ok(notifications)
     }
 
     fn take_news(&self) -> Result<Notifications, CorosyncError> {
@@ -260,7 +261,7 @@ impl CorosyncConnection {
         }
         ignore_empty(cmap::dispatch(&self.maps.icmap, all))
             .map_err(CorosyncError::lost("cmap_dispatch"))?;
-        Ok(HEARD.take())
+        Ok(NOTIFICATIONS.take())
     }
 
     /// Rereads one part of the maps and returns whether it changed.
@@ -285,7 +286,7 @@ impl CorosyncConnection {
     }
 
     /// Fetches the link states of one peer in a single round trip, for change detection.
-    pub(super) fn look_at(&self, peer: u32) -> Result<Option<PeerLinks>, CorosyncError> {
+    pub(super) fn poll_peer(&self, peer: u32) -> Result<Option<PeerLinks>, CorosyncError> {
         let version = cfg::NodeStatusVersion::V1;
         match retry_while_busy(|| cfg::node_status_get(&self.cfg, NodeId::from(peer), version)) {
             Ok(status) => Ok(Some(PeerLinks::from_status(&status))),

@@ -202,7 +202,7 @@ impl Maps {
     pub(super) fn count(&self, key: &str) -> Result<Option<u64>, CorosyncError> {
         let value = retry_while_busy(|| cmap::get(&self.icmap, key));
         let value = none_if_missing(value).map_err(CorosyncError::lost("cmap_get"))?;
-        Ok(value.and_then(|value| of_data(value)?.as_count()))
+        Ok(value.and_then(|value| convert_value(value)?.as_count()))
     }
 }
 
@@ -257,11 +257,11 @@ impl KeyReader<'_> {
     fn stat(&mut self, key: String) -> Result<bool, CorosyncError> {
         let value = retry_while_busy(|| cmap::get(&self.maps.stats, &key));
         let value = self.known_or_missing(&key, value)?;
-        let is_there = value.is_some();
+        let exists = value.is_some();
         if let Some(value) = value {
             self.found.insert(key, value);
         }
-        Ok(is_there)
+        Ok(exists)
     }
 
     fn known_or_missing(
@@ -270,7 +270,7 @@ impl KeyReader<'_> {
         value: rust_corosync::Result<cmap::Data>,
     ) -> Result<Option<CmapValue>, CorosyncError> {
         match none_if_missing(value) {
-            Ok(value) => Ok(value.and_then(of_data)),
+            Ok(value) => Ok(value.and_then(convert_value)),
             Err(error @ (CsError::CsErrTryAgain | CsError::CsErrInvalidParam)) => {
                 let why = format!("corosync did not report it: {error}");
                 self.problems.push(Problem::whole(key, why));
@@ -333,7 +333,7 @@ fn none_if_missing<T>(value: rust_corosync::Result<T>) -> rust_corosync::Result<
 }
 
 #[allow(clippy::needless_pass_by_value)] // it is handed over where a function of one argument is wanted
-fn of_data(data: cmap::Data) -> Option<CmapValue> {
+fn convert_value(data: cmap::Data) -> Option<CmapValue> {
     copied(&data)
 }
 

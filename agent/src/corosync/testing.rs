@@ -46,8 +46,8 @@ impl Rack {
         }
         let all = format!("Nodes:            {nodes}\n");
         for node in 0..nodes {
-            rack.wait_until(node, |said| {
-                said.contains(&all) && said.contains("Quorate:          Yes")
+            rack.wait_until(node, |output| {
+                output.contains(&all) && output.contains("Quorate:          Yes")
             });
         }
         rack
@@ -164,22 +164,22 @@ impl Rack {
 
     /// Runs a tool on a node and returns its output.
     pub(super) fn tool(&self, node: usize, words: &[&str]) -> String {
-        let said = Command::new("nsenter")
+        let output = Command::new("nsenter")
             .args(["-t", &self.pid(node).to_string(), "-m", "-n"])
             .args(words)
             .output()
             .unwrap();
-        String::from_utf8(said.stdout).unwrap()
+        String::from_utf8(output.stdout).unwrap()
     }
 
-    pub(super) fn wait_until(&self, node: usize, is_so: impl Fn(&str) -> bool) {
+    pub(super) fn wait_until(&self, node: usize, condition: impl Fn(&str) -> bool) {
         let began = Instant::now();
         loop {
-            let said = self.tool(node, &["corosync-quorumtool", "-s"]);
-            if is_so(&said) {
+            let output = self.tool(node, &["corosync-quorumtool", "-s"]);
+            if condition(&output) {
                 return;
             }
-            assert!(began.elapsed() < TIMEOUT, "{said}");
+            assert!(began.elapsed() < TIMEOUT, "{output}");
             thread::sleep(Duration::from_millis(200));
         }
     }

@@ -108,14 +108,14 @@ fn members(
 
 /// Sums the votes. Returns `None` if a member's votes are unknown, as the sum would be too small.
 fn total(members: &[Member], own: &NodeInfo) -> Option<u32> {
-    let of_device = if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE) {
+    let device_votes = if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE) {
         own.qdevice_votes
     } else {
         0
     };
     members
         .iter()
-        .try_fold(of_device, |sum, member| sum.checked_add(member.votes?))
+        .try_fold(device_votes, |sum, member| sum.checked_add(member.votes?))
 }
 
 fn words(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &mut Vec<Problem>) {

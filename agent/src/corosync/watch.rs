@@ -24,13 +24,13 @@ use super::supervisor::Life;
 use crate::host::{Host, Timeouts};
 
 /// Link poll interval. Corosync sends no notification when a link goes down.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of peers checked per poll. Larger clusters are checked round-robin.
-const PEERS_A_LOOK: usize = 8;
+const MAX_PEERS_PER_POLL: usize = 8;
 /// Interval for reading counters and knet measurements, and for resending all facts.
 const MEASURE_EVERY: Duration = Duration::from_secs(30);
 /// With more links than this, statistics are read less often to keep the cost constant.
-const LINKS_A_MEASURE: usize = 16;
+const LINKS_PER_INTERVAL: usize = 16;
 /// Interval for rereading the configuration, in case a notification was missed.
 const CONFIGURATION_EVERY: Duration = Duration::from_secs(300);
 /// Minimum time between two readings, because changes come in bursts.
@@ -40,7 +40,7 @@ const BETWEEN_READINGS: Duration = Duration::from_millis(100);
 const SETTLING: Duration = Duration::from_secs(3);
 
 /// A practically unlimited wait, used while the sink blocks.
-const AT_LEISURE: Duration = Duration::from_secs(7 * 24 * 3600);
+const UNLIMITED_WAIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 pub(super) const WAKE: Token = Token(0);
 const NEWS: Token = Token(1);
@@ -52,7 +52,7 @@ pub(super) struct CorosyncWatch<S> {
     timeouts: Timeouts,
     sink: S,
     /// The last reading sent to the sink.
-    said: Reading<Corosync>,
+    reported: Reading<Corosync>,
 }
 
 impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
@@ -63,7 +63,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             life,
             timeouts,
             sink,
-            said: Reading::NeverHeard,
+            reported: Reading::NeverHeard,
         }
     }
 
@@ -75,7 +75,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             let attended = catch_unwind(AssertUnwindSafe(|| {
                 let mut connection = CorosyncConnection::open()?;
                 pause = CorosyncBackoff::default();
-                self.attend(&mut connection)
+                self.watch_connection(&mut connection)
             }));
             let away = match attended {
                 Ok(Ok(())) => return,
@@ -85,29 +85,29 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
                         .to_owned(),
                 },
             };
-            self.say_away(&away);
+            self.report_unavailable(&away);
             self.rest(pause.next());
         }
     }
 
-    fn say_away(&mut self, away: &CorosyncError) {
+    fn report_unavailable(&mut self, away: &CorosyncError) {
         let noticed = Instant::now();
         self.life.sign(Duration::ZERO);
-        let (said, cmap) = if away.is_absence(&Host::live(&self.timeouts)) {
+        let (reported, cmap) = if away.is_absence(&Host::live(&self.timeouts)) {
             (Reading::Absent, Reading::Absent)
         } else {
             (Reading::Failed(away.into()), Reading::Failed(away.into()))
         };
-        if self.life.was_silent() || said != self.said {
-            self.said = said.clone();
-            self.hand_on(Fact::Corosync(said), noticed);
+        if self.life.was_silent() || reported != self.reported {
+            self.reported = reported.clone();
+            self.hand_on(Fact::Corosync(reported), noticed);
             self.hand_on(Fact::Cmap(cmap), noticed);
         }
     }
 
     /// Sends a fact to the sink. Time spent blocked there does not count as a corosync stall.
     fn hand_on(&mut self, fact: Fact, noticed: Instant) {
-        self.life.sign(AT_LEISURE);
+        self.life.sign(UNLIMITED_WAIT);
         (self.sink)(fact, noticed);
         self.life.sign(Duration::ZERO);
     }
@@ -124,12 +124,15 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
     }
 
     /// Watches one connection until corosync goes away (an error) or the supervisor is dropped.
-    fn attend(&mut self, connection: &mut CorosyncConnection) -> Result<(), CorosyncError> {
+    fn watch_connection(
+        &mut self,
+        connection: &mut CorosyncConnection,
+    ) -> Result<(), CorosyncError> {
         connection.track()?;
         let fds = connection.fds()?;
         let attended = self
             .register(&fds)
-            .and_then(|()| self.attend_registered(connection));
+            .and_then(|()| self.watch_registered(connection));
         for fd in fds {
             // Fails only for a descriptor that was never registered.
             let _ = self.poll.registry().deregister(&mut SourceFd(&fd));
@@ -146,13 +149,13 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             .map_err(|error| CorosyncError::here(&error))
     }
 
-    fn attend_registered(
+    fn watch_registered(
         &mut self,
         connection: &mut CorosyncConnection,
     ) -> Result<(), CorosyncError> {
         let mut round = Round::new(Instant::now());
         connection.read(MapPart::Configuration)?;
-        round.look_at_all(connection)?;
+        round.poll_all_peers(connection)?;
         self.publish(connection, ReadPlan::everything(), round.began)?;
         // Process the notifications that arrived before the descriptors were registered.
         round.take_news(connection, Instant::now())?;
@@ -223,9 +226,9 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             connection.read(MapPart::Measures)?;
         }
         let answer = connection.answer()?;
-        let is_new = !is_same(&self.said, &answer.corosync);
+        let is_new = !is_same(&self.reported, &answer.corosync);
         if is_new || want.measures {
-            self.said = answer.corosync.clone();
+            self.reported = answer.corosync.clone();
             self.hand_on(Fact::Corosync(answer.corosync), noticed);
         }
         if changed || want.measures {
@@ -280,7 +283,7 @@ impl ReadPlan {
 /// The polling schedule for one connection to corosync.
 struct Round {
     began: Instant,
-    look: Instant,
+    next_poll: Instant,
     measures: Instant,
     configuration: Instant,
     settled: Instant,
@@ -296,7 +299,7 @@ impl Round {
     fn new(now: Instant) -> Self {
         Self {
             began: now,
-            look: now + LOOK_EVERY,
+            next_poll: now + POLL_INTERVAL,
             measures: now + MEASURE_EVERY,
             configuration: now + CONFIGURATION_EVERY,
             settled: now + SETTLING,
@@ -310,7 +313,7 @@ impl Round {
 
     fn next(&self) -> Instant {
         let reading = self.noticed.map(|_| self.last_read + BETWEEN_READINGS);
-        let next = self.look.min(self.measures).min(self.configuration);
+        let next = self.next_poll.min(self.measures).min(self.configuration);
         reading.map_or(next, |reading| reading.min(next))
     }
 
@@ -324,12 +327,12 @@ impl Round {
         connection: &mut CorosyncConnection,
         now: Instant,
     ) -> Result<(), CorosyncError> {
-        let heard = connection.dispatch()?;
-        if heard.anything {
+        let notifications = connection.dispatch()?;
+        if notifications.anything {
             self.notice(now);
             self.settled = now + SETTLING;
         }
-        self.want.configuration |= heard.configuration;
+        self.want.configuration |= notifications.configuration;
         Ok(())
     }
 
@@ -338,14 +341,14 @@ impl Round {
         connection: &CorosyncConnection,
         now: Instant,
     ) -> Result<(), CorosyncError> {
-        if now >= self.look {
-            self.look = now + LOOK_EVERY;
-            if self.look_at_some(connection)? || now < self.settled {
+        if now >= self.next_poll {
+            self.next_poll = now + POLL_INTERVAL;
+            if self.poll_next_peers(connection)? || now < self.settled {
                 self.notice(now);
             }
         }
         if now >= self.measures {
-            let share = connection.link_count().div_ceil(LINKS_A_MEASURE).max(1);
+            let share = connection.link_count().div_ceil(LINKS_PER_INTERVAL).max(1);
             self.measures = now + MEASURE_EVERY * u32::try_from(share).unwrap_or(u32::MAX);
             self.want.measures = true;
             self.noticed.get_or_insert(now);
@@ -374,21 +377,21 @@ impl Round {
         }
     }
 
-    fn look_at_all(&mut self, connection: &CorosyncConnection) -> Result<(), CorosyncError> {
+    fn poll_all_peers(&mut self, connection: &CorosyncConnection) -> Result<(), CorosyncError> {
         for peer in connection.peers() {
-            self.seen.insert(peer, connection.look_at(peer)?);
+            self.seen.insert(peer, connection.poll_peer(peer)?);
         }
         Ok(())
     }
 
     /// Polls the next peers in turn and returns whether any of their links changed.
-    fn look_at_some(&mut self, connection: &CorosyncConnection) -> Result<bool, CorosyncError> {
+    fn poll_next_peers(&mut self, connection: &CorosyncConnection) -> Result<bool, CorosyncError> {
         let peers = connection.peers();
-        let count = peers.len().min(PEERS_A_LOOK);
+        let count = peers.len().min(MAX_PEERS_PER_POLL);
         let turns = peers.iter().cycle().skip(self.turn).take(count);
         let mut changed = false;
         for &peer in turns {
-            let seen = connection.look_at(peer)?;
+            let seen = connection.poll_peer(peer)?;
             let before = self.seen.insert(peer, seen.clone());
             changed |= before != Some(seen);
         }

@@ -20,10 +20,10 @@ use super::file::{MAX_TEXT_BYTES, is_absence};
 use super::timeouts::Timeouts;
 
 /// First poll interval for the exit. A tool exits almost at once after closing its pipes.
-const FIRST_LOOK: Duration = Duration::from_millis(1);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(20);
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum number of polls for the exit of a killed tool.
-const LAST_LOOKS: u32 = 10;
+const MAX_POLLS_AFTER_KILL: u32 = 10;
 const PIECE_BYTES: usize = 16 << 10;
 
 /// A command of the fixed list: an absolute path, fixed arguments, and how its captured output is recognised.
@@ -105,17 +105,17 @@ pub(super) fn run<S: AsRef<OsStr>>(
         Err(source) => return Err(failed(source)),
     };
     let answered = answer(&mut child, Instant::now() + timeouts.deadline());
-    let (said, status) = match answered {
+    let (output, status) = match answered {
         Ok(Some(answered)) => answered,
         Ok(None) => {
-            turn.ends_in_vain(end(&mut child).then_some((child, place)));
+            turn.release_after_failure(end(&mut child).then_some((child, place)));
             return Err(HostError::Deadline {
                 what: what.to_owned(),
                 after: timeouts.deadline(),
             });
         }
         Err(error) => {
-            turn.ends_in_vain(end(&mut child).then_some((child, place)));
+            turn.release_after_failure(end(&mut child).then_some((child, place)));
             return Err(failed(error));
         }
     };
@@ -125,12 +125,16 @@ pub(super) fn run<S: AsRef<OsStr>>(
             "it was killed by signal {signal}"
         ))));
     }
-    if said.answer.len() as u64 > MAX_TEXT_BYTES {
+    if output.answer.len() as u64 > MAX_TEXT_BYTES {
         return Err(HostError::TooLarge { path: what.into() });
     }
-    let is_silent = said.answer.trim_ascii().is_empty();
+    let is_silent = output.answer.trim_ascii().is_empty();
     Ok(Some(ToolOutput {
-        bytes: if is_silent { said.errors } else { said.answer },
+        bytes: if is_silent {
+            output.errors
+        } else {
+            output.answer
+        },
         is_success: status.success(),
     }))
 }
@@ -167,24 +171,24 @@ fn answer(child: &mut Child, until: Instant) -> io::Result<Option<(RawOutput, Ex
     for pipe in pipes.into_iter().flatten() {
         fcntl(pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
     }
-    let mut said = RawOutput::default();
+    let mut output = RawOutput::default();
     while out.is_some() || err.is_some() {
         if !wait_for(out.as_ref(), err.as_ref(), until)? {
             return Ok(None);
         }
-        take(&mut out, &mut said.answer)?;
-        take(&mut err, &mut said.errors)?;
+        take(&mut out, &mut output.answer)?;
+        take(&mut err, &mut output.errors)?;
     }
-    let mut pause = FIRST_LOOK;
+    let mut pause = FIRST_POLL_INTERVAL;
     loop {
         if let Some(status) = child.try_wait()? {
-            return Ok(Some((said, status)));
+            return Ok(Some((output, status)));
         }
         if Instant::now() >= until {
             return Ok(None);
         }
         thread::sleep(pause);
-        pause = BETWEEN_LOOKS.min(pause * 2);
+        pause = MAX_POLL_INTERVAL.min(pause * 2);
     }
 }
 
@@ -235,11 +239,11 @@ fn take(pipe: &mut Option<impl io::Read>, bytes: &mut Vec<u8>) -> io::Result<()>
 
 /// Waits briefly for a tool that has closed its pipes. Returns `None` if it does not exit.
 pub(super) fn ended(child: &mut Child) -> io::Result<Option<ExitStatus>> {
-    for _ in 0..LAST_LOOKS {
+    for _ in 0..MAX_POLLS_AFTER_KILL {
         if let Some(status) = child.try_wait()? {
             return Ok(Some(status));
         }
-        thread::sleep(BETWEEN_LOOKS);
+        thread::sleep(MAX_POLL_INTERVAL);
     }
     Ok(None)
 }
@@ -252,9 +256,9 @@ pub(super) fn end(child: &mut Child) -> bool {
         let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
     }
     let _ = child.kill();
-    for _ in 0..LAST_LOOKS {
+    for _ in 0..MAX_POLLS_AFTER_KILL {
         match child.try_wait() {
-            Ok(None) => thread::sleep(BETWEEN_LOOKS),
+            Ok(None) => thread::sleep(MAX_POLL_INTERVAL),
             Ok(Some(_)) | Err(_) => return false,
         }
     }
@@ -294,37 +298,37 @@ mod tests {
             args,
             words: &[],
         };
-        let told = run(command.path, command.args, path, timeouts)?;
-        Ok(told.map(|told| told.bytes))
+        let output = run(command.path, command.args, path, timeouts)?;
+        Ok(output.map(|output| output.bytes))
     }
 
     type Asked = Result<Option<Vec<u8>>, HostError>;
 
-    fn for_a_minute() -> Timeouts {
+    fn one_minute_timeouts() -> Timeouts {
         Timeouts::new(Duration::from_secs(60))
     }
 
     #[test]
     fn missing_command_returns_none() {
-        let missing = ask("/usr/sbin/no-such-tool", &[], &for_a_minute());
+        let missing = ask("/usr/sbin/no-such-tool", &[], &one_minute_timeouts());
         assert!(missing.unwrap().is_none());
     }
 
     #[test]
     fn stderr_is_used_if_stdout_is_empty() {
-        let said = ask("/bin/ls", &["/no/such/place"], &for_a_minute());
-        let said = String::from_utf8(said.unwrap().unwrap()).unwrap();
-        assert!(said.contains("No such file or directory"), "{said}");
+        let output = ask("/bin/ls", &["/no/such/place"], &one_minute_timeouts());
+        let output = String::from_utf8(output.unwrap().unwrap()).unwrap();
+        assert!(output.contains("No such file or directory"), "{output}");
     }
 
     #[test]
     fn long_output_is_complete_but_bounded() {
-        let long = ask("/usr/bin/seq", &["200000"], &for_a_minute());
+        let long = ask("/usr/bin/seq", &["200000"], &one_minute_timeouts());
         assert!(long.unwrap().unwrap().ends_with(b"\n200000\n"));
         let endless = ask(
             "/usr/bin/head",
             &["-c", "40M", "/dev/zero"],
-            &for_a_minute(),
+            &one_minute_timeouts(),
         );
         assert!(matches!(endless, Err(HostError::TooLarge { .. })));
         let never = ask(
@@ -337,7 +341,9 @@ mod tests {
 
     #[test]
     fn runs_with_clean_environment_in_root_directory() {
-        let environment = ask("/usr/bin/env", &[], &for_a_minute()).unwrap().unwrap();
+        let environment = ask("/usr/bin/env", &[], &one_minute_timeouts())
+            .unwrap()
+            .unwrap();
         let environment = String::from_utf8(environment).unwrap();
         let mut lines: Vec<&str> = environment.lines().collect();
         lines.sort_unstable();
@@ -346,7 +352,9 @@ mod tests {
             ["LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"],
             "{environment}"
         );
-        let dir = ask("/bin/pwd", &[], &for_a_minute()).unwrap().unwrap();
+        let dir = ask("/bin/pwd", &[], &one_minute_timeouts())
+            .unwrap()
+            .unwrap();
         assert_eq!(dir, b"/\n");
     }
 
@@ -364,7 +372,7 @@ mod tests {
         assert!(began.elapsed() < Duration::from_secs(60));
         while is_running(&["sleep", "4711"]) {
             assert!(began.elapsed() < Duration::from_secs(60));
-            thread::sleep(BETWEEN_LOOKS);
+            thread::sleep(MAX_POLL_INTERVAL);
         }
         // The lane is free for the next command.
         assert!(

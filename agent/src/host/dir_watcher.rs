@@ -59,18 +59,18 @@ impl DirWatcher {
     }
 
     /// Waits for a change, for `stop` (a pipe whose other end closes), or for the timeout.
-    pub(crate) fn wait(&self, stop: &impl AsFd, at_most: Duration) -> WaitOutcome {
-        wait(Some(&self.inotify), stop, at_most)
+    pub(crate) fn wait(&self, stop: &impl AsFd, max_wait: Duration) -> WaitOutcome {
+        wait(Some(&self.inotify), stop, max_wait)
     }
 }
 
 /// Waits for `stop` or for the timeout.
-pub(crate) fn pause(stop: &impl AsFd, at_most: Duration) -> WaitOutcome {
-    wait(None, stop, at_most)
+pub(crate) fn pause(stop: &impl AsFd, max_wait: Duration) -> WaitOutcome {
+    wait(None, stop, max_wait)
 }
 
-fn wait(inotify: Option<&Inotify>, stop: &impl AsFd, at_most: Duration) -> WaitOutcome {
-    let until = Instant::now() + at_most;
+fn wait(inotify: Option<&Inotify>, stop: &impl AsFd, max_wait: Duration) -> WaitOutcome {
+    let until = Instant::now() + max_wait;
     loop {
         let left = until.saturating_duration_since(Instant::now());
         // Rounded up: a wait of less than a millisecond must not spin.

@@ -124,7 +124,7 @@ pub(super) fn edit<T>(
     edit: impl FnOnce(Option<&str>) -> (Edit, T),
 ) -> Result<T, HostError> {
     let text = read(path)?.map(into_text);
-    let (what, told) = edit(text.as_deref());
+    let (what, result) = edit(text.as_deref());
     let done = match what {
         Edit::Leave => Ok(()),
         Edit::Write(bytes) => replace(path, &bytes),
@@ -137,7 +137,7 @@ pub(super) fn edit<T>(
         path: path.to_owned(),
         source,
     })?;
-    Ok(told)
+    Ok(result)
 }
 
 /// Replaces a file by create, write and rename. pmxcfs supports no links, no `O_TMPFILE`, and only
@@ -232,8 +232,8 @@ pub(super) fn used_percent(mount_point: &Path) -> Result<Option<u8>, HostError> 
     })?;
     let used = held.blocks().saturating_sub(held.blocks_free());
     let used_inodes = held.files().saturating_sub(held.files_free());
-    let of_blocks = percent(used, held.blocks_available());
-    Ok(of_blocks.max(percent(used_inodes, held.files_available())))
+    let block_percent = percent(used, held.blocks_available());
+    Ok(block_percent.max(percent(used_inodes, held.files_available())))
 }
 
 /// Returns `used` as a percentage of `used + left`, rounded up, or `None` if both are zero.

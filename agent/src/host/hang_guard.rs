@@ -31,7 +31,7 @@ struct GuardedWork {
     /// When the current holder started.
     since: Option<Instant>,
     /// When a caller last gave up. Callers already queued at that time give up too.
-    in_vain: Option<Instant>,
+    last_failure: Option<Instant>,
     /// A killed process that has not exited yet because it is stuck in the kernel.
     left_behind: Option<(Child, CommandSlot)>,
     /// The lane's worker thread, started on first use.
@@ -71,8 +71,8 @@ impl HangGuard {
     fn turn_asked_for(self: &Arc<Self>, asked: Instant) -> Option<Permit> {
         let mut state = self.state();
         loop {
-            let waited_in_vain = state.in_vain.is_some_and(|when| when >= asked);
-            if waited_in_vain || state.something_is_left_behind() {
+            let failed_while_waiting = state.last_failure.is_some_and(|when| when >= asked);
+            if failed_while_waiting || state.has_stuck_work() {
                 return None;
             }
             let Some(since) = state.since else { break };
@@ -110,7 +110,7 @@ impl HangGuard {
             .recv_timeout(self.deadline)
             .map_err(|error| match error {
                 RecvTimeoutError::Timeout => {
-                    self.state().in_vain = Some(Instant::now());
+                    self.state().last_failure = Some(Instant::now());
                     HangError::Late
                 }
                 RecvTimeoutError::Disconnected => {
@@ -146,7 +146,7 @@ impl HangGuard {
 }
 
 impl GuardedWork {
-    fn something_is_left_behind(&mut self) -> bool {
+    fn has_stuck_work(&mut self) -> bool {
         if let Some((child, _)) = &mut self.left_behind
             && !matches!(child.try_wait(), Ok(None))
         {
@@ -164,9 +164,9 @@ impl Permit {
 
     /// Releases the permit after a failure. A process that could not be killed blocks the lane
     /// until it exits.
-    pub(super) fn ends_in_vain(self, left_behind: Option<(Child, CommandSlot)>) {
+    pub(super) fn release_after_failure(self, left_behind: Option<(Child, CommandSlot)>) {
         let mut state = self.guard.state();
-        state.in_vain = Some(Instant::now());
+        state.last_failure = Some(Instant::now());
         state.left_behind = left_behind;
     }
 }
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn stuck_call_rejects_others_until_it_returns() {
         let guard = Arc::new(HangGuard::new(Duration::from_millis(200)));
-        let (let_go, stuck) = mpsc::channel::<()>();
+        let (release, stuck) = mpsc::channel::<()>();
         let late = guard.within(move || stuck.recv());
         assert!(matches!(late, Err(HangError::Late)));
         let began = Instant::now();
@@ -214,7 +214,7 @@ mod tests {
         }
         // If each of the 100 calls waited for the deadline, this would take 20 s.
         assert!(began.elapsed() < Duration::from_secs(10));
-        drop(let_go);
+        drop(release);
         while guard.within(|| ()).is_err() {
             assert!(began.elapsed() < Duration::from_secs(60));
             thread::yield_now();
@@ -226,7 +226,7 @@ mod tests {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60)));
         let first = guard.turn().unwrap();
         let asked = Instant::now();
-        first.ends_in_vain(None);
+        first.release_after_failure(None);
         assert!(guard.turn_asked_for(asked).is_none());
         assert!(guard.turn().is_some());
     }
@@ -239,7 +239,10 @@ mod tests {
         let mut stays = cat.stdin(Stdio::piped()).spawn().unwrap();
         let goes_on_end_of_input = stays.stdin.take();
         let place = timeouts.place().unwrap();
-        guard.turn().unwrap().ends_in_vain(Some((stays, place)));
+        guard
+            .turn()
+            .unwrap()
+            .release_after_failure(Some((stays, place)));
         assert!(guard.turn().is_none());
         assert!(guard.turn().is_none());
         drop(goes_on_end_of_input);

@@ -160,7 +160,7 @@ impl Host {
     /// Returns the local node, for a test that queries it once.
     #[cfg(test)]
     pub(crate) fn here() -> Self {
-        Self::live(&Timeouts::new(Timeouts::OF_A_REPORT))
+        Self::live(&Timeouts::new(Timeouts::FOR_REPORT))
     }
 
     /// A captured tree; `root` must be a directory.
@@ -200,7 +200,7 @@ impl Host {
         edit: impl FnOnce(Option<&str>) -> (Edit, T) + Send + 'static,
     ) -> Result<T, HostError> {
         let full = self.locate(path)?;
-        self.patiently(path, move || file::edit(&full, edit))
+        self.with_deadline(path, move || file::edit(&full, edit))
     }
 
     /// Returns the end of a file of any size, and whether it was cut, possibly within a line.
@@ -249,8 +249,8 @@ impl Host {
             names.retain(|name| name.ends_with(&ending));
             return Ok(names.iter().map(|name| format!("{dir}/{name}")).collect());
         }
-        let (dir, behind) = match pattern.split_once("/*/") {
-            Some((dir, behind)) => (dir, format!("/{behind}")),
+        let (dir, suffix) = match pattern.split_once("/*/") {
+            Some((dir, suffix)) => (dir, format!("/{suffix}")),
             None => match pattern.strip_suffix('/') {
                 Some(dir) => (dir, String::new()),
                 None => return Ok(vec![pattern.to_owned()]),
@@ -259,7 +259,7 @@ impl Host {
         let names = self.list(dir)?.unwrap_or_default();
         let paths = names
             .into_iter()
-            .map(|name| format!("{dir}/{name}{behind}"));
+            .map(|name| format!("{dir}/{name}{suffix}"));
         Ok(paths.collect())
     }
 
@@ -302,12 +302,12 @@ impl Host {
         };
         let service = HostService::Ceph;
         let ceph = self.root.join(CEPH).display().to_string();
-        let told = self.if_it_does_not_hang(&ceph, Some(service), || {
+        let output = self.unless_hanging(&ceph, Some(service), || {
             command::run(&ceph, args, service.name(), timeouts)
         });
-        Ok(told?.map(|told| CephOutput {
-            text: file::into_text(told.bytes),
-            is_success: told.is_success,
+        Ok(output?.map(|output| CephOutput {
+            text: file::into_text(output.bytes),
+            is_success: output.is_success,
         }))
     }
 
@@ -362,9 +362,9 @@ impl Host {
         }
         let service = HostService::of_program(command.program());
         let on = service.map_or(command.path, HostService::name);
-        let answer = self.if_it_does_not_hang(command.path, service, || {
-            let told = command::run(command.path, command.args, on, timeouts)?;
-            Ok(told.map(|told| told.bytes))
+        let answer = self.unless_hanging(command.path, service, || {
+            let output = command::run(command.path, command.args, on, timeouts)?;
+            Ok(output.map(|output| output.bytes))
         });
         let answer = answer.map(|bytes| {
             Some(Arc::new(RawText {
@@ -412,7 +412,7 @@ impl Host {
     }
 
     /// Runs `work`, under the deadline if `path` is on a live file system that can hang.
-    fn patiently<T: Send + 'static>(
+    fn with_deadline<T: Send + 'static>(
         &self,
         path: &str,
         work: impl FnOnce() -> Result<T, HostError> + Send + 'static,
@@ -433,12 +433,12 @@ impl Host {
             return work();
         };
         let what = path.display().to_string();
-        self.if_it_does_not_hang(&what, Some(service), || {
+        self.unless_hanging(&what, Some(service), || {
             let on = service.name();
             let what = what.clone();
             let done = timeouts.lane(on).within(work);
-            done.unwrap_or_else(|vain| {
-                Err(match vain {
+            done.unwrap_or_else(|failure| {
+                Err(match failure {
                     HangError::Hangs => HostError::Hangs { what, on },
                     HangError::Late => HostError::Deadline {
                         what,
@@ -453,7 +453,7 @@ impl Host {
         })
     }
 
-    fn if_it_does_not_hang<T>(
+    fn unless_hanging<T>(
         &self,
         what: &str,
         service: Option<HostService>,
@@ -468,11 +468,11 @@ impl Host {
             });
         }
         let done = work();
-        let in_vain = matches!(
+        let timed_out = matches!(
             done,
             Err(HostError::Deadline { .. } | HostError::Hangs { .. })
         );
-        if let (true, Some(service)) = (in_vain, service) {
+        if let (true, Some(service)) = (timed_out, service) {
             self.hanging.borrow_mut().insert(service);
         }
         done
@@ -538,32 +538,32 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();
         };
-        let said = |path: &str| match host.read(path) {
+        let output = |path: &str| match host.read(path) {
             Ok(found) => found.map_or("missing", |_| "there").to_owned(),
             Err(error) => error.to_string(),
         };
         fs::create_dir_all(root.path().join("etc/pve")).unwrap();
         let conf = "etc/pve/datacenter.cfg";
-        assert_eq!(said(conf), "missing", "this is no Proxmox VE");
+        assert_eq!(output(conf), "missing", "this is no Proxmox VE");
         put("usr/bin/pmxcfs");
-        assert_eq!(said(conf), HostError::NotMounted.to_string());
+        assert_eq!(output(conf), HostError::NotMounted.to_string());
         assert!(host.list("etc/pve/nodes").is_err());
         assert_eq!(
-            said("etc/ceph/ceph.conf"),
+            output("etc/ceph/ceph.conf"),
             "missing",
             "Ceph was never set up"
         );
         fs::create_dir(root.path().join("etc/ceph")).unwrap();
         let link = root.path().join("etc/ceph/ceph.conf");
         std::os::unix::fs::symlink(root.path().join("etc/pve/ceph.conf"), link).unwrap();
-        assert_eq!(said("etc/ceph/ceph.conf"), said(conf));
+        assert_eq!(output("etc/ceph/ceph.conf"), output(conf));
         put("etc/pve/.members");
-        assert_eq!(said(conf), "missing");
-        assert_eq!(said("etc/pve/.members"), "there");
+        assert_eq!(output(conf), "missing");
+        assert_eq!(output("etc/pve/.members"), "there");
     }
 
     #[test]
-    fn a_command_is_run_once_in_a_report() {
+    fn command_runs_once_per_report() {
         const RANDOM: HostCommand = HostCommand {
             path: "/bin/cat",
             args: &["/proc/sys/kernel/random/uuid"],
@@ -582,8 +582,7 @@ mod tests {
             what: "/etc/pve/.members".to_owned(),
             after: Duration::from_secs(5),
         };
-        let hung =
-            host.if_it_does_not_hang("x", Some(HostService::Pmxcfs), || Err::<(), _>(late()));
+        let hung = host.unless_hanging("x", Some(HostService::Pmxcfs), || Err::<(), _>(late()));
         assert!(matches!(hung, Err(HostError::Deadline { .. })));
         let error = host.read("etc/pve/corosync.conf").unwrap_err();
         assert_eq!(

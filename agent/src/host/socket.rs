@@ -121,8 +121,8 @@ mod tests {
             let mut end = ObjectEnd::default();
             let (first, second) = answer.split_at(cut);
             assert_eq!(end.within(first), None);
-            let behind = [second, b"{\"method\":1}"].concat();
-            assert_eq!(end.within(&behind), Some(second.len()));
+            let with_trailer = [second, b"{\"method\":1}"].concat();
+            assert_eq!(end.within(&with_trailer), Some(second.len()));
         }
     }
 

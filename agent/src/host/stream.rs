@@ -25,10 +25,10 @@ impl StuckCommand {
     }
 
     /// Returns whether the process still exists, and reaps it if it has exited.
-    fn is_there(&self) -> bool {
+    fn is_running(&self) -> bool {
         let mut place = self.place();
-        let is_there = |child: &mut Child| matches!(child.try_wait(), Ok(None));
-        if !place.as_mut().is_some_and(is_there) {
+        let is_running = |child: &mut Child| matches!(child.try_wait(), Ok(None));
+        if !place.as_mut().is_some_and(is_running) {
             *place = None;
         }
         place.is_some()
@@ -69,7 +69,7 @@ impl CommandStream {
         silence: Duration,
         left_behind: &StuckCommand,
     ) -> io::Result<Option<Self>> {
-        if left_behind.is_there() {
+        if left_behind.is_running() {
             let why = "its previous run was killed, but still hangs on disk I/O";
             return Err(io::Error::other(why));
         }
@@ -85,11 +85,11 @@ impl CommandStream {
             }
             return Err(io::Error::other("it was started without a pipe"));
         };
-        let patient = |pipe| TimedPipe { pipe, silence };
+        let timed = |pipe| TimedPipe { pipe, silence };
         Ok(Some(Self {
             child: Some(child),
             left_behind: left_behind.clone(),
-            lines: BufReader::with_capacity(BUFFER_BYTES, patient(out)),
+            lines: BufReader::with_capacity(BUFFER_BYTES, timed(out)),
             complaints: complaints.map(|pipe| TimedPipe { pipe, silence }),
         }))
     }
@@ -228,6 +228,6 @@ mod tests {
             child.wait().unwrap();
         }
         assert!(start().unwrap().unwrap().ended().unwrap().well);
-        assert!(!left_behind.is_there());
+        assert!(!left_behind.is_running());
     }
 }

@@ -22,9 +22,9 @@ pub(crate) struct Timeouts {
 
 impl Timeouts {
     /// The deadline for a single report. A person is waiting and wants it complete.
-    pub(crate) const OF_A_REPORT: Duration = Duration::from_secs(20);
+    pub(crate) const FOR_REPORT: Duration = Duration::from_secs(20);
     /// The deadline in the running agent. It is short because every source is read again soon.
-    pub(crate) const OF_THE_RUNNING_AGENT: Duration = Duration::from_secs(5);
+    pub(crate) const FOR_DAEMON: Duration = Duration::from_secs(5);
 
     /// `deadline` is the time limit for one read or one command.
     pub(crate) fn new(deadline: Duration) -> Self {

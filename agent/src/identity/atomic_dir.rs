@@ -26,7 +26,7 @@ pub(crate) enum StoreError {
     #[error("cannot remove {path}")]
     Remove { path: PathBuf, source: io::Error },
     #[error("{path} cannot be read")]
-    Look { path: PathBuf, source: io::Error },
+    Inspect { path: PathBuf, source: io::Error },
 }
 
 /// One file of a state. It may be a key, so it must not be printed.
@@ -50,7 +50,7 @@ pub(super) fn current(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreEr
     match fs::canonicalize(&path) {
         Ok(found) => Ok(Some(found)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(source) => Err(StoreError::Look { path, source }),
+        Err(source) => Err(StoreError::Inspect { path, source }),
     }
 }
 
@@ -152,7 +152,7 @@ impl<'a> LockedDir<'a> {
 }
 
 fn entries(dir: &Path) -> Result<Vec<String>, StoreError> {
-    let failed = |source| StoreError::Look {
+    let failed = |source| StoreError::Inspect {
         path: dir.to_owned(),
         source,
     };

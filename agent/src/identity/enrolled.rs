@@ -260,8 +260,8 @@ impl NodeEnrolment {
         self.change(|kept| {
             kept.key_pem = key_pem;
             kept.chain = chain;
-            let of_now: Vec<Fingerprint> = kept.trust.iter().map(|ca| fingerprint(ca)).collect();
-            if of_now == self.trust {
+            let current: Vec<Fingerprint> = kept.trust.iter().map(|ca| fingerprint(ca)).collect();
+            if current == self.trust {
                 kept.trust = trust;
             }
         })

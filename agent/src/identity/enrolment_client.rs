@@ -203,7 +203,7 @@ pub(super) async fn renew(
     let answer = in_time(&address, client.renew(request)).await?;
     let answer = answer.map_err(|source| ExchangeError::Failed { source })?;
     let credentials = answer.into_inner().credentials;
-    let kept = of_credentials(credentials, key_pem, about)?;
+    let kept = from_credentials(credentials, key_pem, about)?;
     check(&kept, now)?;
     check_trust(&kept.trust, shown)?;
     Ok(kept)
@@ -268,7 +268,7 @@ async fn connect(
     now: Timestamp,
 ) -> Result<Channel, ExchangeError> {
     let dialled = dial(address, Arc::new(tls)).await;
-    dialled.map_err(|error| in_vain(address, error, now))
+    dialled.map_err(|error| classify_dial_error(address, error, now))
 }
 
 async fn in_time<T>(address: &str, answer: impl Future<Output = T>) -> Result<T, ExchangeError> {
@@ -285,7 +285,7 @@ fn check_answer(
 ) -> Result<EnrolmentFiles, ExchangeError> {
     let v1::EnrolResponse {
         credentials,
-        addresses: told,
+        addresses: announced,
         authority,
     } = answer;
     let authority = Authority::from(authority.ok_or(BadAnswer::Missing("the authority"))?);
@@ -294,16 +294,16 @@ fn check_answer(
         return Err(BadAnswer::Word { what, word }.into());
     }
     let about = EnrolmentJson {
-        addresses: addresses(told)?,
+        addresses: addresses(announced)?,
         cluster: member.cluster.clone(),
         cluster_name: member.cluster_name.clone(),
         node: member.node.clone(),
         authority,
     };
-    of_credentials(credentials, key_pem, about)
+    from_credentials(credentials, key_pem, about)
 }
 
-fn of_credentials(
+fn from_credentials(
     credentials: Option<v1::Credentials>,
     key_pem: String,
     about: EnrolmentJson,
@@ -333,8 +333,8 @@ fn check(kept: &EnrolmentFiles, now: Timestamp) -> Result<(), BadAnswer> {
     Ok(())
 }
 
-fn addresses(told: Vec<String>) -> Result<Vec<String>, BadAnswer> {
-    if told.is_empty() {
+fn addresses(announced: Vec<String>) -> Result<Vec<String>, BadAnswer> {
+    if announced.is_empty() {
         return Err(BadAnswer::Missing("the collector's address"));
     }
     let makes_sense = |address: &String| {
@@ -342,24 +342,24 @@ fn addresses(told: Vec<String>) -> Result<Vec<String>, BadAnswer> {
             .rsplit_once(':')
             .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
     };
-    match told.iter().find(|address| !makes_sense(address)) {
+    match announced.iter().find(|address| !makes_sense(address)) {
         Some(address) => Err(BadAnswer::Word {
             what: "the address",
             word: address.clone(),
         }),
-        None => Ok(told.into_iter().take(MAX_ADDRESSES).collect()),
+        None => Ok(announced.into_iter().take(MAX_ADDRESSES).collect()),
     }
 }
 
 fn refused(status: Status) -> ExchangeError {
-    let said = status.message().trim_end_matches('.');
+    let message = status.message().trim_end_matches('.');
     match status.code() {
         Code::Unauthenticated => ExchangeError::Refused {
-            why: said.to_owned(),
+            why: message.to_owned(),
         },
         Code::FailedPrecondition | Code::InvalidArgument | Code::PermissionDenied => {
             ExchangeError::NotNow {
-                why: said.to_owned(),
+                why: message.to_owned(),
             }
         }
         _ => ExchangeError::Failed { source: status },
@@ -367,7 +367,7 @@ fn refused(status: Status) -> ExchangeError {
 }
 
 /// Classifies the failure of an unauthenticated connection by its root cause.
-fn in_vain(address: &str, error: DialError, now: Timestamp) -> ExchangeError {
+fn classify_dial_error(address: &str, error: DialError, now: Timestamp) -> ExchangeError {
     if is_clock(&error) {
         return clock(address, now);
     }

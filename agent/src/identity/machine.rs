@@ -115,7 +115,7 @@ mod tests {
         let mut made = Command::new("sh");
         made.args(["-c", SELF_SIGNED]).current_dir(&dir);
         assert!(made.output().unwrap().status.success());
-        let host = Host::live_below(root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
+        let host = Host::live_below(root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
         let member =
             ClusterMembership::read(&host, Path::new("/nowhere"), &NodeClaim::default()).unwrap();
 

@@ -107,17 +107,17 @@ impl ClusterMembership {
     pub(crate) fn read(
         host: &Host,
         state_dir: &Path,
-        said: &NodeClaim,
+        claim: &NodeClaim,
     ) -> Result<Self, MembershipError> {
         let conf = conf(host)?;
         let nodelist = match &conf {
             Some(conf) => node_names(conf).ok_or(MembershipError::Nameless)?,
             None => Vec::new(),
         };
-        let node = own_name(host, said.node.as_ref(), &nodelist)?;
+        let node = own_name(host, claim.node.as_ref(), &nodelist)?;
         let pve = pve_cluster(host)?;
         let is_pve = pve.is_some();
-        let cluster = match (pve, &said.cluster) {
+        let cluster = match (pve, &claim.cluster) {
             (Some(id), Some(wanted)) if id != *wanted => {
                 return Err(MembershipError::IdOfPve { id });
             }
@@ -183,11 +183,11 @@ fn conf(host: &Host) -> Result<Option<CorosyncConf>, MembershipError> {
 /// the node list; nothing is guessed.
 fn own_name(
     host: &Host,
-    said: Option<&NodeName>,
+    claim: Option<&NodeName>,
     nodelist: &[NodeName],
 ) -> Result<NodeName, MembershipError> {
     let is_listed = |name: &NodeName| nodelist.is_empty() || nodelist.contains(name);
-    if let Some(name) = said {
+    if let Some(name) = claim {
         if is_listed(name) {
             return Ok(name.clone());
         }

@@ -11,7 +11,7 @@ use crate::host::{Host, Timeouts};
 
 const CONFIG: &str = "etc/quorate/agent.toml";
 
-/// Where to work.
+/// Options for the paths that the agent uses.
 #[derive(Debug, clap::Args)]
 pub(crate) struct PathArgs {
     /// Read the configuration FILE instead of /etc/quorate/agent.toml
@@ -58,7 +58,7 @@ impl PathArgs {
 
 impl NodePaths {
     pub(crate) fn host(&self) -> Host {
-        Host::live_below(&self.root, &Timeouts::new(Timeouts::OF_A_REPORT))
+        Host::live_below(&self.root, &Timeouts::new(Timeouts::FOR_REPORT))
     }
 
     /// Asks systemd to restart the agent and returns whether it accepted. It does not if the

@@ -13,9 +13,9 @@ use super::enrolment_client::{self, ExchangeError};
 
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
 /// A certificate has days left at the first attempt, so hourly retries are enough.
-const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
+const MAX_PAUSE: Duration = Duration::from_secs(3600);
 /// Minimum delay of a renewal after the collector announces a new signing CA.
-const SOONEST: Duration = Duration::from_secs(1);
+const MIN_DELAY: Duration = Duration::from_secs(1);
 const ASKED_WITHIN: Duration = Duration::from_secs(30);
 /// Up to the pause divided by this is added as per-certificate jitter, so that nodes that failed
 /// together do not retry together.
@@ -63,7 +63,7 @@ impl Renewal {
     /// delay. The delay spreads the nodes out, and keeps repeated requests from causing a renewal
     /// loop.
     pub(crate) fn ask(&mut self, enrolled: &NodeEnrolment, now: Timestamp) -> Duration {
-        let pause = SOONEST + ASKED_WITHIN / u32::from(u8::MAX) * u32::from(enrolled.spread());
+        let pause = MIN_DELAY + ASKED_WITHIN / u32::from(u8::MAX) * u32::from(enrolled.spread());
         let at = now.saturating_add(SignedDuration::try_from(pause).unwrap_or_default());
         self.asked = self.asked.or(at.ok());
         pause
@@ -85,7 +85,7 @@ impl Renewal {
 /// a quarter as jitter.
 fn pause(failures: u32, spread: u8) -> Duration {
     let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures));
-    let pause = doubled.min(LONGEST_PAUSE);
+    let pause = doubled.min(MAX_PAUSE);
     pause + pause / SPREAD * u32::from(spread) / u32::from(u8::MAX)
 }
 

@@ -42,7 +42,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 pub(crate) struct Answers {
     /// If set, `Enrol` fails with this status.
     pub(crate) refusal: Option<Status>,
-    pub(crate) spoil: fn(&mut v1::EnrolResponse),
+    pub(crate) tamper: fn(&mut v1::EnrolResponse),
     pub(crate) certificate_life: (SignedDuration, SignedDuration),
     pub(crate) token_life: SignedDuration,
     pub(crate) collector: String,
@@ -95,7 +95,7 @@ impl FakeCollector {
             ca,
             answers: Arc::new(Mutex::new(Answers {
                 refusal: None,
-                spoil: |_| {},
+                tamper: |_| {},
                 certificate_life: (-DAY, DAY * 29),
                 token_life: DAY,
                 collector: COLLECTOR.to_owned(),
@@ -154,8 +154,8 @@ impl FakeCollector {
         change(&mut self.shared.answers.lock().unwrap());
     }
 
-    pub(crate) fn asked<T>(&self, look: impl FnOnce(&Asked) -> T) -> T {
-        look(&self.shared.asked.lock().unwrap())
+    pub(crate) fn asked<T>(&self, inspect: impl FnOnce(&Asked) -> T) -> T {
+        inspect(&self.shared.asked.lock().unwrap())
     }
 }
 
@@ -228,7 +228,7 @@ impl Enrolment for Shared {
                 epoch: 1,
             }),
         };
-        (answers.spoil)(&mut answer);
+        (answers.tamper)(&mut answer);
         Ok(Response::new(answer))
     }
 }
@@ -386,7 +386,7 @@ impl AsyncWrite for Tls {
 /// The text with placeholders for what differs between runs: times, local addresses and random ids.
 pub(crate) fn masked(text: &str) -> String {
     let mask = |word: &str| {
-        let value = word.trim_matches(|letter: char| !letter.is_ascii_alphanumeric());
+        let value = word.trim_matches(|ch: char| !ch.is_ascii_alphanumeric());
         if value.parse::<Date>().is_ok() {
             word.replace(value, "DATE")
         } else if value.parse::<Timestamp>().is_ok() || Time::strptime("%H:%M", value).is_ok() {

@@ -50,7 +50,7 @@ impl Cluster {
         let root = self.root(name);
         let words = ["join", "--root", &root].into_iter();
         let args = Join::parse_from(words.chain(flags.iter().copied())).args;
-        said_of(joined(&args))
+        output_of(joined(&args))
     }
 
     fn found(&self, name: &str) -> Result<String, String> {
@@ -61,7 +61,7 @@ impl Cluster {
         let root = self.root(name);
         let words = ["leave", "--root", &root].into_iter();
         let args = Leave::parse_from(words.chain(flags.iter().copied())).args;
-        said_of(leave::leave(&args))
+        output_of(leave::leave(&args))
     }
 
     fn enrolled(&self, name: &str) -> Option<NodeEnrolment> {
@@ -75,7 +75,7 @@ impl Cluster {
     }
 }
 
-fn said_of(done: anyhow::Result<Vec<String>>) -> Result<String, String> {
+fn output_of(done: anyhow::Result<Vec<String>>) -> Result<String, String> {
     done.map(|lines| lines.join("\n"))
         .map_err(|error| format!("{error:#}"))
 }
@@ -87,16 +87,16 @@ fn other_nodes_join_with_the_join_file() {
     assert_eq!(cluster.found("pve-02").unwrap(), "");
     let token = collector.token().to_text();
     let by_hand = [&collector.address(), "--token", &token, "--cluster"];
-    let said = cluster.join("pve-01", &by_hand).unwrap();
-    let said = masked(&said);
+    let output = cluster.join("pve-01", &by_hand).unwrap();
+    let output = masked(&output);
     expect![[r#"
         pve-01 of lab is enrolled with the collector at ADDRESS. Its certificate is valid until DATE TIME, and renews automatically. Start the agent with `systemctl enable --now quorate-agent`, or restart it if it runs.
-        The other nodes of lab are invited until DATE TIME. Install quorate-agent there, and they join within a minute. Running agents renew the invitation; `quorate-agent leave --cluster` ends it."#]].assert_eq(&said);
-    let enrolled = said.lines().next().unwrap();
+        The other nodes of lab are invited until DATE TIME. Install quorate-agent there, and they join within a minute. Running agents renew the invitation; `quorate-agent leave --cluster` ends it."#]].assert_eq(&output);
+    let enrolled = output.lines().next().unwrap();
     for name in ["pve-02", "pve-03"] {
-        let said = cluster.found(name).unwrap();
-        assert_eq!(masked(&said), enrolled.replace("pve-01", name));
-        assert_eq!(said.lines().count(), 1);
+        let output = cluster.found(name).unwrap();
+        assert_eq!(masked(&output), enrolled.replace("pve-01", name));
+        assert_eq!(output.lines().count(), 1);
         assert_eq!(cluster.found(name).unwrap(), "");
         let stored = cluster.enrolled(name).unwrap();
         assert_eq!(stored.cluster.as_str(), CLUSTER);
@@ -109,14 +109,14 @@ fn other_nodes_join_with_the_join_file() {
     };
     assert_eq!(collector.asked(names), ["pve-01", "pve-02", "pve-03"]);
     // Repeating the command is harmless.
-    let said = cluster.join("pve-01", &by_hand).unwrap();
+    let output = cluster.join("pve-01", &by_hand).unwrap();
     expect![[r#"
         pve-01 of lab is already enrolled with that collector, at ADDRESS, until DATE TIME; --replace gets a new certificate.
-        The other nodes of lab are invited until DATE TIME. Install quorate-agent there, and they join within a minute. Running agents renew the invitation; `quorate-agent leave --cluster` ends it."#]].assert_eq(&masked(&said));
+        The other nodes of lab are invited until DATE TIME. Install quorate-agent there, and they join within a minute. Running agents renew the invitation; `quorate-agent leave --cluster` ends it."#]].assert_eq(&masked(&output));
 }
 
 #[test]
-fn the_token_can_come_from_a_file() {
+fn reads_token_from_file() {
     let cluster = Cluster::new(&["pve-01"]);
     let collector = FakeCollector::in_thread();
     let file = cluster.dir.path().join("token");
@@ -139,24 +139,24 @@ fn node_rejoins_after_leave_while_invited() {
     let token = collector.token().to_text();
     let by_hand = [&collector.address(), "--token", &token, "--cluster"];
     cluster.join("pve-01", &by_hand).unwrap();
-    let said = cluster.leave("pve-01", &[]).unwrap();
-    let left = masked(&said);
+    let output = cluster.leave("pve-01", &[]).unwrap();
+    let left = masked(&output);
     expect![[r#"
         pve-01 left the collector at ADDRESS. If the agent runs, restart it: `systemctl restart quorate-agent`. The certificate stays valid until DATE TIME; to revoke it: `quorate-collector node revoke pve-01`.
         This node will join again, because /etc/pve still has the invitation. To prevent that, run `quorate-agent leave --cluster` or `systemctl disable --now quorate-agent-join.timer`."#]].assert_eq(&left);
     assert_eq!(cluster.enrolled("pve-01"), None);
     assert!(!cluster.found("pve-01").unwrap().is_empty());
-    let said = cluster.leave("pve-01", &["--cluster"]).unwrap();
-    expect!["The invitation is removed. Nodes that joined stay enrolled. A copy of its token works until it expires; to stop that, run `quorate-collector token revoke`."].assert_eq(&said);
+    let output = cluster.leave("pve-01", &["--cluster"]).unwrap();
+    expect!["The invitation is removed. Nodes that joined stay enrolled. A copy of its token works until it expires; to stop that, run `quorate-collector token revoke`."].assert_eq(&output);
     assert!(!cluster.join_file().exists());
     assert!(cluster.enrolled("pve-01").is_some(), "it stays enrolled");
-    let said = cluster.leave("pve-01", &[]).unwrap();
-    assert_eq!(masked(&said), left.lines().next().unwrap());
+    let output = cluster.leave("pve-01", &[]).unwrap();
+    assert_eq!(masked(&output), left.lines().next().unwrap());
     assert_eq!(cluster.found("pve-01").unwrap(), "");
 }
 
 #[test]
-fn unusable_invitation_enrols_nobody() {
+fn unusable_invitation_enrols_no_node() {
     let cluster = Cluster::new(&["pve-01", "pve-02", "web"]);
     let collector = FakeCollector::in_thread();
     collector.answers(|answers| answers.token_life = SignedDuration::from_hours(-1));
@@ -182,7 +182,7 @@ fn unusable_invitation_enrols_nobody() {
 }
 
 #[test]
-fn an_invitation_of_another_cluster_is_refused() {
+fn invitation_for_other_cluster_is_refused() {
     let cluster = Cluster::new(&["pve-01", "pve-02"]);
     let collector = FakeCollector::in_thread();
     let token = collector.token().to_text();
@@ -212,9 +212,9 @@ fn join_without_proxmox_prints_the_cluster_id() {
         "join", "--root", root, &address, "--token", &token, "--node", "pve-03",
     ];
     let args = Join::parse_from(words).args;
-    let said = said_of(invited(&args, &address, &token)).unwrap();
-    assert!(said.contains("add --cluster-id"), "{said}");
+    let output = output_of(invited(&args, &address, &token)).unwrap();
+    assert!(output.contains("add --cluster-id"), "{output}");
     let args = Join::parse_from(words.into_iter().chain(["--cluster"])).args;
-    let why = said_of(invited(&args, &address, &token)).unwrap_err();
+    let why = output_of(invited(&args, &address, &token)).unwrap_err();
     expect!["--cluster needs Proxmox VE; without it, run `quorate-agent join --cluster-id ID` on each other node"].assert_eq(&masked(&why));
 }

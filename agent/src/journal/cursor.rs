@@ -61,7 +61,7 @@ impl Cursor {
     }
 
     /// Returns whether this entry comes after `other`.
-    pub(crate) fn is_behind(&self, other: &Self) -> bool {
+    pub(crate) fn is_after(&self, other: &Self) -> bool {
         if self.journal == other.journal {
             self.number > other.number
         } else if self.is_of_boot(&other.boot) {
@@ -104,9 +104,9 @@ mod tests {
         let on_disk = cursor("bb", 3, 500);
         assert!(in_memory.names_the_same(&on_disk));
         assert!(!in_memory.names_the_same(&cursor("aa", 11, 500)));
-        assert!(cursor("aa", 11, 500).is_behind(&in_memory));
-        assert!(cursor("bb", 4, 501).is_behind(&in_memory));
-        assert!(!on_disk.is_behind(&in_memory));
+        assert!(cursor("aa", 11, 500).is_after(&in_memory));
+        assert!(cursor("bb", 4, 501).is_after(&in_memory));
+        assert!(!on_disk.is_after(&in_memory));
         assert_eq!(in_memory.time().unwrap().as_microsecond(), 0x643f8b3e6c1a0);
     }
 

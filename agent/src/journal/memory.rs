@@ -30,9 +30,9 @@ pub(super) struct JournalMemory {
     state: JournalStatus,
     /// When the current read last made progress.
     came_on: Option<Instant>,
-    /// The start of the current read, and (`looked`) of the last completed one.
+    /// The start of the current read, and (`last_read_at`) of the last completed one.
     began: Option<Instant>,
-    looked: Option<Instant>,
+    last_read_at: Option<Instant>,
     /// Counts and times only. The events are in `events`, where dropping the oldest is cheap.
     journal: Journal,
     events: VecDeque<JournalEvent>,
@@ -47,7 +47,7 @@ impl JournalMemory {
             state: JournalStatus::NeverHeard,
             came_on: None,
             began: None,
-            looked: None,
+            last_read_at: None,
             journal: Journal::default(),
             events: VecDeque::new(),
             problems: VecDeque::new(),
@@ -108,12 +108,12 @@ impl JournalMemory {
         self.began = None;
     }
 
-    pub(super) fn looked(&self) -> Option<Instant> {
-        self.looked
+    pub(super) fn last_read_at(&self) -> Option<Instant> {
+        self.last_read_at
     }
 
     pub(super) fn known(&mut self) {
-        self.looked = self.began.or(self.looked);
+        self.last_read_at = self.began.or(self.last_read_at);
         self.state = JournalStatus::Known(Timestamp::now());
     }
 

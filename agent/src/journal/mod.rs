@@ -71,8 +71,8 @@ impl View {
 
 impl View {
     /// Returns when the last completed read started.
-    pub(crate) fn looked(&self) -> Option<Instant> {
-        locked(&self.0).looked()
+    pub(crate) fn last_read_at(&self) -> Option<Instant> {
+        locked(&self.0).last_read_at()
     }
 }
 
@@ -85,7 +85,7 @@ pub(crate) struct Stopper {
 /// Follows one journal on its own thread, because it waits for the disk and for journalctl.
 #[derive(Debug)]
 pub(crate) struct Follower {
-    looker: JournalReader,
+    reader: JournalReader,
     changes: DirWatcher,
     stop: PipeReader,
 }
@@ -102,7 +102,7 @@ impl Follower {
         }
         let (stop, pipe) = io::pipe()?;
         let follower = Self {
-            looker: JournalReader::new(settings, start, Arc::clone(&shown)),
+            reader: JournalReader::new(settings, start, Arc::clone(&shown)),
             changes: DirWatcher::new()?,
             stop,
         };
@@ -117,7 +117,7 @@ impl Follower {
     ) -> io::Result<JoinHandle<()>> {
         let thread = Builder::new().name("journal".to_owned());
         thread.stack_size(STACK_BYTES).spawn(move || {
-            let shown = self.looker.shown();
+            let shown = self.reader.shown();
             let followed = catch_unwind(AssertUnwindSafe(|| self.run(&mut on_event)));
             if followed.is_err() {
                 let why = "following the journal panicked; this is a bug in quorate-agent";
@@ -132,14 +132,14 @@ impl Follower {
         let mut failures = 0;
         let mut noticed = Instant::now();
         let (mut pace, mut last) = (pace::Pace::default(), noticed);
-        let shown = self.looker.shown();
+        let shown = self.reader.shown();
         loop {
             locked(&shown).comes_on();
-            self.changes.watch(&self.looker.dirs());
+            self.changes.watch(&self.reader.dirs());
             // Anything written from here on is either read now or causes another wake-up.
             self.changes.drain();
             let (began, before) = (Instant::now(), cost::spent());
-            let (spacing, again) = match self.looker.read_new(noticed, on_event) {
+            let (spacing, again) = match self.reader.read_new(noticed, on_event) {
                 Ok(again) => {
                     failures = 0;
                     (
@@ -159,8 +159,8 @@ impl Follower {
                 return;
             }
             if !again {
-                let at_most = SAFETY.min(self.looker.until_retry());
-                if self.changes.wait(&self.stop, at_most) == WaitOutcome::Stopped {
+                let max_wait = SAFETY.min(self.reader.until_retry());
+                if self.changes.wait(&self.stop, max_wait) == WaitOutcome::Stopped {
                     return;
                 }
             }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 /// Reads may use `1 / SHARE` of one core.
 const SHARE: u32 = 500;
-const SHORTEST: Duration = Duration::from_secs(1);
-const LONGEST: Duration = Duration::from_secs(10);
-const LONGEST_BACKOFF: Duration = Duration::from_secs(60);
+const MIN_DELAY: Duration = Duration::from_secs(1);
+const MAX_DELAY: Duration = Duration::from_secs(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// Extra CPU time allowed after a quiet period, so that a burst is seen within a second.
 const ALLOWANCE: Duration = Duration::from_millis(100);
@@ -24,7 +24,7 @@ impl Pace {
     pub(super) fn spacing(&mut self, took: Duration, since_last: Duration) -> Duration {
         self.debt = self.debt.saturating_sub(since_last / SHARE) + took;
         let over = self.debt.saturating_sub(ALLOWANCE);
-        over.saturating_mul(SHARE).clamp(SHORTEST, LONGEST)
+        over.saturating_mul(SHARE).clamp(MIN_DELAY, MAX_DELAY)
     }
 }
 
@@ -33,7 +33,7 @@ pub(super) fn backoff(failures: u32) -> Duration {
     let doubled = 1_u32
         .checked_shl(failures.saturating_sub(1))
         .unwrap_or(u32::MAX);
-    SHORTEST.saturating_mul(doubled.max(1)).min(LONGEST_BACKOFF)
+    MIN_DELAY.saturating_mul(doubled.max(1)).min(MAX_BACKOFF)
 }
 
 #[cfg(test)]
@@ -45,23 +45,23 @@ mod tests {
         let mut pace = Pace::default();
         let (took, mut spent, mut passed) =
             (Duration::from_millis(5), Duration::ZERO, Duration::ZERO);
-        let mut spacing = LONGEST;
-        for look in 0..1000 {
+        let mut spacing = MAX_DELAY;
+        for poll in 0..1000 {
             spacing = pace.spacing(took, spacing);
-            assert!(look >= 19 || spacing == SHORTEST, "{look}");
+            assert!(poll >= 19 || spacing == MIN_DELAY, "{poll}");
             (spent, passed) = (spent + took, passed + spacing);
         }
         assert!(
             spent <= passed / SHARE + ALLOWANCE + took,
             "{spent:?} of {passed:?}"
         );
-        assert_eq!(pace.spacing(Duration::from_secs(5), spacing), LONGEST);
+        assert_eq!(pace.spacing(Duration::from_secs(5), spacing), MAX_DELAY);
     }
 
     #[test]
     fn backoff_doubles_up_to_a_minute() {
         let pauses: Vec<u64> = (1..9).map(|count| backoff(count).as_secs()).collect();
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
-        assert_eq!(backoff(u32::MAX), LONGEST_BACKOFF);
+        assert_eq!(backoff(u32::MAX), MAX_BACKOFF);
     }
 }

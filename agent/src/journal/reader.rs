@@ -125,7 +125,7 @@ impl JournalReader {
             Start::Boot | Start::Now => None,
         };
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
-        let mut looker = Self {
+        let mut reader = Self {
             settings,
             spool,
             shown,
@@ -141,8 +141,8 @@ impl JournalReader {
             too_long: 0,
             left_behind: StuckCommand::default(),
         };
-        looker.seen = looker.stored();
-        looker
+        reader.seen = reader.stored();
+        reader
     }
 
     pub(super) fn shown(&self) -> Arc<Mutex<JournalMemory>> {
@@ -380,7 +380,7 @@ impl JournalReader {
 
     fn take(&mut self, entry: OneOrMany, cursor: Cursor, pass: &mut JournalRun<'_>) {
         let seen = self.seen.as_ref().filter(|_| pass.is_catching_up);
-        let is_new = seen.is_none_or(|seen| cursor.is_behind(seen));
+        let is_new = seen.is_none_or(|seen| cursor.is_after(seen));
         if self.unreadable + self.too_long > 0 {
             self.passed_over(&cursor, is_new, pass.is_storing);
         }
@@ -403,7 +403,7 @@ impl JournalReader {
     }
 
     /// Counts the unreadable lines before this entry and records them as a gap in the spool.
-    fn passed_over(&mut self, behind: &Cursor, is_new: bool, is_storing: bool) {
+    fn passed_over(&mut self, next: &Cursor, is_new: bool, is_storing: bool) {
         let (unreadable, too_long) = (self.unreadable, self.too_long);
         (self.unreadable, self.too_long) = (0, 0);
         if is_new {
@@ -413,7 +413,7 @@ impl JournalReader {
             let before = self.seen.as_ref().filter(|_| is_new);
             let gap = JournalGap {
                 from: before.and_then(Cursor::time),
-                to: behind.time(),
+                to: next.time(),
                 count: Some(unreadable + too_long),
             };
             self.push_gap(&gap);

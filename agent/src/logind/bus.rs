@@ -67,8 +67,8 @@ pub(super) enum Signal {
 #[derive(Debug)]
 pub(super) struct Bus {
     connection: Connection,
-    of_logind: MessageStream,
-    of_its_name: MessageStream,
+    logind_signals: MessageStream,
+    owner_changes: MessageStream,
     /// logind's unique bus name, used to reject signals forged by other clients.
     owner: Option<String>,
 }
@@ -84,13 +84,13 @@ impl Bus {
         let connection = timeout(TIMEOUT, connecting).await;
         let connection = connection.map_err(|_| BusError::Slow)?.map_err(failed)?;
         let listening = listen(&connection);
-        let (of_logind, of_its_name) = listening
+        let (logind_signals, owner_changes) = listening
             .await
             .map_err(|source| BusError::Listen { source })?;
         Ok(Self {
             connection,
-            of_logind,
-            of_its_name,
+            logind_signals,
+            owner_changes,
             owner: None,
         })
     }
@@ -145,7 +145,7 @@ impl Bus {
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<Message>> {
-        for stream in [&mut self.of_logind, &mut self.of_its_name] {
+        for stream in [&mut self.logind_signals, &mut self.owner_changes] {
             if let Poll::Ready(message) = Pin::new(stream).poll_next(context) {
                 return Poll::Ready(message.and_then(Result::ok));
             }
@@ -199,17 +199,17 @@ fn mode_of(word: &str) -> ShutdownMode {
 
 async fn listen(connection: &Connection) -> zbus::Result<(MessageStream, MessageStream)> {
     let signals = || MatchRule::builder().msg_type(Type::Signal);
-    let of_logind = signals()
+    let logind_signals = signals()
         .sender(LOGIND)?
         .path(PATH)?
         .interface(MANAGER)?
         .build();
-    let of_its_name = signals()
+    let owner_changes = signals()
         .sender(BUS)?
         .interface(BUS)?
         .member("NameOwnerChanged")?
         .arg(0, LOGIND)?
         .build();
     let listen = |rule| MessageStream::for_match_rule(rule, connection, Some(MAX_SIGNALS));
-    Ok((listen(of_logind).await?, listen(of_its_name).await?))
+    Ok((listen(logind_signals).await?, listen(owner_changes).await?))
 }

@@ -4,7 +4,7 @@
 //! (<https://systemd.io/INHIBITOR_LOCKS/>, org.freedesktop.login1(5)). The agent uses that time to
 //! report the shutdown while the network is still up.
 //!
-//! The agent delays a shutdown by at most [`TELLS_WITHIN`]; logind itself waits at most 5 s
+//! The agent delays a shutdown by at most [`MAX_SHUTDOWN_DELAY`]; logind itself waits at most 5 s
 //! (`InhibitDelayMaxSec=`). Without a bus or logind, the agent keeps running and reports the gap.
 
 mod bus;
@@ -27,7 +27,7 @@ use bus::{Bus, Inhibit, InhibitorLock, Signal};
 pub(crate) const SYSTEM_BUS: &str = "unix:path=/run/dbus/system_bus_socket";
 
 /// The maximum time by which the agent delays a shutdown.
-const TELLS_WITHIN: Duration = Duration::from_millis(1_500);
+const MAX_SHUTDOWN_DELAY: Duration = Duration::from_millis(1_500);
 /// First delay before reconnecting to the bus or logind. It doubles with each failure.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LAST_RETRY: Duration = Duration::from_secs(60);
@@ -62,30 +62,30 @@ const DELAY: Inhibit<'_> = Inhibit {
 #[derive(Debug)]
 pub(crate) enum LogindEvent {
     /// The agent holds a delay lock and will be notified of shutdowns.
-    Attends,
+    Watching,
     /// Shutdowns cannot be observed. Holds the reason as a full sentence.
     Blind(String),
-    /// The node is shutting down. Send on `told` once that is reported; the shutdown waits for it.
+    /// The node is shutting down. The shutdown waits for a message on `reported`.
     GoingDown {
         announced: AnnouncedShutdown,
-        told: oneshot::Sender<()>,
+        reported: oneshot::Sender<()>,
     },
     /// The shutdown was cancelled.
     TakenBack,
 }
 
 /// Follows logind across its restarts, until the receiver is dropped.
-pub(crate) async fn attend(address: &str, heard: mpsc::Sender<LogindEvent>) {
+pub(crate) async fn watch_shutdowns(address: &str, events: mpsc::Sender<LogindEvent>) {
     let mut pause = FIRST_RETRY;
     loop {
-        let Err(ended) = once(address, &heard, &mut pause).await else {
+        let Err(ended) = once(address, &events, &mut pause).await else {
             return;
         };
         let blind = format!(
             "cannot follow systemd-logind ({}): the agent reports a shutdown only after it has begun.",
             error_chain(&ended)
         );
-        if heard.send(LogindEvent::Blind(blind)).await.is_err() {
+        if events.send(LogindEvent::Blind(blind)).await.is_err() {
             return;
         }
         sleep(pause).await;
@@ -96,14 +96,14 @@ pub(crate) async fn attend(address: &str, heard: mpsc::Sender<LogindEvent>) {
 /// Follows one bus connection until it fails. Returns `Ok` when the receiver is dropped.
 async fn once(
     address: &str,
-    heard: &mpsc::Sender<LogindEvent>,
+    events: &mpsc::Sender<LogindEvent>,
     pause: &mut Duration,
 ) -> Result<(), BusError> {
     let mut bus = Bus::connect(address).await?;
     // Dropping this value releases the lock.
     let mut lock: Option<InhibitorLock> = Some(bus.inhibit(&DELAY).await?);
     *pause = FIRST_RETRY;
-    if heard.send(LogindEvent::Attends).await.is_err() {
+    if events.send(LogindEvent::Watching).await.is_err() {
         return Ok(());
     }
     let mut is_going = false;
@@ -114,23 +114,26 @@ async fn once(
             Signal::TakenBack if !is_going => {}
             Signal::GoingDown(mode) => {
                 is_going = true;
-                let (told, all_know) = oneshot::channel();
+                let (reported, all_know) = oneshot::channel();
                 let at = Timestamp::now();
                 let announced = AnnouncedShutdown { at, mode };
-                if heard
-                    .send(LogindEvent::GoingDown { announced, told })
+                if events
+                    .send(LogindEvent::GoingDown {
+                        announced,
+                        reported,
+                    })
                     .await
                     .is_err()
                 {
                     return Ok(());
                 }
                 // The shutdown continues whether or not it was reported in time.
-                let _ = timeout(TELLS_WITHIN, all_know).await;
+                let _ = timeout(MAX_SHUTDOWN_DELAY, all_know).await;
                 drop(lock.take());
             }
             Signal::TakenBack => {
                 is_going = false;
-                if heard.send(LogindEvent::TakenBack).await.is_err() {
+                if events.send(LogindEvent::TakenBack).await.is_err() {
                     return Ok(());
                 }
                 lock = Some(bus.inhibit(&DELAY).await?);
@@ -141,7 +144,7 @@ async fn once(
             Signal::LogindCameBack => {
                 if let Ok(again) = bus.inhibit(&DELAY).await {
                     (lock, is_going) = (Some(again), false);
-                    if heard.send(LogindEvent::TakenBack).await.is_err() {
+                    if events.send(LogindEvent::TakenBack).await.is_err() {
                         return Ok(());
                     }
                 }

@@ -163,15 +163,15 @@ impl FakeLogind {
     pub(crate) async fn announce(&self, start: bool, kind: &str) {
         let emitter = SignalEmitter::new(&self.connection, PATH).unwrap();
         let about = HashMap::from([("type", Value::from(kind))]);
-        let said = Manager::prepare_for_shutdown_with_metadata(&emitter, start, about);
-        said.await.unwrap();
+        let sent = Manager::prepare_for_shutdown_with_metadata(&emitter, start, about);
+        sent.await.unwrap();
         self.announce_in_the_old_way(start).await;
     }
 
     pub(crate) async fn announce_in_the_old_way(&self, start: bool) {
         let emitter = SignalEmitter::new(&self.connection, PATH).unwrap();
-        let said = Manager::prepare_for_shutdown(&emitter, start);
-        said.await.unwrap();
+        let sent = Manager::prepare_for_shutdown(&emitter, start);
+        sent.await.unwrap();
     }
 
     /// Returns the last granted lock and the total number granted.

@@ -8,29 +8,32 @@ use super::*;
 
 /// Starts following the bus and returns the event receiver.
 fn listening(bus: &FakeBus) -> mpsc::Receiver<LogindEvent> {
-    let (sender, heard) = mpsc::channel(4);
+    let (sender, events) = mpsc::channel(4);
     let address = bus.address();
-    tokio::spawn(async move { attend(&address, sender).await });
-    heard
+    tokio::spawn(async move { watch_shutdowns(&address, sender).await });
+    events
 }
 
-async fn next(heard: &mut mpsc::Receiver<LogindEvent>) -> LogindEvent {
-    let next = timeout(Duration::from_secs(20), heard.recv()).await;
+async fn next(events: &mut mpsc::Receiver<LogindEvent>) -> LogindEvent {
+    let next = timeout(Duration::from_secs(20), events.recv()).await;
     next.expect("nothing is heard").expect("it ended")
 }
 
 async fn going_down(
-    heard: &mut mpsc::Receiver<LogindEvent>,
+    events: &mut mpsc::Receiver<LogindEvent>,
 ) -> (Option<ShutdownMode>, oneshot::Sender<()>) {
-    match next(heard).await {
-        LogindEvent::GoingDown { announced, told } => (announced.mode, told),
+    match next(events).await {
+        LogindEvent::GoingDown {
+            announced,
+            reported,
+        } => (announced.mode, reported),
         other => panic!("{other:?}"),
     }
 }
 
-async fn attends(heard: &mut mpsc::Receiver<LogindEvent>) {
-    let next = next(heard).await;
-    assert!(matches!(next, LogindEvent::Attends), "{next:?}");
+async fn expect_watching(events: &mut mpsc::Receiver<LogindEvent>) {
+    let next = next(events).await;
+    assert!(matches!(next, LogindEvent::Watching), "{next:?}");
 }
 
 async fn until(what: impl Fn() -> bool) {
@@ -46,32 +49,32 @@ async fn shutdown_is_delayed_until_reported_or_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
-    let mut heard = listening(&bus);
-    attends(&mut heard).await;
+    let mut events = listening(&bus);
+    expect_watching(&mut events).await;
     let (lock, _) = logind.last_lock().unwrap();
     assert_eq!((&*lock.what, &*lock.mode), ("shutdown", "delay"));
     assert!(lock.why.contains("collector") && lock.is_held());
 
     logind.announce(true, "reboot").await;
-    let (mode, told) = going_down(&mut heard).await;
+    let (mode, reported) = going_down(&mut events).await;
     assert_eq!(mode, Some(ShutdownMode::Reboot));
     sleep(Duration::from_millis(100)).await;
     assert!(lock.is_held(), "nobody has told it yet");
-    told.send(()).unwrap();
+    reported.send(()).unwrap();
     until(|| !lock.is_held()).await;
 
     // The shutdown is cancelled. The next one is never reported, so the delay times out.
     logind.announce(false, "reboot").await;
-    assert!(matches!(next(&mut heard).await, LogindEvent::TakenBack));
+    assert!(matches!(next(&mut events).await, LogindEvent::TakenBack));
     until(|| logind.last_lock().unwrap().1 == 2).await;
     let (lock, _) = logind.last_lock().unwrap();
     logind.announce(true, "poweroff").await;
-    let (mode, told) = going_down(&mut heard).await;
+    let (mode, reported) = going_down(&mut events).await;
     let began = Instant::now();
     assert_eq!(mode, Some(ShutdownMode::PowerOff));
     until(|| !lock.is_held()).await;
-    assert!(began.elapsed() < TELLS_WITHIN + Duration::from_secs(1));
-    drop(told);
+    assert!(began.elapsed() < MAX_SHUTDOWN_DELAY + Duration::from_secs(1));
+    drop(reported);
 }
 
 #[tokio::test]
@@ -79,10 +82,10 @@ async fn systemd_before_255_gives_no_shutdown_mode() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
-    let mut heard = listening(&bus);
-    attends(&mut heard).await;
+    let mut events = listening(&bus);
+    expect_watching(&mut events).await;
     logind.announce_in_the_old_way(true).await;
-    assert_eq!(going_down(&mut heard).await.0, None);
+    assert_eq!(going_down(&mut events).await.0, None);
 }
 
 #[tokio::test]
@@ -90,13 +93,13 @@ async fn forged_signal_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
-    let stranger = FakeLogind::named(&bus, "org.example.stranger").await;
-    let mut heard = listening(&bus);
-    attends(&mut heard).await;
-    stranger.announce(true, "poweroff").await;
+    let impostor = FakeLogind::named(&bus, "org.example.stranger").await;
+    let mut events = listening(&bus);
+    expect_watching(&mut events).await;
+    impostor.announce(true, "poweroff").await;
     sleep(Duration::from_millis(100)).await;
     logind.announce(true, "reboot").await;
-    let (mode, _) = going_down(&mut heard).await;
+    let (mode, _) = going_down(&mut events).await;
     assert_eq!(mode, Some(ShutdownMode::Reboot));
 }
 
@@ -105,15 +108,15 @@ async fn lock_is_retaken_after_logind_or_bus_restart() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
-    let mut heard = listening(&bus);
-    attends(&mut heard).await;
+    let mut events = listening(&bus);
+    expect_watching(&mut events).await;
     drop(logind);
     let logind = FakeLogind::start(&bus).await;
     until(|| logind.last_lock().is_some()).await;
     assert!(logind.last_lock().unwrap().0.is_held());
 
     drop(bus);
-    let blind = next(&mut heard).await;
+    let blind = next(&mut events).await;
     let LogindEvent::Blind(why) = blind else {
         panic!("{blind:?}");
     };
@@ -121,16 +124,16 @@ async fn lock_is_retaken_after_logind_or_bus_restart() {
     assert!(why.contains(&broke_off), "{why}");
     let bus = FakeBus::start(dir.path()).await;
     let logind = FakeLogind::start(&bus).await;
-    while !matches!(next(&mut heard).await, LogindEvent::Attends) {}
+    while !matches!(next(&mut events).await, LogindEvent::Watching) {}
     assert!(logind.last_lock().unwrap().0.is_held());
 }
 
 #[tokio::test]
 async fn missing_bus_is_reported_with_a_reason() {
-    let (sender, mut heard) = mpsc::channel(4);
+    let (sender, mut events) = mpsc::channel(4);
     let address = "unix:path=/nonexistent/bus";
-    tokio::spawn(attend(address, sender));
-    let blind = next(&mut heard).await;
+    tokio::spawn(watch_shutdowns(address, sender));
+    let blind = next(&mut events).await;
     let LogindEvent::Blind(why) = blind else {
         panic!("{blind:?}");
     };

@@ -353,9 +353,9 @@ mod tests {
             "1 lost",
         );
         let denied = message(NLMSG_ERROR, 0, &(-1_i32).to_ne_bytes());
-        let said = "0 the kernel refused to list links: Operation not permitted (os error 1)";
-        check(&denied, said);
-        check(&message(NLMSG_DONE, 0, &(-1_i32).to_ne_bytes()), said);
+        let expected = "0 the kernel refused to list links: Operation not permitted (os error 1)";
+        check(&denied, expected);
+        check(&message(NLMSG_DONE, 0, &(-1_i32).to_ne_bytes()), expected);
         check(&link[..20], "0 lost");
         check(&[1, 2, 3], "0 lost");
     }

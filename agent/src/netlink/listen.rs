@@ -57,7 +57,7 @@ pub(crate) struct KernelNotice {
 /// not reported.
 pub(crate) async fn listen(woke: impl FnMut(KernelNotice)) -> io::Error {
     match open() {
-        Ok(socket) => hear(&socket, woke).await,
+        Ok(socket) => receive_notices(&socket, woke).await,
         Err(error) => error,
     }
 }
@@ -75,9 +75,9 @@ fn open() -> io::Result<TokioSocket> {
     Ok(socket)
 }
 
-async fn hear(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice)) -> io::Error {
+async fn receive_notices(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice)) -> io::Error {
     let mut room = Vec::with_capacity(ROOM_BYTES);
-    let mut heard = KernelNotice {
+    let mut notice = KernelNotice {
         at: Instant::now(),
         messages: 0,
         passed_over: 0,
@@ -92,16 +92,16 @@ async fn hear(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice)) -> io::E
         loop {
             match next {
                 Ok(()) => {
-                    heard.messages += 1;
+                    notice.messages += 1;
                     if is_noise(&room) {
-                        heard.passed_over += 1;
+                        notice.passed_over += 1;
                     } else {
                         first.get_or_insert_with(Instant::now);
                     }
                 }
                 Err(error) => match error.raw_os_error().map(Errno::from_raw) {
                     Some(Errno::ENOBUFS) => {
-                        heard.overruns += 1;
+                        notice.overruns += 1;
                         first.get_or_insert_with(Instant::now);
                     }
                     Some(Errno::EINTR) => {}
@@ -119,8 +119,8 @@ async fn hear(socket: &TokioSocket, mut woke: impl FnMut(KernelNotice)) -> io::E
                 .map(|_| ());
         }
         if let Some(at) = first {
-            heard.at = at;
-            woke(heard);
+            notice.at = at;
+            woke(notice);
         }
         if let Some(end) = window.is_spent() {
             sleep_until(end.into()).await;

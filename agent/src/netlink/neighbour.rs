@@ -37,10 +37,10 @@ impl NeighbourDump {
                 .add("a message on a neighbour is too short".to_owned());
             return;
         };
-        let (mut is_it, mut hardware) = (false, None);
+        let (mut is_match, mut hardware) = (false, None);
         let take = |attribute: Attribute<'_>| {
             match attribute.kind {
-                libc::NDA_DST => is_it = is_address(attribute.bytes, self.address),
+                libc::NDA_DST => is_match = is_address(attribute.bytes, self.address),
                 libc::NDA_LLADDR => hardware = HardwareAddress::from_bytes(attribute.bytes),
                 _ => {}
             }
@@ -52,7 +52,7 @@ impl NeighbourDump {
         });
         // Skip entries whose address resolution is incomplete or failed.
         let answered = state & (libc::NUD_INCOMPLETE | libc::NUD_FAILED) == 0;
-        if let Some(hardware) = hardware.filter(|_| is_it && answered) {
+        if let Some(hardware) = hardware.filter(|_| is_match && answered) {
             self.reached_by.insert(hardware);
         }
     }

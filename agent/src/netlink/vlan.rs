@@ -150,15 +150,15 @@ mod tests {
         let names = Names::from([(7, IfaceName::new("bond0").unwrap())]);
         found.take(&message(entries), &names);
         let ranges = found.ports.iter().flat_map(|port| &port.vlans);
-        let mut said: Vec<String> = ranges
+        let mut actual: Vec<String> = ranges
             .map(|range| {
                 let pvid = if range.pvid { " PVID" } else { "" };
                 let untagged = if range.untagged { " untagged" } else { "" };
                 format!("{}-{}{pvid}{untagged}", range.first, range.last)
             })
             .collect();
-        said.extend(found.unread.into_sentences());
-        expect.assert_eq(&said.join("; "));
+        actual.extend(found.unread.into_sentences());
+        expect.assert_eq(&actual.join("; "));
     }
 
     const PVID_UNTAGGED: u16 = 6;

@@ -46,12 +46,12 @@ fn only_names_and_numbers_become_arguments() {
 fn each_kind_is_rate_limited() {
     let (mut asked, now) = (ProbeHistory::default(), Instant::now());
     let of = ProbeKind::CephOkToStop;
-    for _ in 0..MAX_OF_CEPH {
+    for _ in 0..MAX_CEPH_PROBES {
         asked.may(of(DaemonKind::Mon), now).unwrap();
     }
     let refused = asked.may(of(DaemonKind::Mon), now);
-    let most = MAX_OF_CEPH;
-    assert_eq!(refused, Err(ProbeRefusal::TooOften { most }));
+    let limit = MAX_CEPH_PROBES;
+    assert_eq!(refused, Err(ProbeRefusal::TooOften { limit }));
     for kind in [of(DaemonKind::Osd), of(DaemonKind::Mds), ProbeKind::EtcPve] {
         asked.may(kind, now).unwrap();
     }
@@ -61,7 +61,7 @@ fn each_kind_is_rate_limited() {
 #[tokio::test]
 async fn unknown_probe_gets_an_error() {
     let prober = Prober::new(
-        Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT),
+        Timeouts::new(Timeouts::FOR_DAEMON),
         LatestFacts::default(),
         CounterChecks::default(),
     );
@@ -77,44 +77,44 @@ async fn unknown_probe_gets_an_error() {
 
 async fn ask_etc_pve(
     latest_facts: &LatestFacts,
-    looks: &CounterChecks,
+    counter_checks: &CounterChecks,
 ) -> Option<v1::probe_answer::Answer> {
-    let timeouts = Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT);
-    let prober = Prober::new(timeouts, latest_facts.clone(), looks.clone());
+    let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
+    let prober = Prober::new(timeouts, latest_facts.clone(), counter_checks.clone());
     let question = Some(v1::probe::Question::EtcPve(v1::EtcPve {}));
     prober.answer(v1::Probe { id: 1, question }).await.answer
 }
 
 #[tokio::test(start_paused = true)]
 async fn etc_pve_changes_are_published_before_answering() {
-    let (latest_facts, looks) = (LatestFacts::default(), CounterChecks::default());
+    let (latest_facts, counter_checks) = (LatestFacts::default(), CounterChecks::default());
     let read = |read_at_boottime_ms| ReadFact {
         fact: Arc::new(Family::Ha.absent()),
         read_at_boottime_ms,
     };
     latest_facts.post(read(1));
-    let looking = looks.clone();
+    let looking = counter_checks.clone();
     tokio::spawn(async move {
         loop {
             looking.wait_for_request().await;
             looking.publish(boottime_ms(), &Ok([Wake::Pve].into()));
         }
     });
-    let mut answer = pin!(ask_etc_pve(&latest_facts, &looks));
-    assert!(timeout(TOLD_WITHIN / 2, &mut answer).await.is_err());
+    let mut answer = pin!(ask_etc_pve(&latest_facts, &counter_checks));
+    assert!(timeout(REPORT_TIMEOUT / 2, &mut answer).await.is_err());
     latest_facts.post(read(u64::MAX));
-    let told = timeout(TOLD_WITHIN / 4, answer).await.unwrap();
+    let result = timeout(REPORT_TIMEOUT / 4, answer).await.unwrap();
     assert_eq!(
-        told,
+        result,
         Some(v1::probe_answer::Answer::Json("true".to_owned()))
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn hanging_etc_pve_times_out() {
-    let told = ask_etc_pve(&LatestFacts::default(), &CounterChecks::default()).await;
+    let result = ask_etc_pve(&LatestFacts::default(), &CounterChecks::default()).await;
     assert!(
-        matches!(told, Some(v1::probe_answer::Answer::Failed(error)) if error.kind() == v1::read_error::Kind::Timeout)
+        matches!(result, Some(v1::probe_answer::Answer::Failed(error)) if error.kind() == v1::read_error::Kind::Timeout)
     );
 }
 
@@ -139,7 +139,7 @@ impl Node {
         std::fs::create_dir_all(&bin).unwrap();
         let asked = node.asked_path();
         let asked = asked.display();
-        let node_ls = says(NODE_LS, "", 0);
+        let node_ls = printing(NODE_LS, "", 0);
         let script = format!(
             "#!/bin/sh\necho \"$*\" >>'{asked}'\ncase \"$*\" in *'node ls'*) {{\n{node_ls}\n}} ;; esac\n{script}\n"
         );
@@ -176,7 +176,7 @@ impl Node {
 }
 
 /// Returns a script that prints `out` and `err` and exits with `code`.
-fn says(out: &str, err: &str, code: u8) -> String {
+fn printing(out: &str, err: &str, code: u8) -> String {
     format!("cat <<'END'\n{out}END\ncat >&2 <<'END'\n{err}END\nexit {code}")
 }
 
@@ -206,35 +206,35 @@ fn ceph_yes_and_no_are_passed_on() {
               \"bad_become_inactive\":[\"1.2\",\"1.9\"],\"ok_become_degraded\":[\"1.0\"]}\n";
     let busy =
         "Error EBUSY: unsafe to stop osd(s) at this time (2 PGs are or would become offline)\n";
-    check(Osd, &says(YES, "", 0), &json!(true), "\"3\"");
-    check(Osd, &says(no, busy, 16), &json!(false), "1.9");
+    check(Osd, &printing(YES, "", 0), &json!(true), "\"3\"");
+    check(Osd, &printing(no, busy, 16), &json!(false), "1.9");
     check(
         Mds,
-        &says("", "should be safe to stop mds.3\n", 0),
+        &printing("", "should be safe to stop mds.3\n", 0),
         &json!(true),
         "\"3\"",
     );
     // Ceph does not know the state of all placement groups.
     let again = "Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions\n";
-    check(Osd, &says("", again, 11), &Value::Null, "unknown state");
+    check(Osd, &printing("", again, 11), &Value::Null, "unknown state");
 }
 
 #[test]
 fn ids_come_only_from_ceph_output() {
-    let said = [
-        (DaemonKind::Osd, says(YES, "", 0), json!(["3"])),
+    let output = [
+        (DaemonKind::Osd, printing(YES, "", 0), json!(["3"])),
         (
             DaemonKind::Mds,
-            says("", "should be safe to stop\n", 0),
+            printing("", "should be safe to stop\n", 0),
             json!([]),
         ),
         (
             DaemonKind::Osd,
-            says("{\"ok_to_stop\":true}\n", "", 0),
+            printing("{\"ok_to_stop\":true}\n", "", 0),
             json!([]),
         ),
     ];
-    for (what, script, ids) in said {
+    for (what, script, ids) in output {
         let answer = Node::with(&script).answer(what, &["3"], LONG).unwrap();
         assert_eq!(answer["ids"], ids, "{answer}");
     }
@@ -242,27 +242,27 @@ fn ids_come_only_from_ceph_output() {
 
 #[test]
 fn yes_with_failing_exit_code_is_an_error() {
-    expect!["ceph says yes, but exits with an error"].assert_eq(&no_answer(&says(YES, "", 1)));
+    expect!["ceph says yes, but exits with an error"].assert_eq(&no_answer(&printing(YES, "", 1)));
 }
 
 #[test]
 fn unusable_ceph_output_is_an_error() {
     check_no_answer(
-        &says("", "Error ENOENT: osd.3 does not exist\n", 2),
+        &printing("", "Error ENOENT: osd.3 does not exist\n", 2),
         "ENOENT",
     );
     check_no_answer(
-        &says(
+        &printing(
             "",
             "[errno 110] RADOS timed out (error connecting to the cluster)\n",
             1,
         ),
         "timed out",
     );
-    check_no_answer(&says("yes\n", "", 0), "");
-    check_no_answer(&says("", "", 0), "");
+    check_no_answer(&printing("yes\n", "", 0), "");
+    check_no_answer(&printing("", "", 0), "");
     check_no_answer("head -c 64 /dev/urandom", "");
-    check_no_answer(&says("{\"ok_to_stop\":tru\n", "", 0), "");
+    check_no_answer(&printing("{\"ok_to_stop\":tru\n", "", 0), "");
     check_no_answer("kill -SEGV $$", "signal 11");
     // One byte over the output limit for tools.
     check_no_answer("head -c 33554433 /dev/zero | tr '\\0' 'x'", "32 MiB");
@@ -272,7 +272,7 @@ fn unusable_ceph_output_is_an_error() {
 fn without_ceph_there_is_no_answer() {
     let answer = Node::without_ceph().answer(DaemonKind::Osd, &["3"], LONG);
     assert_eq!(answer, Err(ProbeRefusal::NoCeph.to_string()));
-    let node = Node::with(&says(YES, "", 0));
+    let node = Node::with(&printing(YES, "", 0));
     std::fs::remove_file(node.root.path().join(CONF)).unwrap();
     let answer = node.answer(DaemonKind::Osd, &["3"], LONG);
     assert_eq!(answer, Err(ProbeRefusal::NoCeph.to_string()));
@@ -299,8 +299,8 @@ fn hanging_ceph_times_out_and_runs_once() {
 
 #[test]
 fn monitor_is_looked_up_before_ok_to_stop() {
-    let quorum = says(QUORUM, "", 0);
-    let yes = says(
+    let quorum = printing(QUORUM, "", 0);
+    let yes = printing(
         "",
         "quorum should be preserved (pve-01,pve-03) after stopping [pve-02]\n",
         0,
@@ -329,7 +329,7 @@ fn unknown_osd_or_mds_is_rejected() {
         "../../../crates/facts/fixtures/ceph/captured-pacific-16.2.15-osd-ok-to-stop-unknown.json"
     );
     for (what, id) in [(DaemonKind::Osd, "99"), (DaemonKind::Mds, "nobody")] {
-        let node = Node::with(&says(yes, "", 0));
+        let node = Node::with(&printing(yes, "", 0));
         let why = node.answer(what, &[id], LONG).unwrap_err();
         let id = id.to_owned();
         assert_eq!(why, ProbeRefusal::NoSuchDaemon { id }.to_string());

@@ -64,8 +64,8 @@ impl ChangeWriter {
         }
     }
 
-    pub(super) fn keep(&mut self, told: &TimedChange) {
-        let TimedChange { change, at, .. } = told;
+    pub(super) fn keep(&mut self, timed: &TimedChange) {
+        let TimedChange { change, at, .. } = timed;
         if !self.allowance.take(Instant::now()) {
             self.limits.hit(TOO_FAST, 1);
             return;

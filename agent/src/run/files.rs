@@ -44,7 +44,7 @@ pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
         .name("files".to_owned())
         .stack_size(STACK_BYTES);
     thread.spawn(move || {
-        if hear(inotify, &wakes, &limits).is_err() {
+        if forward_events(inotify, &wakes, &limits).is_err() {
             // The sources still poll at their own intervals.
             limits.hit("changes of files cannot be heard any more", 1);
         }
@@ -52,7 +52,7 @@ pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
     Ok(())
 }
 
-fn hear(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::Result<()> {
+fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::Result<()> {
     let mut room = [0; ROOM_BYTES];
     let mut watched = Vec::new();
     loop {

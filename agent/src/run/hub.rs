@@ -43,7 +43,7 @@ pub(crate) struct TimedChange {
 #[derive(Debug)]
 pub(crate) struct Hub {
     report: NodeReport,
-    heard: Vec<Family>,
+    seen_families: Vec<Family>,
     /// The last known fact of each family that is currently unreadable.
     known_before: BTreeMap<Family, Fact>,
 }
@@ -52,7 +52,7 @@ impl Hub {
     pub(crate) fn new() -> Self {
         Self {
             report: NodeReport::never_heard(),
-            heard: Vec::new(),
+            seen_families: Vec::new(),
             known_before: BTreeMap::new(),
         }
     }
@@ -67,12 +67,12 @@ impl Hub {
             HubEvent::Fact {
                 fact, noticed, at, ..
             } => {
-                let told = |change| TimedChange {
+                let timed = |change| TimedChange {
                     change,
                     noticed,
                     at,
                 };
-                self.replace(*fact).into_iter().map(told).collect()
+                self.replace(*fact).into_iter().map(timed).collect()
             }
             HubEvent::Event { event, noticed, at } => vec![TimedChange {
                 change: change::of_journal(&event),
@@ -84,8 +84,8 @@ impl Hub {
 
     fn replace(&mut self, fact: Fact) -> Vec<Change> {
         let family = fact.family();
-        if !self.heard.contains(&family) {
-            self.heard.push(family);
+        if !self.seen_families.contains(&family) {
+            self.seen_families.push(family);
         }
         let before = self.report.replace(family.never_heard());
         let mut changes = change::changes(&before, &fact);
@@ -113,7 +113,7 @@ impl Hub {
         Family::ALL
             .iter()
             .copied()
-            .filter(|family| !self.heard.contains(family))
+            .filter(|family| !self.seen_families.contains(family))
     }
 }
 
@@ -125,15 +125,15 @@ mod tests {
 
     use super::*;
 
-    fn told(hub: &mut Hub, fact: Fact) -> Vec<String> {
+    fn sentences_for(hub: &mut Hub, fact: Fact) -> Vec<String> {
         let news = HubEvent::Fact {
             fact: Box::new(fact),
             noticed: None,
             began_boottime_ms: 0,
             at: Timestamp::now(),
         };
-        let told = hub.take(news).into_iter();
-        told.map(|told| told.change.sentence).collect()
+        let changes = hub.take(news).into_iter();
+        changes.map(|timed| timed.change.sentence).collect()
     }
 
     fn corosync(quorate: bool) -> Fact {
@@ -150,12 +150,15 @@ mod tests {
     #[test]
     fn changes_during_outage_are_reported_afterwards() {
         let mut hub = Hub::new();
-        assert!(told(&mut hub, corosync(true)).is_empty());
+        assert!(sentences_for(&mut hub, corosync(true)).is_empty());
         let failed = Family::Corosync.failed(facts::read_error::ReadError::other("gone"));
-        assert_eq!(told(&mut hub, failed), ["corosync cannot be read: gone"]);
-        let back = told(&mut hub, corosync(false));
+        assert_eq!(
+            sentences_for(&mut hub, failed),
+            ["corosync cannot be read: gone"]
+        );
+        let back = sentences_for(&mut hub, corosync(false));
         expect!["corosync can be read again"].assert_eq(&back[0]);
         assert!(back[1].starts_with("quorum: lost"), "{back:?}");
-        assert!(told(&mut hub, corosync(false)).is_empty());
+        assert!(sentences_for(&mut hub, corosync(false)).is_empty());
     }
 }

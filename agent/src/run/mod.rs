@@ -55,7 +55,7 @@ use systemd::SystemdNotifier;
 
 /// Maximum number of socket requests waiting for the hub.
 const MAX_QUESTIONS: usize = 8;
-const MAX_WORDS_OF_LOGIND: usize = 4;
+const MAX_LOGIND_EVENTS: usize = 4;
 const BYTES_PER_MIB: u64 = 1 << 20;
 
 /// Runs the agent until SIGTERM
@@ -87,7 +87,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
     let config = Config::read(args.config.as_deref())?;
     // The initial directory may be on a file system that hangs or needs to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
-    let timeouts = Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT);
+    let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
     for remark in privilege::give_up(&Host::live(&timeouts))? {
         tracing::warn!("{remark}");
     }
@@ -106,7 +106,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
         let socket = Socket::listen(&config.socket)?;
         let (asked, questions) = mpsc::channel(MAX_QUESTIONS);
         tokio::spawn(socket.serve(asked, config.state_dir.clone()));
-        let looks = CounterChecks::default();
+        let counter_checks = CounterChecks::default();
         let sources = SourceSet::open(SourceSetOptions {
             timeouts: timeouts.clone(),
             disabled: config.sources_disabled.clone(),
@@ -116,14 +116,14 @@ fn live(args: &Args) -> anyhow::Result<()> {
                 Err(_) => Start::Boot,
             },
             limits: own.limits.clone(),
-            looks: looks.clone(),
+            counter_checks: counter_checks.clone(),
         })?;
         let uplink = Uplink::begin(uplink::UplinkOptions {
             state_dir: config.state_dir.clone(),
             root: PathBuf::from("/"),
             timeouts: timeouts.clone(),
             latest_facts: own.latest_facts.clone(),
-            looks,
+            counter_checks,
             spool: own.spool.as_ref().ok().map(Arc::clone),
         });
         let asked = SocketAnswerer {
@@ -134,7 +134,7 @@ fn live(args: &Args) -> anyhow::Result<()> {
         };
         let guard = own.guard.clone();
         tokio::spawn(guard.keep(config.state_dir.clone()));
-        attend(sources, asked, own, began).await
+        main_loop(sources, asked, own, began).await
     });
     // A hanging source must not keep the agent from stopping.
     runtime.shutdown_background();
@@ -142,15 +142,15 @@ fn live(args: &Args) -> anyhow::Result<()> {
 }
 
 /// The main loop: handles events and socket requests until a signal stops the agent.
-async fn attend(
+async fn main_loop(
     mut sources: SourceSet,
     mut questions: SocketAnswerer,
     mut own: AgentStatus,
     began: Instant,
 ) -> anyhow::Result<()> {
     let mut hub = Hub::new();
-    let (heard, mut of_logind) = mpsc::channel(MAX_WORDS_OF_LOGIND);
-    tokio::spawn(logind::attend(logind::SYSTEM_BUS, heard));
+    let (logind_sender, mut logind_events) = mpsc::channel(MAX_LOGIND_EVENTS);
+    tokio::spawn(logind::watch_shutdowns(logind::SYSTEM_BUS, logind_sender));
     let spool = own.spool.as_ref().ok().map(Arc::clone);
     let mut transitions = spool.map(|spool| ChangeWriter::begin(spool, own.limits.clone()));
     let mut is_ready = false;
@@ -169,9 +169,9 @@ async fn attend(
                     tracing::info!("ready in {ms:.1} ms");
                 }
             }
-            Some(heard) = of_logind.recv() => {
-                if let Some(urgent) = own.shutdown.take(heard, hub.report()) {
-                    own.tell_at_once(urgent, &mut hub, transitions.as_mut(), &questions.uplink);
+            Some(event) = logind_events.recv() => {
+                if let Some(urgent) = own.shutdown.take(event, hub.report()) {
+                    own.publish_urgent(urgent, &mut hub, transitions.as_mut(), &questions.uplink);
                 }
             }
             Some(asked) = questions.waiting.recv() => questions.answer(asked, hub.report()),
@@ -208,7 +208,7 @@ struct AgentStatus {
 impl AgentStatus {
     /// Publishes an urgent event. Notifies its waiter once the event is on disk and handed to the
     /// connected collector.
-    fn tell_at_once(
+    fn publish_urgent(
         &self,
         urgent: UrgentEvent,
         hub: &mut Hub,
@@ -216,7 +216,7 @@ impl AgentStatus {
         uplink: &Uplink,
     ) {
         self.publish(urgent.news, hub, transitions.as_deref_mut());
-        let Some(told) = urgent.told else {
+        let Some(reported) = urgent.reported else {
             return;
         };
         let written = transitions.map(|transitions| transitions.written());
@@ -227,7 +227,7 @@ impl AgentStatus {
                 let _ = written.await;
             }
             handed_over.await;
-            let _ = told.send(());
+            let _ = reported.send(());
         });
     }
 
@@ -243,16 +243,16 @@ impl AgentStatus {
             // The journal's thread writes these events to the spool itself.
             HubEvent::Event { .. } => None,
         };
-        let told = hub.take(news);
+        let changes = hub.take(news);
         let Some((family, read_at_boottime_ms)) = read else {
             return;
         };
-        if !told.is_empty() {
+        if !changes.is_empty() {
             self.guard.wake();
         }
-        for told in &told {
+        for change in &changes {
             if let Some(transitions) = &mut transitions {
-                transitions.keep(told);
+                transitions.keep(change);
             }
         }
         self.latest_facts.announcements_dropped(
@@ -316,8 +316,8 @@ impl SocketAnswerer {
             SocketQuestion::PvecmStatus => {
                 let timeouts = self.timeouts.clone();
                 tokio::task::spawn_blocking(move || {
-                    let said = source::pvecm_status(&Host::live(&timeouts));
-                    let _ = answer.send(json_of(&said));
+                    let output = source::pvecm_status(&Host::live(&timeouts));
+                    let _ = answer.send(json_of(&output));
                 });
             }
         }

@@ -26,7 +26,7 @@ const REST_PER_WORK: u32 = 20;
 const MAX_REST: Duration = Duration::from_secs(30);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// Poll interval for an absent source, unless something wakes it.
-const UNTIL_IT_APPEARS: Duration = Duration::from_secs(MISSING_EVERY_S);
+const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(MISSING_EVERY_S);
 
 /// The context shared by the loops of all sources.
 #[derive(Debug, Clone)]
@@ -144,11 +144,11 @@ impl SourceLoop {
         if standing.failed.is_some() {
             let pause = FIRST_RETRY * 2_u32.saturating_pow(self.failures.min(16));
             self.failures = self.failures.saturating_add(1);
-            return pause.min(every.max(UNTIL_IT_APPEARS));
+            return pause.min(every.max(ABSENT_POLL_INTERVAL));
         }
         self.failures = 0;
         if standing.is_absent() {
-            every.max(UNTIL_IT_APPEARS)
+            every.max(ABSENT_POLL_INTERVAL)
         } else {
             every
         }
@@ -193,7 +193,7 @@ mod tests {
     fn sampler() -> (Sampler, Wakes, mpsc::Receiver<HubEvent>) {
         let (sender, news) = mpsc::channel(8);
         let wakes = Wakes::default();
-        let timeouts = Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT);
+        let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
         (Sampler::new(timeouts, wakes.clone(), sender), wakes, news)
     }
 

@@ -22,20 +22,23 @@ pub(super) struct ShutdownWatch {
 #[derive(Debug)]
 pub(super) struct UrgentEvent {
     pub(super) news: HubEvent,
-    pub(super) told: Option<oneshot::Sender<()>>,
+    pub(super) reported: Option<oneshot::Sender<()>>,
 }
 
 impl ShutdownWatch {
     /// Applies a logind event and returns the event to publish, if any.
-    pub(super) fn take(&mut self, heard: LogindEvent, report: &NodeReport) -> Option<UrgentEvent> {
-        match heard {
-            LogindEvent::Attends => {
+    pub(super) fn take(&mut self, event: LogindEvent, report: &NodeReport) -> Option<UrgentEvent> {
+        match event {
+            LogindEvent::Watching => {
                 self.blind_spot = None;
                 // logind grants a lock only if no shutdown is in progress, so a cancellation may
                 // have been missed.
                 self.announced.take()?;
                 let news = self.news(report);
-                Some(UrgentEvent { news, told: None })
+                Some(UrgentEvent {
+                    news,
+                    reported: None,
+                })
             }
             LogindEvent::Blind(why) => {
                 if self.blind_spot.as_ref() != Some(&why) {
@@ -44,18 +47,24 @@ impl ShutdownWatch {
                 self.blind_spot = Some(why);
                 None
             }
-            LogindEvent::GoingDown { announced, told } => {
+            LogindEvent::GoingDown {
+                announced,
+                reported,
+            } => {
                 tracing::info!("systemd-logind announced that this node goes down");
                 self.announced = Some(announced);
                 let news = self.news(report);
-                let told = Some(told);
-                Some(UrgentEvent { news, told })
+                let reported = Some(reported);
+                Some(UrgentEvent { news, reported })
             }
             LogindEvent::TakenBack => {
                 tracing::info!("systemd-logind cancelled the shutdown of this node");
                 self.announced = None;
                 let news = self.news(report);
-                Some(UrgentEvent { news, told: None })
+                Some(UrgentEvent {
+                    news,
+                    reported: None,
+                })
             }
         }
     }
@@ -130,7 +139,7 @@ mod tests {
                 at: Timestamp::UNIX_EPOCH,
                 mode: Some(ShutdownMode::Reboot),
             },
-            told: oneshot::channel().0,
+            reported: oneshot::channel().0,
         }
     }
 
@@ -141,8 +150,8 @@ mod tests {
         }
     }
 
-    fn told(shutdown: &mut ShutdownWatch, heard: LogindEvent, report: &NodeReport) -> Fact {
-        match shutdown.take(heard, report).unwrap().news {
+    fn fact_after(shutdown: &mut ShutdownWatch, event: LogindEvent, report: &NodeReport) -> Fact {
+        match shutdown.take(event, report).unwrap().news {
             HubEvent::Fact { fact, .. } => *fact,
             HubEvent::Event { .. } => panic!("no fact"),
         }
@@ -151,7 +160,7 @@ mod tests {
     #[test]
     fn announced_shutdown_holds_until_cancelled() {
         let (mut shutdown, mut report) = (ShutdownWatch::default(), running());
-        let fact = told(&mut shutdown, going_down(), &report);
+        let fact = fact_after(&mut shutdown, going_down(), &report);
         assert_eq!(state(&fact), PowerState::ShuttingDown);
         report.replace(fact);
         // systemd is queried again and reports "running", or does not answer.
@@ -163,14 +172,14 @@ mod tests {
         shutdown.complete(&mut mute);
         assert_eq!(state(&mute), PowerState::ShuttingDown);
 
-        let fact = told(&mut shutdown, LogindEvent::TakenBack, &report);
+        let fact = fact_after(&mut shutdown, LogindEvent::TakenBack, &report);
         assert_eq!(state(&fact), PowerState::Running);
     }
 
     #[test]
     fn shutdown_is_reported_without_a_prior_reading() {
         let never = NodeReport::never_heard();
-        let fact = told(&mut ShutdownWatch::default(), going_down(), &never);
+        let fact = fact_after(&mut ShutdownWatch::default(), going_down(), &never);
         assert_eq!(state(&fact), PowerState::ShuttingDown);
     }
 
@@ -194,7 +203,7 @@ mod tests {
         let blind = LogindEvent::Blind("There is none.".to_owned());
         assert!(shutdown.take(blind, &report).is_none());
         assert_eq!(spots(&shutdown), ["There is none."]);
-        assert!(shutdown.take(LogindEvent::Attends, &report).is_none());
+        assert!(shutdown.take(LogindEvent::Watching, &report).is_none());
         assert!(spots(&shutdown).is_empty());
     }
 }

@@ -29,7 +29,7 @@ use crate::guard_reboot::QUESTION;
 
 /// Maximum number of concurrent clients. Others wait.
 const AT_ONCE: usize = 32;
-const WHAT_MAY_BE_ASKED: &str =
+const REQUEST_USAGE: &str =
     "unknown request; known are `report`, `pvecm status`, `uplink`, `guard-reboot` and `collector`";
 const COLLECTOR: &str = "collector";
 const MAX_QUESTION_BYTES: u64 = 256;
@@ -123,7 +123,7 @@ impl Socket {
                     let (asked, state_dir) = (asked.clone(), state_dir.clone());
                     tokio::spawn(async move {
                         // A broken connection affects only that client.
-                        let _ = attend(stream, &asked, state_dir).await;
+                        let _ = handle_connection(stream, &asked, state_dir).await;
                         drop(place);
                     });
                 }
@@ -155,7 +155,7 @@ fn clear(path: &Path) -> Result<(), SocketError> {
     fs::remove_file(&path).map_err(|source| SocketError::Listen { path, source })
 }
 
-async fn attend(
+async fn handle_connection(
     mut stream: UnixStream,
     asked: &mpsc::Sender<SocketRequest>,
     state_dir: PathBuf,
@@ -173,7 +173,7 @@ async fn attend(
         return pass_on(stream, state_dir).await;
     }
     let answer = match SocketQuestion::read(&line) {
-        None => error(WHAT_MAY_BE_ASKED),
+        None => error(REQUEST_USAGE),
         Some(question) => timeout(TIMEOUT * 2, answer(question, asked)).await?,
     };
     write_line(&mut stream, answer).await

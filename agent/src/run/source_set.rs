@@ -30,7 +30,7 @@ use crate::source::{self, SOURCES, Wake};
 /// Delay before reopening a listener whose socket failed.
 const AGAIN: Duration = Duration::from_secs(1);
 /// Families that have their own threads and are not polled by the sampler.
-const TOLD: [Family; 3] = [Family::Corosync, Family::Cmap, Family::Journal];
+const PUSHED_FAMILIES: [Family; 3] = [Family::Corosync, Family::Cmap, Family::Journal];
 
 pub(super) const LOST_ANNOUNCEMENTS: &str =
     "announcements of the kernel lost, and asked for instead";
@@ -45,7 +45,7 @@ pub(crate) struct SourceSetOptions {
     /// Where to start reading the journal, and whether to store its events.
     pub(crate) start: Start,
     pub(crate) limits: Limits,
-    pub(crate) looks: CounterChecks,
+    pub(crate) counter_checks: CounterChecks,
 }
 
 /// All sources of the running agent. Their events arrive in the order observed.
@@ -65,7 +65,7 @@ impl SourceSet {
             journal,
             start,
             limits,
-            looks,
+            counter_checks,
         } = opening;
         let (sender, news) = mpsc::channel(MAX_WAITING);
         let wakes = Wakes::default();
@@ -79,7 +79,11 @@ impl SourceSet {
                 wakes.wake(kind, Instant::now())
             }));
         }
-        tokio::spawn(pmxcfs::pmxcfs(timeouts.clone(), wakes.clone(), looks));
+        tokio::spawn(pmxcfs::pmxcfs(
+            timeouts.clone(),
+            wakes.clone(),
+            counter_checks,
+        ));
         // One thread reports both families.
         if is_wanted(&Family::Corosync) || is_wanted(&Family::Cmap) {
             corosync::corosync(timeouts.clone(), &wakes, sender.clone(), disabled.clone())?;
@@ -90,11 +94,11 @@ impl SourceSet {
         let sampler = Sampler::new(timeouts, wakes, sender.clone());
         let asked = SOURCES
             .iter()
-            .filter(|source| !TOLD.contains(&source.family));
+            .filter(|source| !PUSHED_FAMILIES.contains(&source.family));
         for source in asked.filter(|source| is_wanted(&source.family)) {
             sampler.begin(source);
         }
-        tokio::spawn(say_disabled(disabled, sender));
+        tokio::spawn(report_disabled(disabled, sender));
         Ok(Self { news, opened })
     }
 
@@ -105,7 +109,7 @@ impl SourceSet {
 }
 
 /// Reports disabled families as failed. They are unknown, not absent.
-async fn say_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
+async fn report_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
     for family in disabled {
         let error =
             ReadError::other("it is switched off in the agent's configuration (sources.disabled)");
@@ -122,11 +126,11 @@ async fn say_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
 async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {
     loop {
         let mut overruns = 0;
-        netlink::listen(|heard| {
-            let more = heard.overruns.saturating_sub(overruns);
+        netlink::listen(|notice| {
+            let more = notice.overruns.saturating_sub(overruns);
             limits.hit(LOST_ANNOUNCEMENTS, more);
-            overruns = heard.overruns;
-            wakes.wake(Wake::Network, heard.at);
+            overruns = notice.overruns;
+            wakes.wake(Wake::Network, notice.at);
         })
         .await;
         limits.hit(
@@ -153,6 +157,6 @@ fn fact_of(fact: Fact, noticed: Option<Instant>, began: Instant) -> HubEvent {
     }
 }
 
-fn is_heard<T>(reading: &Reading<T>) -> bool {
+fn has_been_read<T>(reading: &Reading<T>) -> bool {
     !matches!(reading, Reading::NeverHeard)
 }

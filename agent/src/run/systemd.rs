@@ -22,7 +22,7 @@ pub(super) struct SystemdNotifier {
     systemd: Systemd,
     /// `None` if systemd is not listening.
     pace: Option<Interval>,
-    said: String,
+    status_text: String,
 }
 
 impl SystemdNotifier {
@@ -36,12 +36,12 @@ impl SystemdNotifier {
             pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
             pace
         });
-        let said = "Reading this node for the first time".to_owned();
-        systemd.ready(&said);
+        let status_text = "Reading this node for the first time".to_owned();
+        systemd.ready(&status_text);
         Self {
             systemd,
             pace,
-            said,
+            status_text,
         }
     }
 
@@ -56,9 +56,9 @@ impl SystemdNotifier {
     pub(super) fn goes_on(&mut self, hub: &Hub, uplink: &Uplink) {
         self.systemd.alive();
         let now = sentence(&hub.missing().collect::<Vec<_>>(), uplink.state());
-        if now != self.said {
+        if now != self.status_text {
             self.systemd.status(&now);
-            self.said = now;
+            self.status_text = now;
         }
     }
 
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn status_names_missing_families_and_the_connection() {
-        let said = [
+        let status_text = [
             sentence(&[], UplinkState::NotEnrolled),
             sentence(&[], UplinkState::Connected),
             sentence(&[], UplinkState::Disconnected),
@@ -101,6 +101,6 @@ mod tests {
             Watching this node; its collector is connected
             Watching this node; its collector is not connected
             Waiting for the first reading of bonds, ceph; its collector is connected"#]]
-        .assert_eq(&said.join("\n"));
+        .assert_eq(&status_text.join("\n"));
     }
 }

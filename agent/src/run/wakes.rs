@@ -21,7 +21,7 @@ type Listener = (&'static [Wake], Arc<Subscription>);
 #[derive(Debug, Default)]
 struct Subscription {
     first: Mutex<Option<Instant>>,
-    heard: Notify,
+    notify: Notify,
 }
 
 impl Wakes {
@@ -42,7 +42,7 @@ impl Wakes {
             .unwrap_or_else(PoisonError::into_inner);
         for (_, subscription) in subscriptions.iter().filter(|(kinds, _)| concerns(kinds)) {
             subscription.first().get_or_insert(noticed);
-            subscription.heard.notify_one();
+            subscription.notify.notify_one();
         }
     }
 
@@ -75,7 +75,7 @@ impl Subscriber {
             if let Some(noticed) = self.0.first().take() {
                 return noticed;
             }
-            self.0.heard.notified().await;
+            self.0.notify.notified().await;
         }
     }
 }

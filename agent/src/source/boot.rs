@@ -15,7 +15,7 @@ const PENDING: &str = "interfaces.new";
 const MOUNTS: &str = "proc/mounts";
 /// The system's mount table. Under its systemd unit the agent has its own, in which `/` is
 /// read-only.
-const MOUNTS_OF_ALL: &str = "proc/1/mounts";
+const SYSTEM_MOUNTS: &str = "proc/1/mounts";
 pub(crate) const FILES: &[&str] = &[MOUNTS];
 /// File systems that the node needs to boot, log and store the cluster configuration.
 const MOUNT_POINTS: &[&str] = &["/", "/boot", "/boot/efi", "/var", "/var/lib", "/var/log"];
@@ -46,7 +46,7 @@ fn seen(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<Stri
 
 fn file_systems(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<FileSystem>> {
     // A captured tree has no process 1, only the mount table of the capturing process.
-    let text = match host.read(MOUNTS_OF_ALL) {
+    let text = match host.read(SYSTEM_MOUNTS) {
         Ok(Some(text)) => text,
         _ => builder.found(MOUNTS, host.read(MOUNTS))?,
     };

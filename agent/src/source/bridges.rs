@@ -41,9 +41,9 @@ const SOURCE: &str = "rtnetlink";
 
 /// Reads the live bridges. Skips the VLAN query if the node has none.
 fn live(host: &Host) -> Reading<Vec<Bridge>> {
-    let mut of_links = ReadingBuilder::default();
-    let Some(links) = links::listed(host, &mut of_links) else {
-        return of_links.fail();
+    let mut link_builder = ReadingBuilder::default();
+    let Some(links) = links::listed(host, &mut link_builder) else {
+        return link_builder.fail();
     };
     // Problems with the links are reported by the links source.
     let mut builder = ReadingBuilder::default();
@@ -150,7 +150,7 @@ fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
             });
         }
     }
-    let homeless: Vec<BridgePort> = table
+    let orphans: Vec<BridgePort> = table
         .into_iter()
         .filter(|port| vlans.contains_key(&port.name))
         .map(|port| BridgePort {
@@ -159,9 +159,9 @@ fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
             vlans: Some(port.vlans),
         })
         .collect();
-    if !homeless.is_empty() {
+    if !orphans.is_empty() {
         let mut nameless = empty(None);
-        nameless.ports = homeless;
+        nameless.ports = orphans;
         bridges.push(nameless);
     }
     bridges
@@ -216,13 +216,13 @@ mod tests {
             std::fs::write(commands.join(name), text).unwrap();
         }
         let reading = collect(&Host::captured(dir.path()).unwrap());
-        let said = match &reading {
+        let actual = match &reading {
             Reading::Known { value, .. } => {
                 value.iter().map(describe).collect::<Vec<_>>().join("\n")
             }
             other => serde_json::to_string(other).unwrap(),
         };
-        expect.assert_eq(&said);
+        expect.assert_eq(&actual);
     }
 
     fn describe(bridge: &Bridge) -> String {

@@ -137,8 +137,8 @@ mod tests {
 
     #[test]
     fn tool_error_fails_with_its_message() {
-        let said = "[errno 110] RADOS timed out (error connecting to the cluster)\n";
-        let Reading::Failed(error) = tree(&[("commands/ceph_-s_-f_json", said)]) else {
+        let printed = "[errno 110] RADOS timed out (error connecting to the cluster)\n";
+        let Reading::Failed(error) = tree(&[("commands/ceph_-s_-f_json", printed)]) else {
             panic!("it has not failed");
         };
         assert!(error.detail.contains("RADOS timed out"), "{error}");

@@ -82,10 +82,10 @@ mod tests {
 
     #[test]
     fn unresponsive_daemon_is_a_failure() {
-        let said = "506 Cannot talk to daemon\n";
+        let printed = "506 Cannot talk to daemon\n";
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("commands")).unwrap();
-        std::fs::write(dir.path().join("commands").join(TRACKED), said).unwrap();
+        std::fs::write(dir.path().join("commands").join(TRACKED), printed).unwrap();
         let reading = collect(&Host::captured(dir.path()).unwrap());
         let Reading::Failed(error) = reading else {
             panic!("{reading:?} has not failed");

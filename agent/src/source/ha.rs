@@ -285,8 +285,8 @@ mod tests {
             let ha = known(&[("etc/pve/local/lrm_status", ACTIVE), whose]);
             assert_eq!(ha.lrm[&node("pve7")].state, Some(LrmState::Active));
         }
-        let nobodys = read(&[("etc/pve/local/lrm_status", ACTIVE)]);
-        assert!(matches!(nobodys, Reading::Failed(_)));
+        let without_node = read(&[("etc/pve/local/lrm_status", ACTIVE)]);
+        assert!(matches!(without_node, Reading::Failed(_)));
     }
 
     #[test]

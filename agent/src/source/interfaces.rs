@@ -230,8 +230,8 @@ mod tests {
             files(found.current),
             [CURRENT, "etc/network/interfaces.d/x"]
         );
-        let said: Vec<_> = problems.iter().map(|problem| problem.line_number).collect();
-        assert_eq!(said, [Some(2), Some(3)]);
+        let actual: Vec<_> = problems.iter().map(|problem| problem.line_number).collect();
+        assert_eq!(actual, [Some(2), Some(3)]);
     }
 
     #[test]

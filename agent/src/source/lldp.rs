@@ -54,9 +54,10 @@ mod tests {
 
     #[test]
     fn tool_error_is_not_an_empty_list() {
-        let said = "2026-01-01T00:00:00 [WARN/control] unable to connect to socket \
+        let printed = "2026-01-01T00:00:00 [WARN/control] unable to connect to socket \
                     /run/lldpd.socket: No such file or directory\n";
-        let Reading::Failed(error) = reading(&[("lldpcli_-f_json0_show_neighbors_details", said)])
+        let Reading::Failed(error) =
+            reading(&[("lldpcli_-f_json0_show_neighbors_details", printed)])
         else {
             panic!("it has not failed");
         };

@@ -14,7 +14,7 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     if host.is_captured() {
         return Reading::Absent;
     }
-    match of_this_machine() {
+    match read_host_load() {
         Ok(load) => Reading::Known {
             value: HostLoad {
                 pressure: pressure(host),
@@ -27,7 +27,7 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     }
 }
 
-fn of_this_machine() -> Result<HostLoad, sysinfo::Error> {
+fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
     let mut system = System::new()?;
     system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
     let memory = Memory {
@@ -59,8 +59,8 @@ fn pressure(host: &Host) -> Option<Pressure> {
 /// Reads `avg60` from the first line: `some avg10=1.62 avg60=1.02 avg300=0.91 total=2075318828`.
 fn waited(host: &Host, path: &str) -> Option<f64> {
     let text = host.read(path).ok()??.text;
-    let (_, behind) = text.lines().next()?.split_once(" avg60=")?;
-    let share: f64 = behind.split(' ').next()?.parse().ok()?;
+    let (_, tail) = text.lines().next()?.split_once(" avg60=")?;
+    let share: f64 = tail.split(' ').next()?.parse().ok()?;
     share.is_finite().then_some(share)
 }
 

@@ -133,12 +133,12 @@ impl Source {
     /// Reads the source once. A panic becomes a failed reading.
     pub(crate) fn ask(&self, host: &Host) -> Fact {
         catch_unwind(AssertUnwindSafe(|| (self.collect)(host))).unwrap_or_else(|panic| {
-            let said = panic
+            let message = panic
                 .downcast_ref::<String>()
                 .map(String::as_str)
                 .or_else(|| panic.downcast_ref::<&str>().copied())
                 .unwrap_or("no message");
-            let why = format!("the source panicked: {said}; this is a bug in quorate-agent");
+            let why = format!("the source panicked: {message}; this is a bug in quorate-agent");
             self.family.failed(ReadError::other(why))
         })
     }

@@ -128,7 +128,7 @@ fn boot_id(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
 
 pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Timestamp> {
     /// The last reported boot time, so that it stays the same across reports.
-    static SAID: Mutex<Option<Timestamp>> = Mutex::new(None);
+    static LAST_REPORTED: Mutex<Option<Timestamp>> = Mutex::new(None);
 
     let text = builder.found(UPTIME, host.read(UPTIME))?;
     let uptime_s = builder.take(&text, proc::uptime(&text.text))?;
@@ -140,16 +140,16 @@ pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Tim
     if host.is_captured() {
         return Some(whole_second);
     }
-    let mut said = SAID.lock().unwrap_or_else(PoisonError::into_inner);
-    Some(steady(&mut said, whole_second))
+    let mut last = LAST_REPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+    Some(steady(&mut last, whole_second))
 }
 
 /// Returns the last reported time as long as `now` is close to it.
-fn steady(said: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
-    match *said {
+fn steady(last: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
+    match *last {
         Some(before) if now.duration_since(before).abs() <= CLOCK_CORRECTION => before,
         _ => {
-            *said = Some(now);
+            *last = Some(now);
             now
         }
     }
@@ -243,10 +243,10 @@ mod tests {
     #[test]
     fn boot_time_ignores_small_clock_changes() {
         let at = |second| Timestamp::from_second(second).unwrap();
-        let mut said = None;
-        assert_eq!(steady(&mut said, at(1000)), at(1000));
-        assert_eq!(steady(&mut said, at(1040)), at(1000));
-        assert_eq!(steady(&mut said, at(1061)), at(1061));
-        assert_eq!(steady(&mut said, at(1002)), at(1061));
+        let mut last = None;
+        assert_eq!(steady(&mut last, at(1000)), at(1000));
+        assert_eq!(steady(&mut last, at(1040)), at(1000));
+        assert_eq!(steady(&mut last, at(1061)), at(1061));
+        assert_eq!(steady(&mut last, at(1002)), at(1061));
     }
 }

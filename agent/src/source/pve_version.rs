@@ -39,17 +39,17 @@ impl CounterChecks {
         let asked_ms = boottime_ms();
         let mut last = self.last.subscribe();
         self.asked.notify_one();
-        let look = last.wait_for(|look| look.began_ms >= asked_ms).await;
+        let check = last.wait_for(|check| check.began_ms >= asked_ms).await;
         // The channel cannot close: `self` holds the sender.
-        look.map(|look| look.clone()).unwrap_or_default()
+        check.map(|check| check.clone()).unwrap_or_default()
     }
 
     pub(crate) fn publish(&self, began_ms: u64, found: &Result<BTreeSet<Wake>, ReadError>) {
-        self.last.send_modify(|look| {
-            look.began_ms = began_ms;
-            look.failed = found.as_ref().err().cloned();
+        self.last.send_modify(|check| {
+            check.began_ms = began_ms;
+            check.failed = found.as_ref().err().cloned();
             let woken = found.iter().flatten();
-            look.changed_ms.extend(woken.map(|kind| (*kind, began_ms)));
+            check.changed_ms.extend(woken.map(|kind| (*kind, began_ms)));
         });
     }
 

@@ -20,6 +20,6 @@ pub(super) const STATUS: HostCommand = HostCommand {
 /// or its output is invalid.
 pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     let mut builder = ReadingBuilder::default();
-    let said = builder.answer(host, &STATUS, quorumtool::parse);
-    builder.finish(said)
+    let output = builder.answer(host, &STATUS, quorumtool::parse);
+    builder.finish(output)
 }

@@ -213,7 +213,7 @@ impl Spool {
             self.cut_off()?;
             let room = self.segment_bytes.saturating_sub(self.newest_bytes());
             let (mut bytes, mut next, mut cursor) = (Vec::new(), self.next, None);
-            while let Some((record, behind)) = rest.split_first() {
+            while let Some((record, tail)) = rest.split_first() {
                 let (record, is_left_out) = bounded(record);
                 if (bytes.len() + encoded_bytes(&record)) as u64 > room {
                     break;
@@ -222,7 +222,7 @@ impl Spool {
                 encode(next, &record, &mut bytes);
                 next += 1;
                 cursor = record.cursor.clone().or(cursor);
-                rest = behind;
+                rest = tail;
             }
             if bytes.is_empty() {
                 self.begin_segment()?;
@@ -285,13 +285,13 @@ impl Spool {
             if bytes + self.segment_bytes <= self.max_bytes {
                 break;
             }
-            let behind = self
+            let next_first = self
                 .segments
                 .get(index + 1)
                 .map_or(self.next, |next| next.first);
-            lost += behind.saturating_sub(segment.first.max(self.acknowledged() + 1));
+            lost += next_first.saturating_sub(segment.first.max(self.acknowledged() + 1));
             bytes = bytes.saturating_sub(segment.bytes);
-            (goes, oldest) = (index + 1, behind);
+            (goes, oldest) = (index + 1, next_first);
         }
         // The new header records the drop before it happens, so a kill in between is safe.
         let header = SegmentHeader {
@@ -379,14 +379,14 @@ impl Spool {
         let known = self.places.find(taking.expected);
         let mut reached = None;
         for (index, segment) in self.segments.iter().enumerate() {
-            let behind = self
+            let next_first = self
                 .segments
                 .get(index + 1)
                 .map_or(self.next, |next| next.first);
             if taking.is_full() {
                 break;
             }
-            if behind <= taking.expected || segment.bytes <= HEADER_BYTES as u64 {
+            if next_first <= taking.expected || segment.bytes <= HEADER_BYTES as u64 {
                 continue;
             }
             let taken = taking.take_from(&self.dir, segment, known);

@@ -126,8 +126,8 @@ pub(super) fn step(bytes: &[u8], at: usize) -> ScanItem {
 }
 
 /// Finds the next intact record after the damaged offset `behind`.
-pub(super) fn find_intact(bytes: &[u8], behind: usize, last_number: u64) -> Option<usize> {
-    (behind + 1..bytes.len()).find(|at| {
+pub(super) fn find_intact(bytes: &[u8], after: usize, last_number: u64) -> Option<usize> {
+    (after + 1..bytes.len()).find(|at| {
         let rest = bytes.get(*at..).unwrap_or_default();
         // Check the number first: computing the checksum at every byte would be slow.
         let number = rest.get(HEAD_BYTES..).and_then(le_u64);
@@ -138,8 +138,8 @@ pub(super) fn find_intact(bytes: &[u8], behind: usize, last_number: u64) -> Opti
 
 fn decode(rest: &[u8]) -> Option<(Record, usize)> {
     let length = body_length(rest)?;
-    let (head, behind) = rest.split_at_checked(HEAD_BYTES)?;
-    let body = behind.get(..length)?;
+    let (head, tail) = rest.split_at_checked(HEAD_BYTES)?;
+    let body = tail.get(..length)?;
     let (length_bytes, stated) = head.split_at_checked(4)?;
     if checksum(&[length_bytes, body]) != le_u32(stated)? {
         return None;
@@ -176,7 +176,7 @@ pub(super) fn le_u32(bytes: &[u8]) -> Option<u32> {
 
 const TABLE: [u32; 256] = table();
 
-#[allow(clippy::indexing_slicing, reason = "reckoned by the compiler")]
+#[allow(clippy::indexing_slicing, reason = "evaluated at compile time")]
 const fn table() -> [u32; 256] {
     let mut table = [0; 256];
     let mut index = 0;

@@ -87,7 +87,7 @@ fn records_cursor_and_id_survive_a_restart() {
 }
 
 #[test]
-fn a_second_agent_is_refused() {
+fn second_agent_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let first = open(dir.path());
     let error = Spool::open(dir.path(), MIN_MAX_BYTES).unwrap_err();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 const FIRST: Duration = Duration::from_millis(100);
 /// The longest delay. A collector that is back has no data from a node for up to this long.
-const LONGEST: Duration = Duration::from_secs(8);
+const MAX_DELAY: Duration = Duration::from_secs(8);
 /// A stream that lasted this long resets the backoff.
 const GOOD: Duration = Duration::from_secs(10);
 
@@ -23,7 +23,7 @@ impl Backoff {
             self.failures = 0;
         }
         let pause = FIRST.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
-        let half = pause.min(LONGEST) / 2;
+        let half = pause.min(MAX_DELAY) / 2;
         self.failures = self.failures.saturating_add(1);
         half + half.mul_f64(f64::from(random) / f64::from(u32::MAX))
     }
@@ -42,7 +42,7 @@ mod tests {
         let expected = [100, 200, 400, 800, 1600, 3200, 6400, 8000, 8000, 8000, 8000];
         assert_eq!(pauses, expected);
         let short = Some(Duration::from_secs(9));
-        assert_eq!(backoff.pause(short, 0), LONGEST / 2);
+        assert_eq!(backoff.pause(short, 0), MAX_DELAY / 2);
         assert_eq!(backoff.pause(Some(GOOD), 0), FIRST / 2);
     }
 }

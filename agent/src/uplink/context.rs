@@ -51,7 +51,7 @@ pub(super) struct UplinkContext {
     pub(super) spool: Option<SharedSpool>,
     pub(super) prober: Prober,
     /// Notified when the enrolment could have changed and its files should be reread.
-    pub(super) look_again: Arc<Notify>,
+    pub(super) recheck: Arc<Notify>,
     pub(super) status: Arc<Mutex<UplinkStatus>>,
     /// Signals each hand-over to the collector, and each disconnect.
     handed: watch::Sender<()>,
@@ -68,15 +68,15 @@ impl UplinkContext {
             root,
             timeouts,
             latest_facts,
-            looks,
+            counter_checks,
             spool,
         } = opening;
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
         Self {
-            prober: Prober::new(timeouts.clone(), latest_facts.clone(), looks),
+            prober: Prober::new(timeouts.clone(), latest_facts.clone(), counter_checks),
             latest_facts,
             spool,
-            look_again: Arc::default(),
+            recheck: Arc::default(),
             status: Arc::default(),
             handed: watch::Sender::new(()),
             root,
@@ -266,10 +266,10 @@ mod tests {
         let shared = UplinkContext::new(UplinkOptions {
             state_dir: PathBuf::new(),
             root: PathBuf::from("/"),
-            timeouts: Timeouts::new(Timeouts::OF_A_REPORT),
+            timeouts: Timeouts::new(Timeouts::FOR_REPORT),
             latest_facts: latest_facts.clone(),
             spool: None,
-            looks: CounterChecks::default(),
+            counter_checks: CounterChecks::default(),
         });
         shared.note_welcome("c:7460", v1::Dropped::default());
         latest_facts.post(ReadFact {

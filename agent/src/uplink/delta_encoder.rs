@@ -35,7 +35,7 @@ pub(super) struct DeltaEncoder {
 struct LastSent {
     latest: Arc<ReadFact>,
     /// The fact as it was last sent.
-    told: Option<Arc<ReadFact>>,
+    last_sent: Option<Arc<ReadFact>>,
     /// How long `latest` can wait, or `None` if it has nothing new.
     due: Option<SendDelay>,
 }
@@ -43,12 +43,22 @@ struct LastSent {
 impl DeltaEncoder {
     pub(super) fn update(&mut self, latest: Arc<ReadFact>) {
         let family = latest.fact.family();
-        let told = self.families.remove(&family).and_then(|before| before.told);
-        let due = match &told {
-            Some(told) => measure::send_delay(&told.fact, &latest.fact),
+        let last_sent = self
+            .families
+            .remove(&family)
+            .and_then(|before| before.last_sent);
+        let due = match &last_sent {
+            Some(last_sent) => measure::send_delay(&last_sent.fact, &latest.fact),
             None => Some(SendDelay::AtOnce),
         };
-        self.families.insert(family, LastSent { latest, told, due });
+        self.families.insert(
+            family,
+            LastSent {
+                latest,
+                last_sent,
+                due,
+            },
+        );
     }
 
     /// Returns all facts for a full report. Facts that do not fit follow as changes.
@@ -139,7 +149,7 @@ impl LastSent {
 
     fn next_delta(&mut self) -> Option<v1::Fact> {
         self.due = None;
-        self.told = Some(Arc::clone(&self.latest));
+        self.last_sent = Some(Arc::clone(&self.latest));
         let mut fact = self.latest.to_wire()?;
         let bytes = fact.encoded_len();
         if bytes > MAX_FACT_BYTES {

@@ -37,7 +37,7 @@ use crate::spool::{SpoolError, SpoolItem};
 /// The time that the collector has to accept the stream.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval between checks for a due renewal of the certificate or the join file.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(60);
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The minimum time between spool reads, because one read can scan a whole segment.
 const BETWEEN_READS: Duration = Duration::from_millis(50);
 const MAX_ANSWERS: usize = 16;
@@ -69,10 +69,10 @@ pub(super) enum StreamEnd {
 }
 
 impl StreamEnd {
-    /// Wraps a status with `said`, unless it comes from a broken connection and not from the
+    /// Wraps a status with `wrap`, unless it comes from a broken connection and not from the
     /// collector.
-    fn by(status: Status, said: fn(Status) -> Self) -> Self {
-        BrokenOff::from_status(&status).map_or_else(|| said(status), Self::Connection)
+    fn by(status: Status, wrap: fn(Status) -> Self) -> Self {
+        BrokenOff::from_status(&status).map_or_else(|| wrap(status), Self::Connection)
     }
 }
 
@@ -197,7 +197,7 @@ impl CollectorLink {
                 return StreamEnd::Silent(silent);
             }
             self.begin_beside(open, &mut background, now);
-            let has_something = open.session.has_something(now) || open.owes_a_word();
+            let has_something = open.session.has_something(now) || open.has_unreported_hand_over();
             tokio::select! {
                 permit = outgoing.reserve(), if has_something => match permit {
                     Ok(permit) => {
@@ -212,8 +212,8 @@ impl CollectorLink {
                     // The collector's last message gives the reason.
                     Err(_) => return last_word(&mut open.incoming).await,
                 },
-                said = open.incoming.message() => {
-                    if let Err(ended) = self.handle_message(said, open, &mut background, address) {
+                received = open.incoming.message() => {
+                    if let Err(ended) = self.handle_message(received, open, &mut background, address) {
                         return ended;
                     }
                 }
@@ -236,7 +236,7 @@ impl CollectorLink {
                 Ok(()) = spool.changed() => open.session.spool_grew(*spool.borrow_and_update()),
                 _ = self.enrolled.changed() => return StreamEnd::Changed,
                 () = sleep_until(open.since + open.session.wakes_at()) => {},
-                () = sleep_until(background.look), if open.welcomed.is_some() => {},
+                () = sleep_until(background.next_check), if open.welcomed.is_some() => {},
             }
         }
     }
@@ -260,8 +260,8 @@ impl CollectorLink {
             let not_before = background.last_read + BETWEEN_READS;
             background.reading = Some(self.shared.read(from, not_before));
         }
-        if open.welcomed.is_some() && background.look <= Instant::now() {
-            background.look = Instant::now() + BETWEEN_LOOKS;
+        if open.welcomed.is_some() && background.next_check <= Instant::now() {
+            background.next_check = Instant::now() + RENEWAL_CHECK_INTERVAL;
             let is_due = self.renewal.is_due(&open.enrolled, Timestamp::now());
             if is_due && background.renewing.is_empty() {
                 let (channel, enrolled) = (open.channel.clone(), Arc::clone(&open.enrolled));
@@ -298,14 +298,14 @@ impl CollectorLink {
 
     fn handle_message(
         &self,
-        said: Result<Option<v1::CollectorMessage>, Status>,
+        received: Result<Option<v1::CollectorMessage>, Status>,
         open: &mut CollectorStream,
         background: &mut BackgroundTasks,
         address: &str,
     ) -> Result<(), StreamEnd> {
-        let said = said.map_err(|status| StreamEnd::by(status, StreamEnd::BrokenOff))?;
-        let said = said.ok_or(StreamEnd::ByCollector)?;
-        match open.session.take(said, open.now())? {
+        let received = received.map_err(|status| StreamEnd::by(status, StreamEnd::BrokenOff))?;
+        let received = received.ok_or(StreamEnd::ByCollector)?;
+        match open.session.take(received, open.now())? {
             None => {}
             Some(Effect::Probe(probe)) => {
                 let (prober, answer) = (self.shared.prober.clone(), background.answer.clone());
@@ -331,7 +331,7 @@ impl CollectorLink {
         match renewed {
             Ok(_) => {
                 self.renewal.succeeded();
-                self.shared.look_again.notify_one();
+                self.shared.recheck.notify_one();
             }
             Err(error) => {
                 self.renewal.failed(&open.enrolled, Timestamp::now());
@@ -354,7 +354,7 @@ impl CollectorLink {
                 let address = address.to_owned();
                 let store = move || {
                     match enrolled.store_addresses(welcome.addresses, address) {
-                        Ok(true) => shared.look_again.notify_one(),
+                        Ok(true) => shared.recheck.notify_one(),
                         stored => shared.note_failure(stored.err()),
                     }
                     let epoch = welcome.authority.map_or(0, |authority| authority.epoch);
@@ -379,7 +379,7 @@ pub(super) struct BackgroundTasks {
     reading: Option<Reading>,
     last_read: Instant,
     /// The time of the next certificate check.
-    pub(super) look: Instant,
+    pub(super) next_check: Instant,
     /// Tasks that answer probes or renew the join file.
     tasks: JoinSet<()>,
     invited: JoinFileWatch,
@@ -393,7 +393,7 @@ impl BackgroundTasks {
         Self {
             reading: None,
             last_read: now,
-            look: now,
+            next_check: now,
             tasks: JoinSet::new(),
             invited: JoinFileWatch::default(),
             answer,
@@ -426,7 +426,7 @@ impl CollectorStream {
     }
 
     /// Returns whether a completed hand-over still has to be reported.
-    fn owes_a_word(&self) -> bool {
+    fn has_unreported_hand_over(&self) -> bool {
         self.welcomed.is_some() && self.handed < self.seen
     }
 

@@ -34,7 +34,7 @@ pub(crate) struct UplinkOptions {
     pub(crate) root: PathBuf,
     pub(crate) timeouts: Timeouts,
     pub(crate) latest_facts: LatestFacts,
-    pub(crate) looks: CounterChecks,
+    pub(crate) counter_checks: CounterChecks,
     /// `None` if events cannot be stored.
     pub(crate) spool: Option<SharedSpool>,
 }

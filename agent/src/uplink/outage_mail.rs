@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::context::{UplinkContext, locked};
 use super::outage_votes::{vote, withdraw};
 
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Long enough for a collector to be updated or moved.
 const GONE_AFTER: Duration = Duration::from_secs(120);
 /// Shorter than `GONE_AFTER`, so that all nodes have voted by then.
@@ -29,9 +29,9 @@ const MAIL_WITHIN: Duration = Duration::from_secs(30);
 /// Checks the connection for as long as the agent runs.
 pub(super) async fn watch(shared: UplinkContext) {
     let (mut reached, mut reached_at) = (Instant::now(), Timestamp::now());
-    let (mut collector, mut is_told) = (None, false);
+    let (mut collector, mut is_sent) = (None, false);
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         let status = locked(&shared.status).clone();
         let connected = status.connected_to;
         if connected.is_some() || !status.is_enrolled {
@@ -39,11 +39,11 @@ pub(super) async fn watch(shared: UplinkContext) {
                 let (host, corosync) = (shared.host(), corosync(&shared));
                 spawn_blocking(move || withdraw(&host, &corosync));
             }
-            if is_told {
+            if is_sent {
                 let text = "The collector answers again. Monitoring has resumed.";
                 mail("the collector is back", text).await;
             }
-            (reached, reached_at, is_told) = (Instant::now(), Timestamp::now(), false);
+            (reached, reached_at, is_sent) = (Instant::now(), Timestamp::now(), false);
             collector = connected.or(collector);
             continue;
         }
@@ -52,9 +52,9 @@ pub(super) async fn watch(shared: UplinkContext) {
         }
         let (host, corosync) = (shared.host(), corosync(&shared));
         let voted =
-            spawn_blocking(move || (vote(&host, &corosync, is_told, Timestamp::now()), corosync));
+            spawn_blocking(move || (vote(&host, &corosync, is_sent, Timestamp::now()), corosync));
         if let Ok((true, corosync)) = voted.await
-            && !is_told
+            && !is_sent
             && reached.elapsed() >= GONE_AFTER
         {
             let name = collector.as_deref();
@@ -64,7 +64,7 @@ pub(super) async fn watch(shared: UplinkContext) {
                 &mail_text(name, &since.to_string(), &corosync),
             )
             .await;
-            is_told = true;
+            is_sent = true;
         }
     }
 }
@@ -120,7 +120,7 @@ async fn mail(subject: &str, text: &str) {
 /// A minimal SMTP client (RFC 5321), enough for the local server.
 async fn send(server: &str, subject: &str, text: &str) -> io::Result<()> {
     let mut server = BufReader::new(TcpStream::connect(server).await?);
-    let letter = format!(
+    let email = format!(
         "From: Quorate <root>\r\nTo: root\r\nSubject: Quorate: {subject}\r\nAuto-Submitted: auto-generated\r\n\r\n{}\r\n.",
         text.replace('\n', "\r\n")
     );
@@ -130,7 +130,7 @@ async fn send(server: &str, subject: &str, text: &str) -> io::Result<()> {
         "MAIL FROM:<root>",
         "RCPT TO:<root>",
         "DATA",
-        &letter,
+        &email,
         "QUIT",
     ] {
         server.write_all(format!("{line}\r\n").as_bytes()).await?;
@@ -176,11 +176,11 @@ mod tests {
                     .write_all(b"220-mail\r\n220 ready\r\n")
                     .await
                     .unwrap();
-                let (mut heard, mut in_data) = (Vec::new(), false);
+                let (mut received, mut in_data) = (Vec::new(), false);
                 loop {
                     let mut line = String::new();
                     if client.read_line(&mut line).await.unwrap() == 0 {
-                        return heard;
+                        return received;
                     }
                     let line = line.trim_end().to_owned();
                     let answer = match line.as_str() {
@@ -191,7 +191,7 @@ mod tests {
                         _ => "250 ok",
                     };
                     in_data = line == "DATA" || (in_data && line != ".");
-                    heard.push(line);
+                    received.push(line);
                     if !answer.is_empty() {
                         client
                             .write_all(format!("{answer}\r\n").as_bytes())
@@ -201,16 +201,16 @@ mod tests {
                 }
             }
         };
-        let (sent, heard) = tokio::join!(
+        let (sent, received) = tokio::join!(
             send(&address, "cluster not monitored", "a\nb"),
             serve(false)
         );
         sent.unwrap();
         assert!(
-            heard.contains(&"Subject: Quorate: cluster not monitored".to_owned()),
-            "{heard:?}"
+            received.contains(&"Subject: Quorate: cluster not monitored".to_owned()),
+            "{received:?}"
         );
-        assert_eq!(heard[heard.len() - 4..], ["a", "b", ".", "QUIT"]);
+        assert_eq!(received[received.len() - 4..], ["a", "b", ".", "QUIT"]);
         let (sent, _) = tokio::join!(send(&address, "x", "y"), serve(true));
         assert!(sent.unwrap_err().to_string().contains("550 nobody here"));
     }

@@ -13,7 +13,7 @@ const COUNTS_FOR_S: u64 = 90;
 
 /// Records that this node has lost the collector, and returns whether it should send the mail.
 /// Blocks.
-pub(super) fn vote(host: &Host, corosync: &Corosync, has_told: bool, now: Timestamp) -> bool {
+pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timestamp) -> bool {
     let Some(own) = own_id(corosync) else {
         return true;
     };
@@ -24,7 +24,7 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_told: bool, now: Timest
             .flatten()
             .map(|member| member.node_id),
     );
-    let text = format!("{} {has_told}", now.as_second());
+    let text = format!("{} {has_sent}", now.as_second());
     if host
         .edit(&path(own), move |_| (Edit::Write(text.into_bytes()), ()))
         .is_err()
@@ -34,12 +34,12 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_told: bool, now: Timest
     }
     let vote_of = |id: &u32| {
         let text = host.read(&path(*id)).ok()??.text;
-        let (at, has_told) = text.split_once(' ')?;
+        let (at, has_sent) = text.split_once(' ')?;
         (now.as_second().abs_diff(at.parse().ok()?) < COUNTS_FOR_S)
-            .then_some((*id, has_told == "true"))
+            .then_some((*id, has_sent == "true"))
     };
     let votes = Vec::from_iter(members.iter().filter_map(vote_of));
-    votes.len() * 2 > members.len() && votes.iter().all(|(id, has_told)| *id >= own && !has_told)
+    votes.len() * 2 > members.len() && votes.iter().all(|(id, has_sent)| *id >= own && !has_sent)
 }
 
 /// Removes this node's vote once it reaches the collector again. Blocks.
@@ -73,7 +73,7 @@ mod tests {
             root.path(),
             &Timeouts::new(std::time::Duration::from_secs(60)),
         );
-        let speaks = |own, has_told, second| {
+        let speaks = |own, has_sent, second| {
             let member = |node_id| Member {
                 node_id,
                 local: Some(node_id == own),
@@ -86,7 +86,7 @@ mod tests {
             vote(
                 &host,
                 &corosync,
-                has_told,
+                has_sent,
                 Timestamp::from_second(second).unwrap(),
             )
         };

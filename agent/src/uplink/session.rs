@@ -14,7 +14,7 @@ use facts::read_error::ReadError;
 use proto::fact::ReadFact;
 use proto::v1;
 use proto::v1::agent_message::Message;
-use proto::v1::collector_message::Message as Said;
+use proto::v1::collector_message::Message as FromCollector;
 
 use super::delta_encoder::DeltaEncoder;
 use super::event_queue::EventQueue;
@@ -23,8 +23,8 @@ use crate::spool::SpoolItem;
 
 /// The default heartbeat interval, and the limits for the one that the collector sets.
 const HEARTBEAT: Duration = Duration::from_secs(2);
-const SHORTEST_HEARTBEAT_MS: u64 = 200;
-const LONGEST_HEARTBEAT_MS: u64 = 60_000;
+const MIN_HEARTBEAT_MS: u64 = 200;
+const MAX_HEARTBEAT_MS: u64 = 60_000;
 /// Every nth heartbeat carries the ages of all families.
 const AGES_EVERY: u64 = 5;
 /// By default, the stream ends once the collector has been silent for both this time and this many
@@ -97,7 +97,7 @@ pub struct Session {
     /// The fingerprints of the trusted CAs, waiting to be confirmed to the collector.
     trust_kept: Option<Vec<Vec<u8>>>,
     dropped_announcements: u64,
-    last_heard: Duration,
+    last_received: Duration,
     /// The silence timeout that the collector requested.
     silence: Option<Duration>,
 }
@@ -109,7 +109,7 @@ struct Heartbeats {
     number: u64,
     sent: VecDeque<(u64, Duration)>,
     round_trip: Duration,
-    told_dropped: v1::Dropped,
+    reported_dropped: v1::Dropped,
 }
 
 impl Session {
@@ -130,13 +130,13 @@ impl Session {
                 number: 0,
                 sent: VecDeque::new(),
                 round_trip: Duration::ZERO,
-                told_dropped: v1::Dropped::default(),
+                reported_dropped: v1::Dropped::default(),
             },
             answers: VecDeque::new(),
             open_probes: 0,
             trust_kept: None,
             dropped_announcements: 0,
-            last_heard: now.monotonic,
+            last_received: now.monotonic,
             silence: None,
         }
     }
@@ -198,23 +198,25 @@ impl Session {
         message: v1::CollectorMessage,
         now: ClockReading,
     ) -> Result<Option<Effect>, ProtocolError> {
-        self.last_heard = now.monotonic;
-        let Some(said) = message.message else {
+        self.last_received = now.monotonic;
+        let Some(received) = message.message else {
             return Ok(None);
         };
-        if !matches!(said, Said::Welcome(_)) && !self.is_welcome() {
+        if !matches!(received, FromCollector::Welcome(_)) && !self.is_welcome() {
             return Err(ProtocolError::BeforeWelcome);
         }
-        match said {
-            Said::Welcome(welcome) => self.welcome(welcome, now).map(Some),
-            Said::HeartbeatAnswer(answer) => self.answered(answer.number, now).map(|()| None),
-            Said::EventsKept(kept) => self.handle_kept(&kept).map(Some),
-            Said::SendReport(_) => {
+        match received {
+            FromCollector::Welcome(welcome) => self.welcome(welcome, now).map(Some),
+            FromCollector::HeartbeatAnswer(answer) => {
+                self.answered(answer.number, now).map(|()| None)
+            }
+            FromCollector::EventsKept(kept) => self.handle_kept(&kept).map(Some),
+            FromCollector::SendReport(_) => {
                 self.is_report_wanted = true;
                 Ok(None)
             }
-            Said::Probe(probe) => Ok(self.handle_probe(probe)),
-            Said::NewTrust(new) => Ok(Some(Effect::Trust(new))),
+            FromCollector::Probe(probe) => Ok(self.handle_probe(probe)),
+            FromCollector::NewTrust(new) => Ok(Some(Effect::Trust(new))),
         }
     }
 
@@ -239,7 +241,7 @@ impl Session {
         }
         self.heartbeats.every = match u64::from(welcome.heartbeat_ms) {
             0 => HEARTBEAT,
-            ms => Duration::from_millis(ms.clamp(SHORTEST_HEARTBEAT_MS, LONGEST_HEARTBEAT_MS)),
+            ms => Duration::from_millis(ms.clamp(MIN_HEARTBEAT_MS, MAX_HEARTBEAT_MS)),
         };
         self.heartbeats.due = now.monotonic + self.heartbeats.every;
         let silence = Duration::from_millis(welcome.silence_ms.into());
@@ -294,7 +296,7 @@ impl Session {
 
     /// Returns how long the collector has been silent, if that exceeds the timeout.
     pub fn silent_for(&self, now: ClockReading) -> Option<Duration> {
-        let silent = now.monotonic.saturating_sub(self.last_heard);
+        let silent = now.monotonic.saturating_sub(self.last_received);
         (silent >= self.timeouts()).then_some(silent)
     }
 
@@ -321,7 +323,7 @@ impl Session {
 
     /// Returns when the session next needs attention, if nothing happens earlier.
     pub fn wakes_at(&self) -> Duration {
-        let silence = self.last_heard + self.timeouts();
+        let silence = self.last_received + self.timeouts();
         if !self.is_welcome() {
             return silence;
         }
@@ -396,7 +398,7 @@ impl Session {
 
     fn heartbeat(&mut self, now: ClockReading) -> v1::Heartbeat {
         let dropped = self.dropped();
-        let unanswered = now.monotonic.saturating_sub(self.last_heard);
+        let unanswered = now.monotonic.saturating_sub(self.last_received);
         let beats = &mut self.heartbeats;
         beats.number += 1;
         // A late heartbeat does not cause a burst.
@@ -411,8 +413,8 @@ impl Session {
         } else {
             (Vec::new(), Vec::new())
         };
-        let is_news = dropped != beats.told_dropped;
-        beats.told_dropped = dropped;
+        let is_news = dropped != beats.reported_dropped;
+        beats.reported_dropped = dropped;
         v1::Heartbeat {
             number: beats.number,
             unix_ms: now.unix_ms,

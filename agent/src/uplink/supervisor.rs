@@ -66,12 +66,12 @@ impl UplinkSupervisor {
             }
             tokio::select! {
                 () = sleep(EVERY) => {}
-                Some(in_vain) = returning.join_next() => {
-                    let in_vain = in_vain.unwrap_or(true);
-                    let pause = if in_vain { AFTER_REFUSAL } else { RETURN_EVERY };
+                Some(failed) = returning.join_next() => {
+                    let failed = failed.unwrap_or(true);
+                    let pause = if failed { AFTER_REFUSAL } else { RETURN_EVERY };
                     return_at = Instant::now() + pause;
                 }
-                () = self.shared.look_again.notified() => {}
+                () = self.shared.recheck.notified() => {}
             }
         }
     }
@@ -110,7 +110,7 @@ impl UplinkSupervisor {
                 }
             };
             lines.iter().for_each(|line| tracing::info!("{line}"));
-            shared.look_again.notify_one();
+            shared.recheck.notify_one();
             false
         });
     }

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use proto::fact::ReadFact;
 use proto::v1;
 use proto::v1::agent_message::Message;
-use proto::v1::collector_message::Message as Said;
+use proto::v1::collector_message::Message as FromCollector;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
@@ -63,9 +63,9 @@ impl Stage {
     }
 
     async fn join_at(&self, now: Timestamp, replace: bool) -> NodeEnrolment {
-        let host = Host::live_below(self.root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
-        let said = membership::NodeClaim::default();
-        let member = ClusterMembership::read(&host, self.state_dir(), &said).unwrap();
+        let host = Host::live_below(self.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
+        let claim = membership::NodeClaim::default();
+        let member = ClusterMembership::read(&host, self.state_dir(), &claim).unwrap();
         let invitation = Invitation {
             address: self.collector.address(),
             token: self.collector.token(),
@@ -80,9 +80,9 @@ impl Stage {
         Uplink::begin(UplinkOptions {
             state_dir: self.state_dir().to_owned(),
             root: self.root.path().to_owned(),
-            timeouts: Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT),
+            timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
             latest_facts: self.latest_facts.clone(),
-            looks: CounterChecks::default(),
+            counter_checks: CounterChecks::default(),
             spool: Some(Arc::clone(&self.spool)),
         })
     }
@@ -113,7 +113,7 @@ impl Stage {
     async fn stream(&mut self, kept: u64) -> Stream {
         let opened = timeout(LONG, self.collector.stream()).await.unwrap();
         let mut stream = Stream {
-            said: opened.0,
+            inbound: opened.0,
             answer: opened.1,
             spool_id: Vec::new(),
         };
@@ -129,34 +129,34 @@ impl Stage {
             authority: hello.authority,
             ..v1::Welcome::default()
         };
-        stream.say(Said::Welcome(welcome)).await;
+        stream.send_message(FromCollector::Welcome(welcome)).await;
         stream
     }
 }
 
 /// The collector's end of one stream.
 struct Stream {
-    said: Streaming<v1::AgentMessage>,
+    inbound: Streaming<v1::AgentMessage>,
     answer: mpsc::Sender<Result<v1::CollectorMessage, Status>>,
     spool_id: Vec<u8>,
 }
 
 impl Stream {
     async fn next(&mut self) -> Message {
-        let said = timeout(LONG, self.said.message()).await.unwrap();
-        said.unwrap().unwrap().message.unwrap()
+        let inbound = timeout(LONG, self.inbound.message()).await.unwrap();
+        inbound.unwrap().unwrap().message.unwrap()
     }
 
-    async fn say(&self, message: Said) {
+    async fn send_message(&self, message: FromCollector) {
         let message = Some(message);
-        let said = v1::CollectorMessage { message };
-        self.answer.send(Ok(said)).await.unwrap();
+        let outbound = v1::CollectorMessage { message };
+        self.answer.send(Ok(outbound)).await.unwrap();
     }
 
     /// Waits for the first message for which `look` returns `Some`.
-    async fn wait<T>(&mut self, mut look: impl FnMut(Message) -> Option<T>) -> T {
+    async fn wait<T>(&mut self, mut select: impl FnMut(Message) -> Option<T>) -> T {
         loop {
-            if let Some(found) = look(self.next().await) {
+            if let Some(found) = select(self.next().await) {
                 return found;
             }
         }
@@ -165,7 +165,7 @@ impl Stream {
     async fn keep(&self, up_to: u64) {
         let spool_id = self.spool_id.clone();
         let kept = v1::EventsKept { spool_id, up_to };
-        self.say(Said::EventsKept(kept)).await;
+        self.send_message(FromCollector::EventsKept(kept)).await;
     }
 
     async fn events(&mut self, up_to: u64) -> Vec<u64> {
@@ -228,12 +228,14 @@ async fn stream_delivers_everything_and_resumes() {
     });
     let number = number.await;
     let answer = v1::HeartbeatAnswer { number };
-    stream.say(Said::HeartbeatAnswer(answer)).await;
+    stream
+        .send_message(FromCollector::HeartbeatAnswer(answer))
+        .await;
     let unknown = v1::Probe {
         id: 3,
         question: None,
     };
-    stream.say(Said::Probe(unknown)).await;
+    stream.send_message(FromCollector::Probe(unknown)).await;
     let answer = stream.wait(|message| match message {
         Message::ProbeAnswer(answer) => Some(answer.id),
         _ => None,
@@ -253,10 +255,10 @@ async fn protocol_error_ends_stream_and_is_reported() {
     let uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     stream.keep(99).await;
-    while timeout(LONG, stream.said.message())
+    while timeout(LONG, stream.inbound.message())
         .await
         .unwrap()
-        .is_ok_and(|said| said.is_some())
+        .is_ok_and(|inbound| inbound.is_some())
     {}
     stage.stream(0).await;
     let json: serde_json::Value = serde_json::from_str(&uplink.to_json()).unwrap();
@@ -287,7 +289,7 @@ async fn renews_due_certificate_and_reconnects() {
 async fn rejoins_by_invitation_after_certificate_expires() {
     let mut stage = Stage::set().await;
     let living = stage.join().await;
-    let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
+    let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
     let own = [living.node.clone()];
     let standing = join_file::ask(&living, &own, Timestamp::now()).await;
     join_file::put(&host, &living.cluster, standing.unwrap()).unwrap();
@@ -310,7 +312,7 @@ async fn rejoins_by_invitation_after_certificate_expires() {
 async fn rejoins_by_invitation_in_another_cluster() {
     let mut stage = Stage::set().await;
     let before = stage.join().await;
-    let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
+    let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
     let own = [before.node.clone()];
     let standing = join_file::ask(&before, &own, Timestamp::now()).await;
     let other = "aaaaaaaa-6a36-4d0a-9f3c-0c6f7f1e2d3c";
@@ -380,7 +382,7 @@ async fn replaces_invitation_with_outdated_nodelist() {
     let mut stage = Stage::set().await;
     let enrolled = stage.join().await;
     let root = stage.root.path().to_owned();
-    let host = || Host::live_below(&root, &Timeouts::new(Timeouts::OF_A_REPORT));
+    let host = || Host::live_below(&root, &Timeouts::new(Timeouts::FOR_REPORT));
     let alone = [enrolled.node.clone()];
     let standing = join_file::ask(&enrolled, &alone, Timestamp::now()).await;
     join_file::put(&host(), &enrolled.cluster, standing.unwrap()).unwrap();
@@ -406,18 +408,20 @@ async fn stores_and_confirms_only_valid_trust_updates() {
     let other = FakeCollector::start().await;
     let (own, new) = (stage.collector.ca(), other.ca());
     let print = |ca: &[u8]| proto::token::fingerprint(ca).to_vec();
-    let tell = |trust: Vec<Vec<u8>>| {
+    let send_trust = |trust: Vec<Vec<u8>>| {
         let signs = print(&own);
-        Said::NewTrust(v1::NewTrust { trust, signs })
+        FromCollector::NewTrust(v1::NewTrust { trust, signs })
     };
     let state = stage.state_dir().to_owned();
     let kept = || NodeEnrolment::load(&state).unwrap().unwrap().trust();
     let uplink = stage.begin();
     let mut stream = stage.stream(0).await;
     for bad in [vec![], vec![new.clone()], vec![b"nonsense".to_vec()]] {
-        stream.say(tell(bad)).await;
+        stream.send_message(send_trust(bad)).await;
     }
-    stream.say(tell(vec![own.clone(), new.clone()])).await;
+    stream
+        .send_message(send_trust(vec![own.clone(), new.clone()]))
+        .await;
     let confirmed = stream.wait(|message| match message {
         Message::TrustKept(kept) => Some(kept.trust),
         _ => None,
@@ -428,7 +432,7 @@ async fn stores_and_confirms_only_valid_trust_updates() {
         "the first word"
     );
     assert_eq!(kept(), [print(&own), print(&new)], "on the disk");
-    stream.say(tell(vec![new.clone()])).await;
+    stream.send_message(send_trust(vec![new.clone()])).await;
     let json = async |what: &str| {
         let found = timeout(LONG, async {
             while !uplink.to_json().contains(what) {
@@ -440,7 +444,7 @@ async fn stores_and_confirms_only_valid_trust_updates() {
     json(&crate::identity::enrolled::EnrolledError::OtherTrust.to_string()).await;
     assert_eq!(kept(), [print(&own), print(&new)]);
     // The change goes out with the next `Hello`; the open stream continues.
-    stream.say(tell(vec![own.clone()])).await;
+    stream.send_message(send_trust(vec![own.clone()])).await;
     let confirmed = stream.wait(|message| match message {
         Message::TrustKept(kept) => Some(kept.trust),
         _ => None,
@@ -465,10 +469,10 @@ async fn trust_updates_are_rate_limited() {
             trust.extend((turn % 2 == 0).then(|| new.clone()));
             let signs = signs.clone();
             stream
-                .say(Said::NewTrust(v1::NewTrust { trust, signs }))
+                .send_message(FromCollector::NewTrust(v1::NewTrust { trust, signs }))
                 .await;
-            let heard = timeout(Duration::from_millis(5), stream.next()).await;
-            written += u32::from(matches!(heard, Ok(Message::TrustKept(_))));
+            let received = timeout(Duration::from_millis(5), stream.next()).await;
+            written += u32::from(matches!(received, Ok(Message::TrustKept(_))));
         }
     };
     let _ = timeout(Duration::from_secs(2), flood).await;
@@ -480,10 +484,10 @@ async fn trust_updates_are_rate_limited() {
 async fn rejects_collector_with_untrusted_ca() {
     let stage = Stage::set().await;
     let enrolled = stage.join().await;
-    let mut stranger = FakeCollector::start().await;
+    let mut untrusted = FakeCollector::start().await;
     let about = enrolled.dir.join("collector.json");
     let text = std::fs::read_to_string(&about).unwrap();
-    let text = text.replace(&enrolled.addresses[0], &stranger.fleet_address());
+    let text = text.replace(&enrolled.addresses[0], &untrusted.fleet_address());
     std::fs::write(&about, text).unwrap();
     let uplink = stage.begin();
     let refused = timeout(LONG, async {
@@ -492,7 +496,7 @@ async fn rejects_collector_with_untrusted_ca() {
         }
     });
     refused.await.unwrap();
-    let opened = timeout(Duration::from_millis(200), stranger.stream()).await;
+    let opened = timeout(Duration::from_millis(200), untrusted.stream()).await;
     assert!(opened.is_err(), "it was spoken to");
     let now = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();
     assert_eq!(now.trust(), enrolled.trust());

@@ -22,7 +22,7 @@ pub(super) type Stored = Result<(NodeEnrolment, bool), EnrolledError>;
 /// The delay between two stored updates on one stream. It doubles each time, so that a flood of
 /// updates cannot wear out the disk.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_mins(10);
+const MAX_PAUSE: Duration = Duration::from_mins(10);
 
 /// Stores one update at a time, and keeps only the newest waiting one. An older update is never
 /// stored after a newer one.
@@ -63,7 +63,7 @@ impl TrustUpdates {
         }
         let stored = self.storing.join_next().await?.ok()?;
         if stored.is_ok() {
-            self.pause = (self.pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE);
+            self.pause = (self.pause * 2).clamp(FIRST_PAUSE, MAX_PAUSE);
             self.next_at = Some(Instant::now() + self.pause);
         }
         Some(stored)
@@ -87,10 +87,10 @@ impl CollectorLink {
             tracing::info!("collector: trusting {count} CAs now");
         }
         open.session.trust_kept(trust);
-        self.shared.look_again.notify_one();
+        self.shared.recheck.notify_one();
         if is_other {
             let pause = self.renewal.ask(&open.enrolled, Timestamp::now());
-            background.look = background.look.min(Instant::now() + pause);
+            background.next_check = background.next_check.min(Instant::now() + pause);
         }
     }
 }

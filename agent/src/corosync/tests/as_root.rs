@@ -38,7 +38,7 @@ fn captured(rack: &Rack, node: usize) -> tempfile::TempDir {
     tree
 }
 
-fn of_tools(tree: &Path) -> (Corosync, Cmap) {
+fn read_with_tools(tree: &Path) -> (Corosync, Cmap) {
     let host = Host::captured(tree).unwrap();
     let (
         Reading::Known {
@@ -47,13 +47,13 @@ fn of_tools(tree: &Path) -> (Corosync, Cmap) {
         Reading::Known { value: map, .. },
     ) = (collect(&host), cmap(&host))
     else {
-        panic!("the tools said nothing");
+        panic!("the tools returned no data");
     };
     assert_eq!(problems, []);
     (value, map)
 }
 
-fn of_libraries(rack: &mut Rack, node: usize) -> (Corosync, Cmap) {
+fn read_with_libraries(rack: &mut Rack, node: usize) -> (Corosync, Cmap) {
     let answer = rack.on(node, |_| crate::corosync::connection::read_all().unwrap());
     let (
         Reading::Known {
@@ -62,7 +62,7 @@ fn of_libraries(rack: &mut Rack, node: usize) -> (Corosync, Cmap) {
         Reading::Known { value: map, .. },
     ) = (answer.corosync, answer.cmap)
     else {
-        panic!("the libraries said nothing");
+        panic!("the libraries returned no data");
     };
     assert_eq!(problems, []);
     (value, map)
@@ -72,15 +72,15 @@ fn of_libraries(rack: &mut Rack, node: usize) -> (Corosync, Cmap) {
 fn check_same(rack: &mut Rack, node: usize) {
     // The tools run one after the other, so retry if the state changed in between.
     let began = Instant::now();
-    let (said, read) = loop {
-        let said = of_tools(captured(rack, node).path()).0;
-        let (read, _) = of_libraries(rack, node);
-        if said == read || began.elapsed() > TIMEOUT / 2 {
-            break (said, read);
+    let (from_tools, read) = loop {
+        let from_tools = read_with_tools(captured(rack, node).path()).0;
+        let (read, _) = read_with_libraries(rack, node);
+        if from_tools == read || began.elapsed() > TIMEOUT / 2 {
+            break (from_tools, read);
         }
         thread::sleep(Duration::from_millis(500));
     };
-    assert_eq!(read, said);
+    assert_eq!(read, from_tools);
 }
 
 #[test]
@@ -90,10 +90,10 @@ fn libraries_agree_with_tools() {
     check_same(&mut rack, 0);
 
     // The tools report every key with the same type. Values match too, except changing statistics.
-    let (_, said) = of_tools(captured(&rack, 0).path());
-    let (_, read) = of_libraries(&mut rack, 0);
+    let (_, from_tools) = read_with_tools(captured(&rack, 0).path());
+    let (_, read) = read_with_libraries(&mut rack, 0);
     for (key, value) in read.entries() {
-        let known = said
+        let known = from_tools
             .get(key)
             .unwrap_or_else(|| panic!("the tools do not know {key}"));
         assert!(key.starts_with("stats.") || known == value, "{key}");
@@ -113,7 +113,7 @@ fn libraries_agree_with_tools() {
     ] {
         assert_eq!(
             read.below(branch).count(),
-            said.below(branch).count(),
+            from_tools.below(branch).count(),
             "{branch}"
         );
     }
@@ -121,7 +121,7 @@ fn libraries_agree_with_tools() {
     let fabric = rack.fabric();
     ip(&["-n", &fabric, "link", "set", "p2-1", "down"]);
     let is_cut = |rack: &mut Rack| {
-        let map = of_libraries(rack, 0).1;
+        let map = read_with_libraries(rack, 0).1;
         map.count("stats.knet.node2.link1.connected") == Some(0)
     };
     let began = Instant::now();
@@ -132,24 +132,24 @@ fn libraries_agree_with_tools() {
     check_same(&mut rack, 0);
 
     rack.kill(2);
-    rack.wait_until(0, |said| said.contains("Total votes:      2"));
+    rack.wait_until(0, |from_tools| from_tools.contains("Total votes:      2"));
     check_same(&mut rack, 0);
     rack.kill(1);
-    rack.wait_until(0, |said| said.contains("Activity blocked"));
+    rack.wait_until(0, |from_tools| from_tools.contains("Activity blocked"));
     check_same(&mut rack, 0);
 }
 
 /// The facts that a watch has reported.
-struct Told {
+struct Updates {
     supervisor: Supervisor,
     facts: Receiver<(Fact, Instant)>,
     corosync: Reading<Corosync>,
 }
 
-impl Told {
+impl Updates {
     fn start() -> Self {
         let (sender, facts) = mpsc::channel();
-        let timeouts = Timeouts::new(Timeouts::OF_THE_RUNNING_AGENT);
+        let timeouts = Timeouts::new(Timeouts::FOR_DAEMON);
         let supervisor = run(timeouts, move |fact, noticed| {
             let _ = sender.send((fact, noticed));
         });
@@ -162,9 +162,9 @@ impl Told {
 
     /// Receives facts and checks for a stall, as the hub does, until `is_so` holds.
     #[track_caller]
-    fn wait_until(&mut self, is_so: impl Fn(&Reading<Corosync>) -> bool) -> Duration {
+    fn wait_until(&mut self, condition: impl Fn(&Reading<Corosync>) -> bool) -> Duration {
         let began = Instant::now();
-        while !is_so(&self.corosync) {
+        while !condition(&self.corosync) {
             assert!(began.elapsed() < TIMEOUT, "{:?}", self.corosync);
             if let Ok((fact, noticed)) = self.facts.recv_timeout(Duration::from_millis(20)) {
                 assert!(noticed <= Instant::now());
@@ -203,32 +203,32 @@ fn watch_reports_changes_hangs_and_exits() {
     let _alone = ALONE.lock();
     let mut rack = Rack::start(3, "");
     rack.on(0, |rack| {
-        let mut told = Told::start();
-        told.wait_until(|reading| votes(reading) == Some(3));
+        let mut updates = Updates::start();
+        updates.wait_until(|reading| votes(reading) == Some(3));
 
         rack.kill(2);
-        told.wait_until(|reading| votes(reading) == Some(2));
+        updates.wait_until(|reading| votes(reading) == Some(2));
         let fabric = rack.fabric();
         ip(&["-n", &fabric, "link", "set", "p2-1", "down"]);
-        told.wait_until(|reading| {
+        updates.wait_until(|reading| {
             let links = reading.known().and_then(|known| known.links.as_ref());
             let peers = links.and_then(|links| links[1].peers.as_ref());
             peers.is_some_and(|peers| peers[1].connected == Some(false))
         });
 
         rack.signal(0, Signal::SIGSTOP);
-        let silence = told.wait_until(|reading| failed_with(reading, " 5 s"));
+        let silence = updates.wait_until(|reading| failed_with(reading, " 5 s"));
         assert!(silence >= Duration::from_secs(4), "{silence:?}");
         rack.signal(0, Signal::SIGCONT);
-        told.wait_until(|reading| reading.known().is_some());
+        updates.wait_until(|reading| reading.known().is_some());
 
         let before = shared_memory_mappings();
         for _ in 0..5 {
             rack.kill(0);
-            told.wait_until(|reading| failed_with(reading, "corosync "));
+            updates.wait_until(|reading| failed_with(reading, "corosync "));
             assert_eq!(shared_memory_mappings(), 0);
             rack.start_again(0);
-            told.wait_until(|reading| reading.known().is_some());
+            updates.wait_until(|reading| reading.known().is_some());
             assert_eq!(shared_memory_mappings(), before);
         }
     });

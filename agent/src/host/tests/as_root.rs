@@ -60,8 +60,8 @@ fn hanging_mount_blocks_only_one_thread() {
                     let host = host();
                     start.wait();
                     for file in ["etc/pve/.members", "etc/pve/corosync.conf"] {
-                        let said = host.read(file).unwrap_err();
-                        assert!(is_hanging(&said), "{number}: {said}");
+                        let message = host.read(file).unwrap_err();
+                        assert!(is_hanging(&message), "{number}: {message}");
                     }
                     assert_eq!(host.read("proc/version").unwrap().unwrap().text, "Linux");
                 });
@@ -73,8 +73,8 @@ fn hanging_mount_blocks_only_one_thread() {
         // A hundred later calls fail at once.
         let began = Instant::now();
         for _ in 0..100 {
-            let said = host().list("etc/pve/nodes").unwrap_err();
-            assert!(matches!(said, HostError::Hangs { .. }), "{said}");
+            let message = host().list("etc/pve/nodes").unwrap_err();
+            assert!(matches!(message, HostError::Hangs { .. }), "{message}");
         }
         assert!(began.elapsed() < AT_ONCE, "{:?}", began.elapsed());
         assert_eq!(stuck(), 1);
@@ -87,7 +87,7 @@ fn hanging_mount_blocks_only_one_thread() {
         loop {
             match host().read("etc/pve/.members") {
                 Ok(text) => break assert_eq!(text.unwrap().text, "{}"),
-                Err(said) => assert!(began.elapsed() < AT_ONCE, "{said}"),
+                Err(message) => assert!(began.elapsed() < AT_ONCE, "{message}"),
             }
         }
         assert_eq!(stuck(), 0);

@@ -10,24 +10,24 @@ impl NodeEnrolment {
     /// even if the collector does not list it.
     pub(crate) fn store_addresses(
         &self,
-        mut told: Vec<String>,
+        mut announced: Vec<String>,
         works: String,
     ) -> Result<bool, EnrolledError> {
-        told.retain(|address| {
+        announced.retain(|address| {
             address.len() <= MAX_ADDRESS_BYTES
                 && address.bytes().all(|byte| byte.is_ascii_graphic())
         });
-        told.truncate(MAX_ADDRESSES);
-        if told.is_empty() {
+        announced.truncate(MAX_ADDRESSES);
+        if announced.is_empty() {
             return Ok(false);
         }
-        if !told.contains(&works) {
-            told.insert(0, works);
+        if !announced.contains(&works) {
+            announced.insert(0, works);
         }
-        if told == self.addresses {
+        if announced == self.addresses {
             return Ok(false);
         }
-        self.change(|kept| kept.about.addresses = told)
+        self.change(|kept| kept.about.addresses = announced)
             .map(|_| true)
     }
 }

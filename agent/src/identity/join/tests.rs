@@ -23,7 +23,7 @@ impl Stage {
     async fn set() -> Self {
         let root = tempfile::tempdir().unwrap();
         node(root.path(), "pve-01\n");
-        let host = Host::live_below(root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
+        let host = Host::live_below(root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
         let state_dir = root.path().join("state");
         Self {
             member: ClusterMembership::read(&host, &state_dir, &NodeClaim::default()).unwrap(),
@@ -57,7 +57,7 @@ impl Stage {
         replace: bool,
         now: Timestamp,
     ) -> Result<JoinOutcome, String> {
-        let host = Host::live_below(self.root.path(), &Timeouts::new(Timeouts::OF_A_REPORT));
+        let host = Host::live_below(self.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
         let joined = join(
             &host,
             &self.state_dir(),
@@ -264,45 +264,45 @@ async fn unreachable_collector_error_has_hints() {
 async fn invalid_answer_is_not_stored() {
     let stage = Stage::set().await;
     let day = SignedDuration::from_hours(24);
-    let spoil = |spoil| stage.collector.answers(|answers| answers.spoil = spoil);
-    spoil(|answer| answer.credentials = None);
+    let tamper = |tamper| stage.collector.answers(|answers| answers.tamper = tamper);
+    tamper(|answer| answer.credentials = None);
     stage
         .check_refused(&expect![
             "the collector's answer is invalid: the certificate is missing"
         ])
         .await;
-    spoil(|answer| answer.addresses.clear());
+    tamper(|answer| answer.addresses.clear());
     stage
         .check_refused(&expect![
             "the collector's answer is invalid: the collector's address is missing"
         ])
         .await;
-    spoil(|answer| answer.authority.as_mut().unwrap().collector = "../../etc".to_owned());
+    tamper(|answer| answer.authority.as_mut().unwrap().collector = "../../etc".to_owned());
     stage
         .check_refused(&expect![[
             r#"the collector's answer is invalid: the collector's id "../../etc" is invalid"#
         ]])
         .await;
-    spoil(|answer| answer.authority.as_mut().unwrap().collector.clear());
+    tamper(|answer| answer.authority.as_mut().unwrap().collector.clear());
     stage
         .check_refused(&expect![[
             r#"the collector's answer is invalid: the collector's id "" is invalid"#
         ]])
         .await;
-    spoil(|answer| answer.authority = None);
+    tamper(|answer| answer.authority = None);
     stage
         .check_refused(&expect![
             "the collector's answer is invalid: the authority is missing"
         ])
         .await;
-    spoil(|answer| answer.credentials.as_mut().unwrap().trust.clear());
+    tamper(|answer| answer.credentials.as_mut().unwrap().trust.clear());
     stage.check_refused(&expect!["the collector's answer is invalid: cannot use its certificates with this node's key: no trusted CA is known"]).await;
-    spoil(|answer| {
+    tamper(|answer| {
         let credentials = answer.credentials.as_mut().unwrap();
         credentials.chain = credentials.trust.clone();
     });
     stage.check_refused(&expect!["the collector's answer is invalid: its certificate is for nothing, not for quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/node/pve-01"]).await;
-    spoil(|_| {});
+    tamper(|_| {});
     stage
         .collector
         .answers(|answers| answers.certificate_life = (day, day * 30));

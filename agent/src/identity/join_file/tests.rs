@@ -14,7 +14,7 @@ use crate::identity::membership::{ClusterMembership, NodeClaim};
 use crate::identity::testing::{CLUSTER, COLLECTOR, FakeCollector, node};
 
 fn host(root: &Path) -> Host {
-    Host::live_below(root, &Timeouts::new(Timeouts::OF_A_REPORT))
+    Host::live_below(root, &Timeouts::new(Timeouts::FOR_REPORT))
 }
 
 async fn enrolled(root: &Path, collector: &FakeCollector) -> (NodeEnrolment, ClusterMembership) {

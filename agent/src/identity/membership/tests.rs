@@ -18,14 +18,14 @@ fn tree(files: &[(&str, &str)]) -> tempfile::TempDir {
     dir
 }
 
-fn read(root: &Path, said: &NodeClaim) -> Result<ClusterMembership, String> {
-    try_read(root, said).map_err(|error| error.to_string())
+fn read(root: &Path, claim: &NodeClaim) -> Result<ClusterMembership, String> {
+    try_read(root, claim).map_err(|error| error.to_string())
 }
 
-fn try_read(root: &Path, said: &NodeClaim) -> Result<ClusterMembership, MembershipError> {
-    let host = Host::live_below(root, &Timeouts::new(Timeouts::OF_A_REPORT));
+fn try_read(root: &Path, claim: &NodeClaim) -> Result<ClusterMembership, MembershipError> {
+    let host = Host::live_below(root, &Timeouts::new(Timeouts::FOR_REPORT));
     let state_dir = root.join("var/lib/quorate/agent");
-    ClusterMembership::read(&host, &state_dir, said)
+    ClusterMembership::read(&host, &state_dir, claim)
 }
 
 /// Creates a CA like Proxmox VE's, with `unit` in its subject.
@@ -79,18 +79,18 @@ fn id_is_generated_once_without_proxmox() {
     assert_eq!(first, read(dir.path(), &NodeClaim::default()).unwrap());
     assert_eq!(first.node.as_str(), "one");
     assert!(!first.is_pve);
-    let said = NodeClaim {
+    let claim = NodeClaim {
         cluster: Some(first.cluster.clone()),
         node: None,
     };
     let other = tree(&[("proc/sys/kernel/hostname", "two\n")]);
-    assert_eq!(read(other.path(), &said).unwrap().cluster, first.cluster);
+    assert_eq!(read(other.path(), &claim).unwrap().cluster, first.cluster);
     let third = tree(&[("proc/sys/kernel/hostname", "three\n")]);
     assert_ne!(
         read(third.path(), &NodeClaim::default()).unwrap().cluster,
         first.cluster
     );
-    let why = try_read(third.path(), &said).unwrap_err();
+    let why = try_read(third.path(), &claim).unwrap_err();
     assert!(matches!(why, MembershipError::OtherId { .. }), "{why}");
 }
 
@@ -122,15 +122,15 @@ fn unlisted_node_name_is_rejected() {
         ("etc/corosync/corosync.conf", TWO_NODES),
         ("proc/sys/kernel/hostname", "web.example.org\n"),
     ]);
-    let said = |name| NodeClaim {
+    let claim = |name| NodeClaim {
         node: Some(NodeName::new(name).unwrap()),
         cluster: None,
     };
     expect!["corosync.conf does not list this machine's host name web: use --node with one of pve-01, pve-02"].assert_eq(&read(dir.path(), &NodeClaim::default()).unwrap_err());
     expect!["corosync.conf has no node pve-03: it lists pve-01, pve-02"]
-        .assert_eq(&read(dir.path(), &said("pve-03")).unwrap_err());
+        .assert_eq(&read(dir.path(), &claim("pve-03")).unwrap_err());
     assert_eq!(
-        read(dir.path(), &said("pve-02")).unwrap().node.as_str(),
+        read(dir.path(), &claim("pve-02")).unwrap().node.as_str(),
         "pve-02"
     );
 }

@@ -18,7 +18,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 async fn enrolled(root: &Path, collector: &FakeCollector) -> NodeEnrolment {
     node(root, "pve-01\n");
-    let host = Host::live_below(root, &Timeouts::new(Timeouts::OF_A_REPORT));
+    let host = Host::live_below(root, &Timeouts::new(Timeouts::FOR_REPORT));
     let state_dir = root.join("state");
     let member = ClusterMembership::read(&host, &state_dir, &NodeClaim::default()).unwrap();
     let invitation = Invitation {
@@ -115,7 +115,7 @@ async fn new_signing_ca_triggers_early_renewal() {
     assert!(!renewal.is_due(&enrolled, now));
     let pause = renewal.ask(&enrolled, now);
     assert!(
-        (SOONEST..=SOONEST + ASKED_WITHIN).contains(&pause),
+        (MIN_DELAY..=MIN_DELAY + ASKED_WITHIN).contains(&pause),
         "{pause:?}"
     );
     let pause = SignedDuration::try_from(pause).unwrap();
@@ -132,7 +132,7 @@ async fn new_signing_ca_triggers_early_renewal() {
 fn backoff_is_capped_at_75_minutes() {
     assert_eq!(pause(0, 0), FIRST_PAUSE);
     assert_eq!(pause(3, 0), FIRST_PAUSE * 8);
-    assert_eq!(pause(u32::MAX, 0), LONGEST_PAUSE);
+    assert_eq!(pause(u32::MAX, 0), MAX_PAUSE);
     assert_eq!(pause(60, u8::MAX), Duration::from_secs(4500));
 }
 
@@ -179,7 +179,7 @@ async fn only_valid_cas_replace_the_trusted_ones() {
     assert_eq!(again.as_ref(), Some(&with_both), "on the disk");
     assert!(!with_both.needs_new_stream(&enrolled));
     with_both.tls().unwrap();
-    let told = with_both.store_epoch(2).unwrap();
-    assert_eq!(told.authority.epoch, 2);
-    assert!(told.trusts(other.token().ca()));
+    let stored = with_both.store_epoch(2).unwrap();
+    assert_eq!(stored.authority.epoch, 2);
+    assert!(stored.trusts(other.token().ca()));
 }

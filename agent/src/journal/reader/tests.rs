@@ -2,14 +2,14 @@
 
 use super::*;
 
-fn looker(start: Start) -> JournalReader {
+fn reader(start: Start) -> JournalReader {
     let shown = Arc::new(Mutex::new(JournalMemory::new()));
     JournalReader::new(JournalSettings::default(), start, shown)
 }
 
 /// Returns an entry of this boot as journalctl prints it.
-fn entry(looker: &JournalReader, number: u64, monotonic_us: u64) -> String {
-    let boot = looker.boot_id.replace('-', "");
+fn entry(reader: &JournalReader, number: u64, monotonic_us: u64) -> String {
+    let boot = reader.boot_id.replace('-', "");
     format!(
         r#"{{"__CURSOR":"s=a;i={number:x};b={boot};m={monotonic_us:x};t=643f8b3e6c1a0;x=5","SYSLOG_IDENTIFIER":"corosync","MESSAGE":"line {number}"}}"#
     )
@@ -30,40 +30,40 @@ fn pass<'a>(from: ReadFrom, on_event: &'a mut dyn FnMut(&JournalEvent, Instant))
 
 #[test]
 fn newest_entry_is_never_deferred() {
-    let mut looker = looker(Start::Now);
-    let line = entry(&looker, 7, 1_000_500);
-    let mut told = 0;
-    let mut on_event = |_: &JournalEvent, _| told += 1;
+    let mut reader = reader(Start::Now);
+    let line = entry(&reader, 7, 1_000_500);
+    let mut reported = 0;
+    let mut on_event = |_: &JournalEvent, _| reported += 1;
     let mut newest = pass(ReadFrom::Newest, &mut on_event);
-    assert!(matches!(looker.line(&line, &mut newest), LineOutcome::Line));
-    assert!(looker.seen.is_some());
+    assert!(matches!(reader.line(&line, &mut newest), LineOutcome::Line));
+    assert!(reader.seen.is_some());
     let mut all = pass(ReadFrom::Boot, &mut on_event);
-    assert!(matches!(looker.line(&line, &mut all), LineOutcome::Later));
-    assert_eq!(told, 0);
+    assert!(matches!(reader.line(&line, &mut all), LineOutcome::Later));
+    assert_eq!(reported, 0);
 }
 
 #[test]
 fn unreadable_lines_become_gap_at_next_entry() {
-    let mut looker = looker(Start::Boot);
+    let mut reader = reader(Start::Boot);
     let lines = [
-        entry(&looker, 1, 500),
+        entry(&reader, 1, 500),
         "{".to_owned(),
-        entry(&looker, 2, 600),
+        entry(&reader, 2, 600),
     ];
     let mut on_event = |_: &JournalEvent, _| {};
     let mut pass = pass(ReadFrom::Boot, &mut on_event);
     for line in &lines {
-        assert!(matches!(looker.line(line, &mut pass), LineOutcome::Line));
+        assert!(matches!(reader.line(line, &mut pass), LineOutcome::Line));
     }
-    looker.line("{", &mut pass);
-    let kinds: Vec<RecordKind> = looker.batch.iter().map(|record| record.kind).collect();
+    reader.line("{", &mut pass);
+    let kinds: Vec<RecordKind> = reader.batch.iter().map(|record| record.kind).collect();
     assert_eq!(
         kinds,
         [RecordKind::Journal, RecordKind::Gap, RecordKind::Journal]
     );
-    let gap: JournalGap = serde_json::from_str(&looker.batch[1].json).unwrap();
+    let gap: JournalGap = serde_json::from_str(&reader.batch[1].json).unwrap();
     assert_eq!(gap.count, Some(1));
-    locked(&looker.shown).known();
-    let reading = locked(&looker.shown).reading(Instant::now());
+    locked(&reader.shown).known();
+    let reading = locked(&reader.shown).reading(Instant::now());
     assert_eq!(reading.known().unwrap().entries_unreadable, 1);
 }

@@ -113,17 +113,17 @@ fn lost_carrier_wakes_the_listener() {
             eno1.unwrap().carrier
         };
         wait_until(|| carrier() == Some(true));
-        let heard = listening(|heard| {
-            let before = heard.lock().unwrap().len();
+        let notices = listening(|notices| {
+            let before = notices.lock().unwrap().len();
             run("ip link set eno1p down");
-            wait_until(|| heard.lock().unwrap().len() > before);
+            wait_until(|| notices.lock().unwrap().len() > before);
             wait_until(|| carrier() == Some(false));
-            let before = heard.lock().unwrap().len();
+            let before = notices.lock().unwrap().len();
             run("ip addr add 10.0.0.1/24 dev eno1");
             run("ip -6 addr add fd00::1/64 dev eno1");
-            wait_until(|| heard.lock().unwrap().len() > before);
+            wait_until(|| notices.lock().unwrap().len() > before);
         });
-        let last = heard.last().unwrap();
+        let last = notices.last().unwrap();
         assert!(last.messages >= 3, "{last:?}");
         assert_eq!(last.passed_over, 0);
     });
@@ -133,7 +133,7 @@ fn lost_carrier_wakes_the_listener() {
 fn flood_of_changes_is_rate_limited() {
     in_namespace(|| {
         let began = Instant::now();
-        let heard = listening(|_| {
+        let notices = listening(|_| {
             let mut batch = String::new();
             for number in 0..2000 {
                 batch.push_str(&format!("link set lo mtu {}\n", 1500 + number % 2));
@@ -143,17 +143,17 @@ fn flood_of_changes_is_rate_limited() {
             run(&format!("ip -batch {}", file.path().display()));
         });
         let windows = began.elapsed().as_millis() / 100 + 1;
-        let read = u128::from(heard.last().unwrap().messages);
+        let read = u128::from(notices.last().unwrap().messages);
         assert!(read <= windows * 128, "{read} in {windows} windows");
     });
 }
 
 /// Listens while `work` runs and returns the notices in order.
 fn listening(work: impl FnOnce(&Mutex<Vec<KernelNotice>>)) -> Vec<KernelNotice> {
-    let heard = Arc::new(Mutex::new(Vec::new()));
+    let notices = Arc::new(Mutex::new(Vec::new()));
     let (stop, mut stopped) = tokio::sync::oneshot::channel::<()>();
     let listener = thread::scope(|scope| {
-        let writer = Arc::clone(&heard);
+        let writer = Arc::clone(&notices);
         // A new thread inherits its parent's namespace.
         let listener = scope.spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
@@ -173,21 +173,21 @@ fn listening(work: impl FnOnce(&Mutex<Vec<KernelNotice>>)) -> Vec<KernelNotice> 
         wait_until(|| {
             mtu += 1;
             run(&format!("ip link set lo mtu {mtu}"));
-            !heard.lock().unwrap().is_empty()
+            !notices.lock().unwrap().is_empty()
         });
-        work(&heard);
+        work(&notices);
         stop.send(()).unwrap();
         listener.join().unwrap()
     });
     assert!(listener.is_none(), "{listener:?}");
-    let heard = heard.lock().unwrap();
-    heard.clone()
+    let notices = notices.lock().unwrap();
+    notices.clone()
 }
 
 #[track_caller]
-fn wait_until(mut is_so: impl FnMut() -> bool) {
+fn wait_until(mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(began.elapsed() < TIMEOUT, "it never was so");
         thread::sleep(Duration::from_millis(5));
     }

@@ -10,7 +10,7 @@ use proto::v1;
 const VALID: Duration = Duration::from_secs(30);
 /// Maximum length of the reason, which `systemd-inhibit --list` and the shell show on one line.
 const MAX_WHY_CHARS: usize = 160;
-const WAY_ROUND: &str = "to reboot anyway: systemctl reboot -i";
+const OVERRIDE_HINT: &str = "to reboot anyway: systemctl reboot -i";
 /// With unknown votes, a reboot is not known to be harmful.
 const VOTES_UNKNOWN: [ReasonKind; 2] = [ReasonKind::VotesUnknown, ReasonKind::VotesUnconfirmed];
 
@@ -31,45 +31,45 @@ pub(super) enum GuardDecision {
     LetGo(String),
 }
 
-/// Decides from `said`: the last verdict, or the reason why there is none.
-pub(super) fn decide(said: Result<&LastVerdict, &str>, now: Instant) -> GuardDecision {
-    let let_go = |why: &str| GuardDecision::LetGo(why.to_owned());
-    let said = match said {
-        Ok(said) => said,
+/// Decides from `last`: the last verdict, or the reason why there is none.
+pub(super) fn decide(last: Result<&LastVerdict, &str>, now: Instant) -> GuardDecision {
+    let release = |why: &str| GuardDecision::LetGo(why.to_owned());
+    let last = match last {
+        Ok(last) => last,
         Err(why) => {
             return GuardDecision::LetGo(format!(
                 "the collector that decides does not answer: {why}"
             ));
         }
     };
-    let valid = Duration::from_millis(u64::from(said.verdict.valid_ms)).min(VALID);
-    if now.saturating_duration_since(said.at) >= valid {
-        return let_go("the last verdict is too old");
+    let valid = Duration::from_millis(u64::from(last.verdict.valid_ms)).min(VALID);
+    if now.saturating_duration_since(last.at) >= valid {
+        return release("the last verdict is too old");
     }
-    if said.has_lease {
-        return let_go("this node is in maintenance");
+    if last.has_lease {
+        return release("this node is in maintenance");
     }
-    match said.verdict.answer() {
+    match last.verdict.answer() {
         v1::Answer::NoGo => {}
-        v1::Answer::Go => return let_go("a reboot would be GO"),
-        v1::Answer::Warn => return let_go("a reboot would be WARN"),
+        v1::Answer::Go => return release("a reboot would be GO"),
+        v1::Answer::Warn => return release("a reboot would be WARN"),
         v1::Answer::Unknown | v1::Answer::Unspecified => {
-            return let_go("a reboot would be UNKNOWN");
+            return release("a reboot would be UNKNOWN");
         }
     }
-    let reasons = &said.verdict.reasons;
+    let reasons = &last.verdict.reasons;
     let is_doubtful = |reason: &v1::Reason| VOTES_UNKNOWN.iter().any(|kind| reason.is(*kind));
     if reasons.iter().any(is_doubtful) {
-        return let_go("the votes are unknown");
+        return release("the votes are unknown");
     }
     let blocks = |reason: &&v1::Reason| reason.weight() == v1::Weight::Blocker;
     match reasons.iter().find(blocks) {
         Some(first) => GuardDecision::Hold(format!(
-            "{}; {WAY_ROUND}",
+            "{}; {OVERRIDE_HINT}",
             shortened(&first.text().attributed())
         )),
         // Do not block anyone without a reason to show.
-        None => let_go("the verdict does not say why"),
+        None => release("the verdict does not say why"),
     }
 }
 
@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    fn said(answer: v1::Answer, kinds: &[(&str, v1::Weight)]) -> LastVerdict {
+    fn last_verdict(answer: v1::Answer, kinds: &[(&str, v1::Weight)]) -> LastVerdict {
         let reason = |(kind, weight): &(&str, v1::Weight)| v1::Reason {
             kind: (*kind).to_owned(),
             headline: format!("this is {kind}"),
@@ -110,16 +110,16 @@ mod tests {
     }
 
     #[track_caller]
-    fn check_lets_go(said: &LastVerdict, age_s: u64, expect: &Expect) {
-        match decide(Ok(said), said.at + Duration::from_secs(age_s)) {
+    fn check_lets_go(last: &LastVerdict, age_s: u64, expect: &Expect) {
+        match decide(Ok(last), last.at + Duration::from_secs(age_s)) {
             GuardDecision::LetGo(why) => expect.assert_eq(&why),
             GuardDecision::Hold(why) => panic!("it holds: {why}"),
         }
     }
 
     #[track_caller]
-    fn why_held(said: &LastVerdict, age_s: u64) -> String {
-        match decide(Ok(said), said.at + Duration::from_secs(age_s)) {
+    fn why_held(last: &LastVerdict, age_s: u64) -> String {
+        match decide(Ok(last), last.at + Duration::from_secs(age_s)) {
             GuardDecision::Hold(why) => why,
             GuardDecision::LetGo(why) => panic!("it lets go: {why}"),
         }
@@ -130,14 +130,14 @@ mod tests {
     #[test]
     fn blocks_on_fresh_no_go_with_reason() {
         let note = ("guests-stop", v1::Weight::Note);
-        let no_go = said(v1::Answer::NoGo, &[note, DOWN]);
+        let no_go = last_verdict(v1::Answer::NoGo, &[note, DOWN]);
         expect!["this is node-down; to reboot anyway: systemctl reboot -i"]
             .assert_eq(&why_held(&no_go, 29));
     }
 
     #[test]
     fn allows_reboot_when_in_doubt() {
-        let no_go = said(v1::Answer::NoGo, &[DOWN]);
+        let no_go = last_verdict(v1::Answer::NoGo, &[DOWN]);
         check_lets_go(&no_go, 30, &expect!["the last verdict is too old"]);
         let mut short = no_go.clone();
         short.verdict.valid_ms = 5_000;
@@ -145,21 +145,21 @@ mod tests {
         let mut leased = no_go.clone();
         leased.has_lease = true;
         check_lets_go(&leased, 0, &expect!["this node is in maintenance"]);
-        let go = said(v1::Answer::Go, &[]);
+        let go = last_verdict(v1::Answer::Go, &[]);
         check_lets_go(&go, 0, &expect!["a reboot would be GO"]);
-        let warn = said(v1::Answer::Warn, &[]);
+        let warn = last_verdict(v1::Answer::Warn, &[]);
         check_lets_go(&warn, 0, &expect!["a reboot would be WARN"]);
         check_lets_go(
-            &said(v1::Answer::Unknown, &[]),
+            &last_verdict(v1::Answer::Unknown, &[]),
             0,
             &expect!["a reboot would be UNKNOWN"],
         );
         check_lets_go(
-            &said(v1::Answer::Unspecified, &[]),
+            &last_verdict(v1::Answer::Unspecified, &[]),
             0,
             &expect!["a reboot would be UNKNOWN"],
         );
-        let doubtful = |kind| said(v1::Answer::NoGo, &[DOWN, (kind, v1::Weight::Missing)]);
+        let doubtful = |kind| last_verdict(v1::Answer::NoGo, &[DOWN, (kind, v1::Weight::Missing)]);
         check_lets_go(
             &doubtful("votes-unknown"),
             0,
@@ -170,7 +170,7 @@ mod tests {
             0,
             &expect!["the votes are unknown"],
         );
-        let mute = said(v1::Answer::NoGo, &[]);
+        let mute = last_verdict(v1::Answer::NoGo, &[]);
         check_lets_go(&mute, 0, &expect!["the verdict does not say why"]);
         let gone = decide(Err("refused"), Instant::now());
         assert!(matches!(gone, GuardDecision::LetGo(why) if why.contains("refused")));
@@ -178,17 +178,20 @@ mod tests {
 
     #[test]
     fn control_characters_in_reason_are_blanked() {
-        let mut hostile = said(v1::Answer::NoGo, &[DOWN]);
+        let mut hostile = last_verdict(v1::Answer::NoGo, &[DOWN]);
         hostile.verdict.reasons[0].headline = "sw-1\u{202e}\u{1b}is down".to_owned();
-        assert_eq!(why_held(&hostile, 0), format!("sw-1  is down; {WAY_ROUND}"));
+        assert_eq!(
+            why_held(&hostile, 0),
+            format!("sw-1  is down; {OVERRIDE_HINT}")
+        );
     }
 
     #[test]
-    fn a_long_reason_is_shortened() {
-        let mut long = said(v1::Answer::NoGo, &[DOWN]);
+    fn long_reason_is_shortened() {
+        let mut long = last_verdict(v1::Answer::NoGo, &[DOWN]);
         long.verdict.reasons[0].headline = "ä".repeat(500);
         let why = why_held(&long, 0);
         assert!(why.chars().count() < 210, "{why}");
-        assert!(why.ends_with(WAY_ROUND), "{why}");
+        assert!(why.ends_with(OVERRIDE_HINT), "{why}");
     }
 }

@@ -30,7 +30,7 @@ use decision::{GuardDecision, LastVerdict, decide};
 const EVERY: Duration = Duration::from_secs(15);
 /// A shorter interval while blocking, so that someone who just took the lease does not wait long.
 const EVERY_WHILE_HELD: Duration = Duration::from_secs(5);
-const NOT_SOONER: Duration = Duration::from_secs(3);
+const MIN_INTERVAL: Duration = Duration::from_secs(3);
 /// The request timeout. Added to [`EVERY`], it is less than a verdict's validity, so a block never
 /// rests on an expired verdict.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -71,11 +71,11 @@ impl RebootGuard {
                 .unwrap_or(false);
             let decision = if is_on {
                 let asked = timeout(TIMEOUT, ask(&state_dir, &mut line)).await;
-                let said = asked.unwrap_or_else(|_| Err("timed out".to_owned()));
-                if said.is_err() {
+                let last = asked.unwrap_or_else(|_| Err("timed out".to_owned()));
+                if last.is_err() {
                     line = None;
                 }
-                decide(said.as_ref().map_err(String::as_str), Instant::now())
+                decide(last.as_ref().map_err(String::as_str), Instant::now())
             } else {
                 line = None;
                 GuardDecision::LetGo("the guard was off when the agent last checked".to_owned())
@@ -83,9 +83,9 @@ impl RebootGuard {
             let (is_held, why) = held.follow(decision, SYSTEM_BUS).await;
             self.note(is_on, is_held, why);
             let every = if is_held { EVERY_WHILE_HELD } else { EVERY };
-            sleep(NOT_SOONER).await;
+            sleep(MIN_INTERVAL).await;
             tokio::select! {
-                () = sleep(every.saturating_sub(NOT_SOONER)) => {}
+                () = sleep(every.saturating_sub(MIN_INTERVAL)) => {}
                 () = self.changed.notified(), if is_on => {}
             }
         }
@@ -162,7 +162,7 @@ async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
         is_watch: true,
         ..v1::CheckRequest::default()
     };
-    let verdict = gate.check(of_root(check)).await;
+    let verdict = gate.check(as_root_request(check)).await;
     let verdict = verdict
         .map_err(|status| status.message().to_owned())?
         .into_inner();
@@ -170,7 +170,7 @@ async fn ask(state_dir: &Path, line: &mut Line) -> Result<LastVerdict, String> {
     // Leases matter only for NO-GO, since nothing else blocks.
     if verdict.answer() == v1::Answer::NoGo {
         let leases = gate
-            .list_leases(of_root(v1::ListLeasesRequest::default()))
+            .list_leases(as_root_request(v1::ListLeasesRequest::default()))
             .await;
         let leases = leases
             .map_err(|status| status.message().to_owned())?
@@ -204,7 +204,7 @@ async fn reach(enrolled: &NodeEnrolment) -> Result<Channel, String> {
 }
 
 /// Marks a request as made on behalf of root, who enabled the guard.
-fn of_root<T>(message: T) -> Request<T> {
+fn as_root_request<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     let root = MetadataValue::from_static(ROOT);
     request.metadata_mut().insert(ON_BEHALF_OF, root);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_lock_follows_the_decision() {
+    async fn lock_follows_decision() {
         let dir = tempfile::tempdir().unwrap();
         let bus = FakeBus::start(dir.path()).await;
         let logind = FakeLogind::start(&bus).await;
@@ -240,8 +240,8 @@ mod tests {
         assert_eq!((count, second.is_held()), (2, true));
         first.is_let_go().await;
 
-        let let_go = GuardDecision::LetGo("a reboot would be GO".to_owned());
-        let (is_held, why) = held.follow(let_go, &address).await;
+        let release = GuardDecision::LetGo("a reboot would be GO".to_owned());
+        let (is_held, why) = held.follow(release, &address).await;
         assert_eq!((is_held, &*why), (false, "a reboot would be GO"));
         second.is_let_go().await;
     }

@@ -10,15 +10,15 @@ use jiff::Timestamp;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{sleep, timeout};
 
-use super::{fact_of, is_heard};
+use super::{fact_of, has_been_read};
 use crate::journal::{Follower, JournalSettings, Start, View};
 use crate::run::hub::HubEvent;
 use crate::run::wakes::Wakes;
 use crate::source::Wake;
 
 /// First interval for checking whether the first read has finished. It doubles each time.
-const UNTIL_READ: Duration = Duration::from_millis(5);
-const LONGEST_UNTIL_READ: Duration = Duration::from_secs(1);
+const FIRST_READ_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_READ_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between updates of the report's event list. A watchdog alarm skips the wait,
 /// because rules read it from the list.
 const BETWEEN_LISTS: Duration = Duration::from_secs(5);
@@ -62,17 +62,17 @@ pub(super) fn journal(
 /// Keeps the report's list of events up to date.
 async fn list(view: View, wakes: Wakes, alarm: &Notify, news: mpsc::Sender<HubEvent>) {
     let mut listening = wakes.listen(&[Wake::Journal]);
-    let mut until_read = UNTIL_READ;
+    let mut until_read = FIRST_READ_POLL_INTERVAL;
     loop {
         let reading = view.reading();
-        if !is_heard(&reading) {
+        if !has_been_read(&reading) {
             sleep(until_read).await;
             until_read = longer(until_read);
             continue;
         }
         let fact = Fact::Journal(reading);
-        let looked = view.looked().unwrap_or_else(Instant::now);
-        if news.send(fact_of(fact, None, looked)).await.is_err() {
+        let last_read_at = view.last_read_at().unwrap_or_else(Instant::now);
+        if news.send(fact_of(fact, None, last_read_at)).await.is_err() {
             return;
         }
         let next = async {
@@ -87,7 +87,7 @@ async fn list(view: View, wakes: Wakes, alarm: &Notify, news: mpsc::Sender<HubEv
 }
 
 fn longer(waited: Duration) -> Duration {
-    (waited * 2).min(LONGEST_UNTIL_READ)
+    (waited * 2).min(MAX_READ_POLL_INTERVAL)
 }
 
 /// Returns the wakes for the sources that this entry concerns.
@@ -108,9 +108,11 @@ mod tests {
 
     #[test]
     fn polling_for_the_first_read_backs_off() {
-        let waits = std::iter::successors(Some(UNTIL_READ), |waited| Some(longer(*waited)));
+        let waits = std::iter::successors(Some(FIRST_READ_POLL_INTERVAL), |waited| {
+            Some(longer(*waited))
+        });
         let waits: Vec<Duration> = waits.take(68).collect();
         assert!(waits.iter().sum::<Duration>() > Duration::from_secs(60));
-        assert_eq!(waits.last(), Some(&LONGEST_UNTIL_READ));
+        assert_eq!(waits.last(), Some(&MAX_READ_POLL_INTERVAL));
     }
 }

@@ -15,32 +15,32 @@ use crate::source::pve_version::{CounterChecks, CounterValues, changed};
 
 const EVERY: Duration = Duration::from_secs(5);
 /// Poll interval on a node without pmxcfs.
-const UNTIL_IT_COMES: Duration = Duration::from_secs(60);
+const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, looks: CounterChecks) {
+pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: CounterChecks) {
     let mut seen = CounterValues::default();
     loop {
         let (timeouts, mut before) = (timeouts.clone(), std::mem::take(&mut seen));
         let (noticed, began_ms) = (Instant::now(), boottime_ms());
-        let looked = spawn_blocking(move || {
+        let checked = spawn_blocking(move || {
             let woken = changed(&Host::live(&timeouts), &mut before);
             (woken.map_err(|error| ReadError::from(&error)), before)
         });
         let mut pause = EVERY;
-        if let Ok((woken, now)) = looked.await {
+        if let Ok((woken, now)) = checked.await {
             for kind in woken.iter().flatten() {
                 wakes.wake(*kind, noticed);
             }
             // The sources that read `/etc/pve` report read errors themselves.
             if now.counters.is_none() && woken.as_ref().is_ok_and(BTreeSet::is_empty) {
-                pause = UNTIL_IT_COMES;
+                pause = ABSENT_POLL_INTERVAL;
             }
-            looks.publish(began_ms, &woken);
+            counter_checks.publish(began_ms, &woken);
             seen = now;
         }
         tokio::select! {
             () = sleep(pause) => {}
-            () = looks.wait_for_request() => {}
+            () = counter_checks.wait_for_request() => {}
         }
     }
 }

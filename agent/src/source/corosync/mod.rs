@@ -45,10 +45,10 @@ pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     let of_votes = [STATUS, PVECM]
         .iter()
         .find_map(|tool| builder.answer(host, tool, quorumtool::parse));
-    let own_id = of_votes.as_ref().and_then(|said| said.node_id);
+    let own_id = of_votes.as_ref().and_then(|output| output.node_id);
     let known = match (of_votes, map) {
-        (Some(said), Some(map)) => Some(with_map(said, map::corosync(&map, own_id))),
-        (said, map) => said.or_else(|| Some(map::corosync(&map?, None))),
+        (Some(output), Some(map)) => Some(with_map(output, map::corosync(&map, own_id))),
+        (output, map) => output.or_else(|| Some(map::corosync(&map?, None))),
     };
     builder.finish(known)
 }
@@ -68,8 +68,8 @@ pub(crate) fn cmap(host: &Host) -> Reading<Cmap> {
 /// and other sources have the same data. Absent if this is not a Proxmox VE node.
 pub(crate) fn pvecm_status(host: &Host) -> Reading<String> {
     let mut builder = ReadingBuilder::default();
-    let said = builder.answer(host, &PVECM, |text| Ok(Parsed::whole(text.to_owned())));
-    builder.finish(said)
+    let output = builder.answer(host, &PVECM, |text| Ok(Parsed::whole(text.to_owned())));
+    builder.finish(output)
 }
 
 /// Merges both dumps. `MAP` matches every captured output of its program.
@@ -84,7 +84,7 @@ fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
 }
 
 /// Adds the map's details to the tool's output. Members and their votes come only from the tool.
-fn with_map(said: Corosync, map: Corosync) -> Corosync {
+fn with_map(output: Corosync, map: Corosync) -> Corosync {
     let in_map = map.members.unwrap_or_default();
     let complete = |member: Member| match in_map.iter().find(|it| it.node_id == member.node_id) {
         Some(known) => Member {
@@ -95,16 +95,16 @@ fn with_map(said: Corosync, map: Corosync) -> Corosync {
         },
         None => member,
     };
-    let members = said
+    let members = output
         .members
         .map(|all| all.into_iter().map(complete).collect());
     Corosync {
-        cluster_name: map.cluster_name.or(said.cluster_name),
-        config_version: map.config_version.or(said.config_version),
-        node_id: said.node_id.or(map.node_id),
+        cluster_name: map.cluster_name.or(output.cluster_name),
+        config_version: map.config_version.or(output.config_version),
+        node_id: output.node_id.or(map.node_id),
         not_members: map.not_members,
         links: map.links,
         members,
-        ..said
+        ..output
     }
 }

@@ -65,7 +65,7 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
         return None;
     };
     match result_of(&text.text) {
-        Ok(said) => text.text = said,
+        Ok(output) => text.text = output,
         Err(why) => {
             builder.remark(&socket, why);
             return None;

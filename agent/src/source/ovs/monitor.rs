@@ -15,7 +15,7 @@ use crate::source::Wake;
 
 const SOCKET: &str = "/run/openvswitch/db.sock";
 /// The delay before reconnecting when Open vSwitch is not running or has gone.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(60);
+const RECONNECT_DELAY: Duration = Duration::from_secs(60);
 /// A longer message still causes a wake, but is not parsed.
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const PIECE_BYTES: usize = 4 << 10;
@@ -29,7 +29,7 @@ const STATES: &[(&str, &[&str])] = &[
 
 /// Calls `woke` on each change. Never returns.
 pub(crate) async fn listen(mut woke: impl FnMut(Wake)) {
-    listen_at(Path::new(SOCKET), BETWEEN_LOOKS, &mut woke).await;
+    listen_at(Path::new(SOCKET), RECONNECT_DELAY, &mut woke).await;
 }
 
 pub(super) async fn listen_at(path: &Path, pause: Duration, woke: &mut impl FnMut(Wake)) {
@@ -38,7 +38,7 @@ pub(super) async fn listen_at(path: &Path, pause: Duration, woke: &mut impl FnMu
             // Wake to pick up changes missed while disconnected. The source reports why a
             // connection ended.
             woke(Wake::Network);
-            let _ = hear(stream, woke).await;
+            let _ = read_updates(stream, woke).await;
             woke(Wake::Network);
         }
         sleep(pause).await;
@@ -58,7 +58,7 @@ fn request() -> String {
         .to_string()
 }
 
-async fn hear(mut stream: UnixStream, woke: &mut impl FnMut(Wake)) -> std::io::Result<()> {
+async fn read_updates(mut stream: UnixStream, woke: &mut impl FnMut(Wake)) -> std::io::Result<()> {
     stream.write_all(request().as_bytes()).await?;
     let mut end = ObjectEnd::default();
     let mut message = Vec::new();
@@ -70,7 +70,7 @@ async fn hear(mut stream: UnixStream, woke: &mut impl FnMut(Wake)) -> std::io::R
         }
         let mut rest = piece.get(..count).unwrap_or_default();
         while let Some(length) = end.within(rest) {
-            let (last, behind) = rest.split_at(length);
+            let (last, tail) = rest.split_at(length);
             keep(&mut message, last);
             if let Some(echo) = echo_of(&message) {
                 stream.write_all(echo.as_bytes()).await?;
@@ -78,7 +78,7 @@ async fn hear(mut stream: UnixStream, woke: &mut impl FnMut(Wake)) -> std::io::R
                 woke(Wake::Network);
             }
             message.clear();
-            rest = behind;
+            rest = tail;
         }
         keep(&mut message, rest);
     }

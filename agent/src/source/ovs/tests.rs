@@ -100,8 +100,8 @@ impl Switch {
 
 fn ran(process: &mut Process) -> String {
     let output = process.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{process:?}: {said}");
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{process:?}: {printed}");
     String::from_utf8(output.stdout).unwrap()
 }
 

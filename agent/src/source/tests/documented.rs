@@ -36,8 +36,8 @@ fn documented_commands_match_their_arguments() {
             .copied()
             .take_while(|arg| *arg != "-t")
             .collect();
-        let said = format!("{} {}", command.program(), first_args.join(" "));
-        let cell = format!("| `{}` | `{}`", command.capture_name(), said.trim());
+        let message = format!("{} {}", command.program(), first_args.join(" "));
+        let cell = format!("| `{}` | `{}`", command.capture_name(), message.trim());
         assert!(PAGE.contains(&cell), "{cell}");
     }
 }

@@ -38,14 +38,14 @@ fn hello(next: u64) -> v1::Hello {
     }
 }
 
-fn said(message: Said) -> v1::CollectorMessage {
+fn from_collector(message: FromCollector) -> v1::CollectorMessage {
     v1::CollectorMessage {
         message: Some(message),
     }
 }
 
 fn welcome(up_to: u64) -> v1::CollectorMessage {
-    said(Said::Welcome(v1::Welcome {
+    from_collector(FromCollector::Welcome(v1::Welcome {
         heartbeat_ms: 2000,
         events_kept_up_to: up_to,
         ..v1::Welcome::default()
@@ -53,7 +53,7 @@ fn welcome(up_to: u64) -> v1::CollectorMessage {
 }
 
 fn kept(up_to: u64) -> v1::CollectorMessage {
-    said(Said::EventsKept(v1::EventsKept {
+    from_collector(FromCollector::EventsKept(v1::EventsKept {
         spool_id: SPOOL.to_vec(),
         up_to,
     }))
@@ -238,7 +238,7 @@ fn requested_reports_are_rate_limited() {
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
     session.update_fact(read(neighbours(2), at(1.0)));
-    let ask = || said(Said::SendReport(v1::SendReport::default()));
+    let ask = || from_collector(FromCollector::SendReport(v1::SendReport::default()));
     session.take(ask(), at(1.0)).unwrap();
     let again = report(&mut session, 1.0);
     assert_eq!((again.revision, again.facts.len()), (2, 1));
@@ -323,7 +323,7 @@ fn heartbeats_are_regular_with_ages_and_round_trip() {
             2 => {
                 assert_eq!(beat.unanswered_ms, 4000);
                 let answer = v1::HeartbeatAnswer { number: 2 };
-                let answer = said(Said::HeartbeatAnswer(answer));
+                let answer = from_collector(FromCollector::HeartbeatAnswer(answer));
                 session.take(answer, at(seconds + 0.25)).unwrap();
             }
             3 => assert_eq!((beat.round_trip_us, beat.unanswered_ms), (250_000, 1750)),
@@ -367,12 +367,14 @@ fn invalid_messages_give_specific_errors() {
         session.take(welcome(0), at(0.0)),
         Err(ProtocolError::WelcomeTwice)
     );
-    let other = said(Said::EventsKept(v1::EventsKept {
+    let other = from_collector(FromCollector::EventsKept(v1::EventsKept {
         spool_id: vec![1; 16],
         up_to: 0,
     }));
     assert_eq!(session.take(other, at(0.0)), Err(ProtocolError::OtherSpool));
-    let answer = said(Said::HeartbeatAnswer(v1::HeartbeatAnswer { number: 1 }));
+    let answer = from_collector(FromCollector::HeartbeatAnswer(v1::HeartbeatAnswer {
+        number: 1,
+    }));
     let taken = session.take(answer, at(0.0));
     assert_eq!(taken, Err(ProtocolError::AnswerUnsent { number: 1 }));
     let mut session = Session::new(hello(5), at(0.0));
@@ -393,11 +395,15 @@ fn answers_probes_and_rejects_a_flood() {
         question: Some(v1::probe::Question::EtcPve(v1::EtcPve {})),
     };
     for id in 0..8 {
-        let effect = session.take(said(Said::Probe(probe(id))), at(0.0)).unwrap();
+        let effect = session
+            .take(from_collector(FromCollector::Probe(probe(id))), at(0.0))
+            .unwrap();
         assert_eq!(effect, Some(Effect::Probe(probe(id))));
     }
     for id in 8..1000 {
-        let effect = session.take(said(Said::Probe(probe(id))), at(0.0)).unwrap();
+        let effect = session
+            .take(from_collector(FromCollector::Probe(probe(id))), at(0.0))
+            .unwrap();
         assert_eq!(effect, None);
     }
     assert_eq!(session.answers.len(), 16);

@@ -98,8 +98,8 @@ impl Journald {
     }
 
     /// Logs lines as the program `name` and waits until they are readable.
-    pub(super) fn say(&self, name: &str, lines: &[String]) {
-        let mut program = self.program(name, "journal::tests::as_root::a_program_that_speaks");
+    pub(super) fn log_lines(&self, name: &str, lines: &[String]) {
+        let mut program = self.program(name, "journal::tests::as_root::child_writes_lines");
         let status = program
             .env("QUORATE_SPEAKS_TO", self.socket())
             .env("QUORATE_SPEAKS_AS", name)

@@ -16,7 +16,7 @@ const WRITERS: [&str; 2] = ["corosync", "pmxcfs"];
 
 /// Not a real test: the entry point of the process that is killed.
 #[test]
-fn a_follower_to_be_killed() {
+fn child_follows_journal() {
     let (Ok(namespace), Ok(dir)) = (
         std::env::var("QUORATE_FOLLOWS"),
         std::env::var("QUORATE_SPOOL"),
@@ -37,7 +37,7 @@ fn a_follower_to_be_killed() {
 
 /// Not a real test: logs lines in bursts until its standard input ends, then prints the count.
 #[test]
-fn a_program_that_goes_on_speaking() {
+fn child_writes_continuously() {
     let (Ok(socket), Ok(name)) = (
         std::env::var("QUORATE_SPEAKS_TO"),
         std::env::var("QUORATE_SPEAKS_AS"),
@@ -140,7 +140,7 @@ fn every_line_is_spooled_once_despite_kills() {
     let start = || {
         let mut program = journald.program(
             "quorate-agent",
-            "journal::tests::as_root::kill::a_follower_to_be_killed",
+            "journal::tests::as_root::kill::child_follows_journal",
         );
         program
             .env("QUORATE_FOLLOWS", journald.namespace())
@@ -155,8 +155,8 @@ fn every_line_is_spooled_once_despite_kills() {
     for killed in 1..=kills {
         let mut follower = start();
         // Usually kill during the first read, sometimes during the second, which a change triggers.
-        let most_us = if killed % 20 == 0 { 4_000_000 } else { 60_000 };
-        std::thread::sleep(Duration::from_micros(draw.below(most_us)));
+        let max_us = if killed % 20 == 0 { 4_000_000 } else { 60_000 };
+        std::thread::sleep(Duration::from_micros(draw.below(max_us)));
         if draw.below(3) == 0 {
             journald.rotate();
             rotations += 1;
@@ -198,7 +198,7 @@ fn every_line_is_spooled_once_despite_kills() {
 fn writer(journald: &Journald, name: &str) -> Child {
     let mut program = journald.program(
         name,
-        "journal::tests::as_root::kill::a_program_that_goes_on_speaking",
+        "journal::tests::as_root::kill::child_writes_continuously",
     );
     program
         .env("QUORATE_SPEAKS_TO", journald.socket())
@@ -211,14 +211,16 @@ fn writer(journald: &Journald, name: &str) -> Child {
 
 fn end((mut writer, name): (Child, &str)) -> (String, u64) {
     drop(writer.stdin.take());
-    let mut said = String::new();
+    let mut output = String::new();
     writer
         .stdout
         .take()
         .unwrap()
-        .read_to_string(&mut said)
+        .read_to_string(&mut output)
         .unwrap();
     writer.wait().unwrap();
-    let count = said.lines().find_map(|line| line.strip_prefix("written: "));
+    let count = output
+        .lines()
+        .find_map(|line| line.strip_prefix("written: "));
     (name.to_owned(), count.unwrap().parse().unwrap())
 }

@@ -20,9 +20,9 @@ use journald::{Journald, send};
 const MAX_BYTES: u64 = 16 << 20;
 const LONG: Duration = Duration::from_secs(120);
 
-/// Not a real test: the entry point of the process that [`Journald::say`] starts.
+/// Not a real test: the entry point of the process that [`Journald::log_lines`] starts.
 #[test]
-fn a_program_that_speaks() {
+fn child_writes_lines() {
     let (Ok(socket), Ok(name), Ok(lines)) = (
         std::env::var("QUORATE_SPEAKS_TO"),
         std::env::var("QUORATE_SPEAKS_AS"),
@@ -54,9 +54,9 @@ struct Following {
 
 fn follow(settings: JournalSettings, start: Start) -> Following {
     let (follower, view, stopper) = Follower::new(settings, start).unwrap();
-    let (tell, events) = channel();
+    let (sender, events) = channel();
     let thread = follower.spawn(move |event, _| {
-        let _ = tell.send(event.clone());
+        let _ = sender.send(event.clone());
     });
     Following {
         view,
@@ -72,11 +72,11 @@ impl Following {
         (0..count).map(|_| next()).collect()
     }
 
-    fn until(&self, is_so: impl Fn(&Reading<Journal>) -> bool) -> Reading<Journal> {
+    fn until(&self, condition: impl Fn(&Reading<Journal>) -> bool) -> Reading<Journal> {
         let begun = Instant::now();
         loop {
             let reading = self.view.reading();
-            if is_so(&reading) {
+            if condition(&reading) {
                 return reading;
             }
             assert!(begun.elapsed() < LONG, "{reading:?}");
@@ -123,17 +123,17 @@ fn as_kept(lines: &[String]) -> Vec<(RecordKind, String)> {
 fn resumes_exactly_after_restart_and_rotation() {
     let journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
-    journald.say("corosync", &lines(1, 20));
+    journald.log_lines("corosync", &lines(1, 20));
     let store = spool(dir.path());
     let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
     assert_eq!(following.messages(20), lines(1, 20));
-    journald.say("corosync", &lines(21, 25));
+    journald.log_lines("corosync", &lines(21, 25));
     assert_eq!(following.messages(5), lines(21, 25));
     following.stop();
     drop(store);
 
     journald.rotate();
-    journald.say("corosync", &lines(26, 30));
+    journald.log_lines("corosync", &lines(26, 30));
     journald.rotate();
     let store = spool(dir.path());
     let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
@@ -159,10 +159,10 @@ fn resumes_exactly_after_restart_and_rotation() {
 fn ignores_other_programs_and_classifies_known_lines() {
     let journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
-    journald.say("sshd", &lines(1, 3000));
+    journald.log_lines("sshd", &lines(1, 3000));
     let down = "[KNET  ] host: host: 2 has no active links".to_owned();
-    journald.say("corosync", std::slice::from_ref(&down));
-    journald.say("sshd", &lines(1, 10));
+    journald.log_lines("corosync", std::slice::from_ref(&down));
+    journald.log_lines("sshd", &lines(1, 10));
     let store = spool(dir.path());
     let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
     let event = following.events.recv_timeout(LONG).unwrap();
@@ -176,10 +176,10 @@ fn ignores_other_programs_and_classifies_known_lines() {
 #[test]
 fn starting_now_skips_history() {
     let journald = Journald::start();
-    journald.say("corosync", &lines(1, 5));
+    journald.log_lines("corosync", &lines(1, 5));
     let following = follow(journald.settings(), Start::Now);
     following.until(is_known);
-    journald.say("corosync", &lines(6, 7));
+    journald.log_lines("corosync", &lines(6, 7));
     assert_eq!(following.messages(2), lines(6, 7));
     following.stop();
 }
@@ -188,7 +188,7 @@ fn starting_now_skips_history() {
 fn vacuumed_journal_is_reported_as_a_gap() {
     let mut journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
-    journald.say("corosync", &lines(1, 5));
+    journald.log_lines("corosync", &lines(1, 5));
     let store = spool(dir.path());
     let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
     following.messages(5);
@@ -196,13 +196,13 @@ fn vacuumed_journal_is_reported_as_a_gap() {
     following.stop();
     drop(store);
     // These lines are deleted before anything reads them.
-    journald.say("corosync", &lines(6, 8));
+    journald.log_lines("corosync", &lines(6, 8));
     journald.stop();
     for file in journald.files() {
         std::fs::remove_file(file).unwrap();
     }
     journald.start_again();
-    journald.say("corosync", &lines(9, 12));
+    journald.log_lines("corosync", &lines(9, 12));
 
     let store = spool(dir.path());
     let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
@@ -237,19 +237,19 @@ fn spool_catches_up_after_a_full_disk() {
             let store = spool(dir.path());
             let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
             following.until(is_known);
-            journald.say("corosync", &lines(1, 600));
+            journald.log_lines("corosync", &lines(1, 600));
             assert_eq!(following.messages(600), lines(1, 600));
-            let is_told = |reading: &Reading<Journal>| match reading {
+            let is_reported = |reading: &Reading<Journal>| match reading {
                 Reading::Known { problems, .. } => problems
                     .iter()
                     .any(|problem| problem.why.contains("No space left")),
                 _ => false,
             };
-            following.until(is_told);
+            following.until(is_reported);
             resize(MsFlags::MS_REMOUNT, "size=8m").unwrap();
-            journald.say("corosync", &lines(601, 605));
+            journald.log_lines("corosync", &lines(601, 605));
             assert_eq!(following.messages(5), lines(601, 605));
-            following.until(|reading| !is_told(reading) && kept(&store).len() == 605);
+            following.until(|reading| !is_reported(reading) && kept(&store).len() == 605);
             following.stop();
             assert_eq!(kept(&store), as_kept(&lines(1, 605)));
         });

@@ -24,8 +24,8 @@ fn on_the_wire(message: &impl prost::Message) -> usize {
 }
 
 /// Returns a pseudo-random number from 0 to 99 that depends only on the arguments.
-fn wavering(second: u64, thing: u64) -> u64 {
-    let mixed = (second * 31 + thing + 7).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+fn wavering(second: u64, series: u64) -> u64 {
+    let mixed = (second * 31 + series + 7).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed >> 40) % 100
 }
 
@@ -34,16 +34,16 @@ fn cmap(second: u64) -> Fact {
     let mut set = |key: String, value: u64| drop(keys.insert(key, CmapValue::U64(value)));
     for (node, link) in (1..=7).flat_map(|node| (0..3).map(move |link| (node, link))) {
         let key = |field: &str| format!("stats.knet.node{node}.link{link}.{field}");
-        let thing = node * 3 + link;
+        let series = node * 3 + link;
         // The mean over 2048 answers hardly moves; occasionally it strays by more than a tenth.
-        let strays = u64::from(wavering(second, thing) == 0) * 60;
+        let strays = u64::from(wavering(second, series) == 0) * 60;
         set(
             key("latency_ave"),
-            300 + wavering(second, thing) / 5 + strays,
+            300 + wavering(second, series) / 5 + strays,
         );
         set(key("latency_max"), 900 + second / 600);
         for counter in ["latency_samples", "tx_total_packets", "rx_total_packets"] {
-            set(key(counter), second * 3 + thing);
+            set(key(counter), second * 3 + series);
         }
         for still in [
             "connected",
@@ -56,11 +56,11 @@ fn cmap(second: u64) -> Fact {
             set(key(still), 1);
         }
     }
-    for (thing, key) in ["avg_backlog_calc", "avg_token_workload", "mtt_rx_token"]
+    for (series, key) in ["avg_backlog_calc", "avg_token_workload", "mtt_rx_token"]
         .into_iter()
         .enumerate()
     {
-        set(format!("stats.srp.{key}"), wavering(second, thing as u64));
+        set(format!("stats.srp.{key}"), wavering(second, series as u64));
     }
     set(
         "stats.srp.time_since_token_last_received".to_owned(),
@@ -106,7 +106,7 @@ fn ha(second: u64) -> Fact {
 }
 
 fn host(second: u64) -> Fact {
-    let load = |thing| 0.5 + wavering(second, thing) as f64 / 400.0;
+    let load = |series| 0.5 + wavering(second, series) as f64 / 400.0;
     let value = json!({
         "uptime_s": second,
         "load": {"over_1_min": load(1), "over_5_min": load(2) / 2.0, "over_15_min": 0.41},
@@ -142,7 +142,7 @@ fn readings(second: u64) -> Vec<Fact> {
 #[test]
 fn idle_traffic_stays_within_budget() {
     let mut session = open(1, 0);
-    let (mut bytes, mut of_facts) = (0, 0);
+    let (mut bytes, mut fact_bytes) = (0, 0);
     for second in 60..=60 + HOUR_S {
         let now = at((second - 60) as f64);
         for fact in readings(second) {
@@ -155,20 +155,23 @@ fn idle_traffic_stays_within_budget() {
                 Some(Message::Report(_)) => continue,
                 Some(Message::Heartbeat(ref beat)) if beat.number % 5 == 0 => {
                     let number = beat.number;
-                    let answer = said(Said::HeartbeatAnswer(v1::HeartbeatAnswer { number }));
+                    let answer =
+                        from_collector(FromCollector::HeartbeatAnswer(v1::HeartbeatAnswer {
+                            number,
+                        }));
                     bytes += on_the_wire(&answer);
                     session.take(answer, now).unwrap();
                 }
-                Some(Message::Delta(_)) => of_facts += size,
+                Some(Message::Delta(_)) => fact_bytes += size,
                 _ => {}
             }
             bytes += size;
         }
     }
-    let (a_second, of_facts) = (bytes / HOUR_S as usize, of_facts / HOUR_S as usize);
-    println!("idle: {a_second} B/s at IP level, {of_facts} of them facts");
+    let (a_second, fact_bytes) = (bytes / HOUR_S as usize, fact_bytes / HOUR_S as usize);
+    println!("idle: {a_second} B/s at IP level, {fact_bytes} of them facts");
     assert!(
         a_second < BUDGET_BYTES_A_SECOND,
-        "{a_second} B/s, {of_facts} of them facts"
+        "{a_second} B/s, {fact_bytes} of them facts"
     );
 }

@@ -64,7 +64,7 @@ impl Collector {
         self.facts.insert(family(fact.family).unwrap(), stands);
     }
 
-    fn take(&mut self, message: v1::AgentMessage, random: &mut Random) -> Option<Said> {
+    fn take(&mut self, message: v1::AgentMessage, random: &mut Random) -> Option<FromCollector> {
         match message.message.unwrap() {
             Message::Hello(_) => {
                 // The previous collector could have been killed.
@@ -83,7 +83,7 @@ impl Collector {
                 if delta.base != self.revision || random.one_in(20) {
                     self.revision = 0;
                     let ask = !std::mem::replace(&mut self.asked, true);
-                    return ask.then(|| Said::SendReport(v1::SendReport::default()));
+                    return ask.then(|| FromCollector::SendReport(v1::SendReport::default()));
                 }
                 self.revision = delta.revision;
                 delta.facts.into_iter().for_each(|fact| self.whole(fact));
@@ -101,7 +101,7 @@ impl Collector {
         None
     }
 
-    fn sync(&mut self) -> Option<Said> {
+    fn sync(&mut self) -> Option<FromCollector> {
         self.disk.append(&mut self.fresh);
         kept(self.up_to()).message.filter(|_| self.is_open)
     }
@@ -114,7 +114,7 @@ struct World {
     facts: BTreeMap<Family, Arc<ReadFact>>,
     session: Session,
     to_collector: VecDeque<v1::AgentMessage>,
-    to_agent: VecDeque<Said>,
+    to_agent: VecDeque<FromCollector>,
     collector: Collector,
 }
 
@@ -162,7 +162,7 @@ impl World {
                 let kept = self.collector.sync();
                 self.to_agent.extend(kept);
             }
-            10 => self.hear(),
+            10 => self.receive(),
             _ if self.random.one_in(8) => self.reopen(),
             _ => {}
         }
@@ -194,9 +194,9 @@ impl World {
         }
     }
 
-    fn hear(&mut self) {
+    fn receive(&mut self) {
         if let Some(word) = self.to_agent.pop_front()
-            && let Err(nonsense) = self.session.take(said(word), at(self.seconds))
+            && let Err(nonsense) = self.session.take(from_collector(word), at(self.seconds))
         {
             panic!("{nonsense}");
         }
@@ -210,12 +210,12 @@ impl World {
             for _ in 0..8 {
                 self.send();
                 self.deliver();
-                self.hear();
+                self.receive();
             }
             let kept = self.collector.sync();
             self.to_agent.extend(kept);
             while !self.to_agent.is_empty() {
-                self.hear();
+                self.receive();
             }
             self.read_spool();
         }
