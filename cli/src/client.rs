@@ -37,18 +37,18 @@ pub(crate) use history::{HistoryUpdate, notice};
 const VARIABLE: &str = "QUORATE_IDENTITY";
 /// The user's own file, relative to the home directory.
 const OWN: &str = ".config/quorate/identity.json";
-const OF_THE_MACHINE: &str = "/etc/quorate/identity.json";
+const SYSTEM_IDENTITY: &str = "/etc/quorate/identity.json";
 /// The socket of this node's agent.
 pub(crate) const SOCKET: &str = "/run/quorate/agent.sock";
 /// The permission bits for group and others.
 const OTHERS: u32 = 0o077;
-const MOST_BYTES: u64 = 1 << 20;
+const MAX_BYTES: u64 = 1 << 20;
 /// The timeout for an answer, once connected.
 const DEADLINE: Duration = Duration::from_secs(10);
 /// A status of 2,000 nodes has about 1 MiB.
-const MOST_ANSWER_BYTES: usize = 64 << 20;
+const MAX_ANSWER_BYTES: usize = 64 << 20;
 
-/// Which collector to ask, and as whom.
+/// Options that select the collector and the operator's identity.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct ClientArgs {
     /// The operator's file [default: $QUORATE_IDENTITY, ~/.config/quorate/identity.json, /etc/quorate/identity.json]. On a
@@ -100,7 +100,7 @@ pub(crate) enum ClientError {
         path: PathBuf,
         source: serde_json::Error,
     },
-    #[error("{} has more than {MOST_BYTES} bytes: it is not an operator's file", path.display())]
+    #[error("{} has more than {MAX_BYTES} bytes: it is not an operator's file", path.display())]
     TooLong { path: PathBuf },
     #[error("{}: {field} cannot be used", path.display())]
     Pem {
@@ -213,13 +213,13 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(whom: &ClientArgs) -> Result<Self, ClientError> {
-        let (path, file) = match operators_file(whom.identity.as_deref()) {
-            Err(ClientError::NoIdentity { tried }) => return over_the_agent(whom, tried),
+    pub(crate) fn new(client_args: &ClientArgs) -> Result<Self, ClientError> {
+        let (path, file) = match operators_file(client_args.identity.as_deref()) {
+            Err(ClientError::NoIdentity { tried }) => return via_agent(client_args, tried),
             found => found?,
         };
         let tls = Arc::new(file.tls(&path)?);
-        let addresses = match &whom.collector {
+        let addresses = match &client_args.collector {
             Some(address) => vec![address.clone()],
             None => file.addresses,
         };
@@ -244,7 +244,7 @@ impl Client {
             cluster: cluster.unwrap_or_default().to_owned(),
             with_closed_incidents,
         };
-        self.of_all_members(|member| {
+        self.query_all_members(|member| {
             let (address, answer) =
                 member.ask(&async |line| query(line).get_status(request.clone()).await)?;
             judged(address, cluster, answer)
@@ -333,12 +333,12 @@ impl Client {
 }
 
 /// Root on a node needs no file.
-fn over_the_agent(whom: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, ClientError> {
+fn via_agent(client_args: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, ClientError> {
     let socket = PathBuf::from(SOCKET);
     if !socket.exists() {
         return Err(ClientError::NoIdentity { tried });
     }
-    if whom.collector.is_some() {
+    if client_args.collector.is_some() {
         return Err(ClientError::NoIdentityFor { tried });
     }
     if let Err(error) = std::os::unix::net::UnixStream::connect(&socket)
@@ -366,7 +366,7 @@ async fn ask_one<T>(
 }
 
 fn query(line: Line) -> QueryClient<Line> {
-    QueryClient::new(line).max_decoding_message_size(MOST_ANSWER_BYTES)
+    QueryClient::new(line).max_decoding_message_size(MAX_ANSWER_BYTES)
 }
 
 /// Whether the connection failed, as opposed to the request. A rejected client certificate also
@@ -419,7 +419,7 @@ fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), Clie
     let own = std::env::home_dir().map(|home| home.join(OWN));
     let places: Vec<PathBuf> = own
         .into_iter()
-        .chain([PathBuf::from(OF_THE_MACHINE)])
+        .chain([PathBuf::from(SYSTEM_IDENTITY)])
         .collect();
     for path in &places {
         match read(path) {
@@ -443,11 +443,11 @@ fn read(path: &Path) -> Result<OperatorsFile, ClientError> {
     if mode & OTHERS != 0 {
         return Err(ClientError::OthersMayRead { path, mode });
     }
-    if about.len() > MOST_BYTES {
+    if about.len() > MAX_BYTES {
         return Err(ClientError::TooLong { path });
     }
     let mut text = Vec::new();
-    if let Err(source) = file.take(MOST_BYTES).read_to_end(&mut text) {
+    if let Err(source) = file.take(MAX_BYTES).read_to_end(&mut text) {
         return Err(ClientError::Read { path, source });
     }
     serde_json::from_slice(&text).map_err(|source| ClientError::NoOperatorsFile { path, source })

@@ -22,7 +22,11 @@ pub(crate) fn zero_means_go() -> ArgGroup {
 }
 
 /// Prints help, the version or a usage error, and returns the exit code for it.
-pub(crate) fn of_parsing(error: &clap::Error, program: &Command, args: &[OsString]) -> ExitCode {
+pub(crate) fn report_parse_error(
+    error: &clap::Error,
+    program: &Command,
+    args: &[OsString],
+) -> ExitCode {
     // If printing fails, the exit code still reports the result.
     let _ = error.print();
     match error.kind() {
@@ -62,7 +66,7 @@ fn names_go_command(program: &Command, args: &[OsString]) -> bool {
 }
 
 /// Installs a hook that prints a panic as one line.
-pub(crate) fn say_panics_in_a_line() {
+pub(crate) fn install_panic_hook() {
     // The default hook's backtrace would mean nothing to an operator.
     std::panic::set_hook(Box::new(|panic| {
         let _ = writeln!(

@@ -21,14 +21,14 @@ pub fn command() -> clap::Command {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    exit::say_panics_in_a_line();
+    exit::install_panic_hook();
     let mut args: Vec<std::ffi::OsString> = std::env::args_os().collect();
     if args.len() == 1 {
         args.push("status".into());
     }
     let run = || match command::Cli::try_parse_from(&args) {
         Ok(cli) => cli.run(),
-        Err(error) => exit::of_parsing(&error, &command(), &args),
+        Err(error) => exit::report_parse_error(&error, &command(), &args),
     };
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| exit::after_panic())
 }

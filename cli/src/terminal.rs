@@ -35,11 +35,11 @@ pub(crate) fn width() -> Option<usize> {
 
 /// Escapes untrusted text, so that it cannot move the cursor or change colours.
 pub(crate) fn foreign(text: &str) -> String {
-    let escaped = |letter: char| {
-        if is_unprintable(letter) {
-            letter.escape_default().to_string()
+    let escaped = |ch: char| {
+        if is_unprintable(ch) {
+            ch.escape_default().to_string()
         } else {
-            letter.to_string()
+            ch.to_string()
         }
     };
     text.chars().map(escaped).collect()

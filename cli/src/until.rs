@@ -6,8 +6,8 @@ use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 /// `2027-03-01`, `90d`, `8h`
 pub(crate) fn until(text: &str) -> Result<Timestamp, String> {
-    let of_day = |day: Date| day.to_zoned(TimeZone::UTC).map(|at| at.timestamp()).ok();
-    let day = || text.parse::<Date>().ok().and_then(of_day);
+    let day_start = |day: Date| day.to_zoned(TimeZone::UTC).map(|at| at.timestamp()).ok();
+    let day = || text.parse::<Date>().ok().and_then(day_start);
     let at = || text.parse::<Timestamp>().ok();
     // A day is always 24 hours here, regardless of the calendar.
     let later = || Timestamp::now().checked_add(duration(text)?).ok();

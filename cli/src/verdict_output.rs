@@ -75,7 +75,7 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     ];
     let last = last
         .into_iter()
-        .filter_map(|(is_told, words)| is_told.then_some(words));
+        .filter_map(|(applies, words)| applies.then_some(words));
     let last: Vec<String> = last.collect();
     if !last.is_empty() {
         text.push_str(&format!("  {}\n", last.join("; ")));

@@ -1,5 +1,5 @@
 //! End-to-end tests of `quorate simulate`: answers, error messages and exit codes.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -31,14 +31,14 @@ fn json(args: &[&str]) -> serde_json::Value {
 
 /// A refused or unreadable question: its exit code, and words that the message must hold.
 #[track_caller]
-fn check_refused(args: &[&str], code: i32, says: &[&str]) {
+fn check_refused(args: &[&str], code: i32, expected_parts: &[&str]) {
     let output = quorate(args);
-    let said = err(&output);
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    for words in says {
-        assert!(said.contains(words), "{words:?} is not in: {said}");
+    let printed = err(&output);
+    assert_eq!(output.status.code(), Some(code), "{printed}");
+    for words in expected_parts {
+        assert!(printed.contains(words), "{words:?} is not in: {printed}");
     }
-    assert!(!said.contains("panicked"), "{said}");
+    assert!(!printed.contains("panicked"), "{printed}");
 }
 
 /// The exit code and the first paragraph of the message, with FILE for the path behind `--config`.
@@ -46,9 +46,9 @@ fn check_refused(args: &[&str], code: i32, says: &[&str]) {
 fn check_error(args: &[&str], code: i32, expect: &Expect) {
     let output = quorate(args);
     let file = args.iter().skip_while(|arg| **arg != "--config").nth(1);
-    let said = err(&output).replace(file.unwrap(), "FILE");
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    expect.assert_eq(said.trim_end().split("\n\n").next().unwrap());
+    let printed = err(&output).replace(file.unwrap(), "FILE");
+    assert_eq!(output.status.code(), Some(code), "{printed}");
+    expect.assert_eq(printed.trim_end().split("\n\n").next().unwrap());
 }
 
 fn conf_with(dir: &Path, quorum: &str) -> String {
@@ -115,7 +115,7 @@ fn steps_run_in_argument_order() {
 }
 
 #[test]
-fn the_table_says_why_a_partition_is_not_quorate() {
+fn table_explains_missing_quorum() {
     let output = quorate(&["simulate", "--config", EIGHT, "--split", "1,2,3,4/5,6,7,8"]);
     assert_eq!(output.status.code(), Some(0));
     let table = out(&output);

@@ -2,7 +2,7 @@
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
-    reason = "a test that cannot go on fails"
+    reason = "test helpers may panic"
 )]
 
 #[path = "status/silences.rs"]
@@ -313,7 +313,7 @@ async fn accept(listener: TcpListener, config: Arc<ServerConfig>, routes: Routes
         let Ok(mut tls) = acceptor.accept(tcp).await else {
             continue;
         };
-        // tonic serves a stream of its own kinds only.
+        // tonic only serves its own stream types.
         let (mut outer, inner) = tokio::io::duplex(64 << 10);
         tokio::spawn(async move { tokio::io::copy_bidirectional(&mut tls, &mut outer).await });
         let serving = tonic::transport::Server::builder()
@@ -363,16 +363,16 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[track_caller]
-fn check_no_answer(output: &Output, says: &[&str]) -> String {
-    let said = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(3), "{said}");
+fn check_no_answer(output: &Output, expected_parts: &[&str]) -> String {
+    let printed = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{printed}");
     assert_eq!(text(&output.stdout), "");
-    assert!(said.starts_with("error: "), "{said}");
-    assert!(!said.contains("panicked"), "{said}");
-    for words in says {
-        assert!(said.contains(words), "{words:?} is not in: {said}");
+    assert!(printed.starts_with("error: "), "{printed}");
+    assert!(!printed.contains("panicked"), "{printed}");
+    for words in expected_parts {
+        assert!(printed.contains(words), "{words:?} is not in: {printed}");
     }
-    said.trim_end().to_owned()
+    printed.trim_end().to_owned()
 }
 
 #[test]
@@ -476,7 +476,7 @@ fn missing_identity_error_explains_how_to_get_one() {
 }
 
 #[test]
-fn a_file_that_others_may_read_is_refused() {
+fn file_readable_by_others_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     for mode in [0o640, 0o604, 0o644] {
         let file = write(dir.path(), "{}", mode);
@@ -490,15 +490,15 @@ fn invalid_identity_file_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let file = write(dir.path(), "{\"addresses\": 5}", 0o600);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
-    let said = check_no_answer(&output, &["line 1 column 15"]);
-    expect!["error: FILE is not an operator's file: invalid type: integer `5`, expected a sequence at line 1 column 15"].assert_eq(&said.replace(file.to_str().unwrap(), "FILE"));
+    let printed = check_no_answer(&output, &["line 1 column 15"]);
+    expect!["error: FILE is not an operator's file: invalid type: integer `5`, expected a sequence at line 1 column 15"].assert_eq(&printed.replace(file.to_str().unwrap(), "FILE"));
     let whole =
         json!({"addresses": ["x:1"], "certificate_pem": "", "key_pem": "", "trust_pem": ""});
     let file = write(dir.path(), &whole.to_string(), 0o600);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
-    let said = check_no_answer(&output, &["certificate_pem"]);
+    let printed = check_no_answer(&output, &["certificate_pem"]);
     expect!["error: FILE: certificate_pem cannot be used: no items found"]
-        .assert_eq(&said.replace(file.to_str().unwrap(), "FILE"));
+        .assert_eq(&printed.replace(file.to_str().unwrap(), "FILE"));
 }
 
 #[test]
@@ -512,14 +512,14 @@ fn unreachable_or_untrusted_collector_gives_no_answer() {
     let file = identity(dir.path(), &[nobody.to_string()], &own, &own);
     let file = file.to_str().unwrap();
     let output = quorate(dir.path(), &["--identity", file]);
-    let said = check_no_answer(&output, &["refused"]);
-    expect!["error: cannot reach the quorate-collector service: no connection to ADDRESS: Connection refused (os error 111). Check the address, and run `systemctl status quorate-collector` on that machine"].assert_eq(&said.replace(&nobody.to_string(), "ADDRESS"));
+    let printed = check_no_answer(&output, &["refused"]);
+    expect!["error: cannot reach the quorate-collector service: no connection to ADDRESS: Connection refused (os error 111). Check the address, and run `systemctl status quorate-collector` on that machine"].assert_eq(&printed.replace(&nobody.to_string(), "ADDRESS"));
     let impostor = serve(&foreign).to_string();
     let output = quorate(dir.path(), &["--identity", file, "--collector", &impostor]);
     let other = check_no_answer(&output, &[&impostor, "invalid peer certificate"]);
     assert_eq!(
         other.split(&impostor).next(),
-        said.split(&nobody.to_string()).next()
+        printed.split(&nobody.to_string()).next()
     );
 }
 
@@ -530,14 +530,14 @@ fn rejected_certificate_gives_no_answer() {
     let address = serve(&foreign).to_string();
     let file = identity(dir.path(), std::slice::from_ref(&address), &own, &foreign);
     let output = quorate(dir.path(), &["--identity", file.to_str().unwrap()]);
-    let said = check_no_answer(&output, &[&address]);
+    let printed = check_no_answer(&output, &[&address]);
     // The cause depends on which end closes first.
     expect!["cannot reach the quorate-collector service"]
-        .assert_eq(said.split(": ").nth(1).unwrap());
+        .assert_eq(printed.split(": ").nth(1).unwrap());
 }
 
 #[test]
-fn an_unknown_cluster_and_a_refusal_are_no_answer() {
+fn unknown_cluster_and_refusal_are_errors() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
@@ -670,14 +670,14 @@ fn follow_reports_disconnects_without_duplicates() {
     let shown = text(&output.stdout);
     let sentences: Vec<&str> = shown.lines().map(|line| &line[42..]).collect();
     assert_eq!(sentences, ["first", "second"]);
-    let said = text(&output.stderr);
+    let printed = text(&output.stderr);
 
     expect![[r#"
         waiting for events; Ctrl-C ends it
         lost the connection to the collector: the connection to ADDRESS broke: code: 'The service is currently unavailable', message: "it is told to end"; retrying, no event will be skipped
         the collector at ADDRESS answers again; continuing
         error: the collector at ADDRESS says: nobody follows for so long
-    "#]].assert_eq(&said.replace(&address.to_string(), "ADDRESS"));
+    "#]].assert_eq(&printed.replace(&address.to_string(), "ADDRESS"));
     assert_eq!(output.status.code(), Some(3));
 }
 

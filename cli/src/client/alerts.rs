@@ -4,7 +4,7 @@ use proto::v1;
 use proto::v1::alerts_client::AlertsClient;
 
 use super::server::Line;
-use super::{Client, ClientError, MOST_ANSWER_BYTES};
+use super::{Client, ClientError, MAX_ANSWER_BYTES};
 
 impl Client {
     pub(crate) fn silence(
@@ -37,5 +37,5 @@ impl Client {
 }
 
 fn alerts(line: Line) -> AlertsClient<Line> {
-    AlertsClient::new(line).max_decoding_message_size(MOST_ANSWER_BYTES)
+    AlertsClient::new(line).max_decoding_message_size(MAX_ANSWER_BYTES)
 }

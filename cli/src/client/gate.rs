@@ -30,7 +30,7 @@ impl Client {
         loop {
             let answer =
                 self.answered(&async |line| GateClient::new(line).begin(request.clone()).await);
-            let is_said = match &answer {
+            let is_definite = match &answer {
                 Ok(answer) => {
                     may_be_taken |= is_open(answer);
                     answer.is_done() || verdict_of(answer) != v1::Answer::Unknown
@@ -43,7 +43,7 @@ impl Client {
                     )
                 }
             };
-            if is_said || !may_be_taken || attempt == ATTEMPTS {
+            if is_definite || !may_be_taken || attempt == ATTEMPTS {
                 return answer;
             }
             attempt += 1;

@@ -12,7 +12,7 @@ use super::{AddressError, Client, ClientError, DEADLINE, is_of_the_way, query};
 use crate::terminal;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// An entry of the history, or a change of the connection.
 #[derive(Debug)]
@@ -103,7 +103,7 @@ impl Client {
             }
             is_lost = true;
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            pause = (pause * 2).min(MAX_PAUSE);
         }
     }
 
@@ -166,8 +166,8 @@ async fn read(
 }
 
 /// The notice for standard error about a change of the connection.
-pub(crate) fn notice(told: &HistoryUpdate<'_>) -> Option<String> {
-    match told {
+pub(crate) fn notice(update: &HistoryUpdate<'_>) -> Option<String> {
+    match update {
         HistoryUpdate::Entry(_) => None,
         HistoryUpdate::Lost { why } => Some(format!(
             "lost the connection to the collector: {why}; retrying, no event will be skipped"

@@ -55,7 +55,7 @@ impl Client {
     }
 
     /// Asks all members that have wanted clusters. Clusters without an answer stay in `store.remote_clusters`.
-    pub(super) fn of_all_members(
+    pub(super) fn query_all_members(
         &self,
         ask: impl Fn(&Self) -> Result<v1::GetStatusResponse, ClientError>,
     ) -> Result<v1::GetStatusResponse, ClientError> {

@@ -16,7 +16,7 @@ use super::SOCKET;
 /// The agent answers from memory, so this is ample.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A report of 2,000 guests has about 4 MiB.
-const MOST_BYTES: u64 = 64 << 20;
+const MAX_BYTES: u64 = 64 << 20;
 const HOSTNAME: &str = "/proc/sys/kernel/hostname";
 /// An arbitrary monotonic time. Only differences matter.
 const MONO_MS: u64 = 1 << 52;
@@ -94,6 +94,6 @@ fn ask_agent() -> io::Result<Vec<u8>> {
     agent.set_write_timeout(Some(TIMEOUT))?;
     agent.write_all(b"report\n")?;
     let mut answer = Vec::new();
-    agent.take(MOST_BYTES).read_to_end(&mut answer)?;
+    agent.take(MAX_BYTES).read_to_end(&mut answer)?;
     Ok(answer)
 }

@@ -24,7 +24,7 @@ use super::AddressError;
 /// The agent connects to a collector before it answers.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The limit for the agent's one-line answer. The bytes after it come from the collector.
-const MOST_LINE_BYTES: usize = 4 << 10;
+const MAX_LINE_BYTES: usize = 4 << 10;
 
 #[derive(Debug)]
 pub(super) enum Server {
@@ -120,7 +120,7 @@ async fn through(socket: &PathBuf) -> Result<(String, UnixStream), AddressError>
 /// Reads one line, byte by byte, so that none of the collector's bytes are consumed.
 async fn line(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
-    while line.len() < MOST_LINE_BYTES {
+    while line.len() < MAX_LINE_BYTES {
         match stream.read_u8().await? {
             b'\n' => return Ok(line),
             byte => line.push(byte),

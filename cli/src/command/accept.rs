@@ -56,14 +56,14 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let client = Client::new(&args.whom);
+    let client = Client::new(&args.client_args);
     let (Some(kind), Some(subject)) = (args.kind.clone(), args.subject.clone()) else {
         return answer::give(client.and_then(|client| list(args, &client)), args.json);
     };

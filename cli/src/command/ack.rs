@@ -41,7 +41,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -53,6 +53,6 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         incident: args.incident,
         reason: args.reason.clone(),
     };
-    let asked = Client::new(&args.whom).and_then(|client| client.acknowledge(&request));
+    let asked = Client::new(&args.client_args).and_then(|client| client.acknowledge(&request));
     outcome::give(asked, args.json)
 }

@@ -59,7 +59,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -106,5 +106,5 @@ fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {
         networks: args.network.clone(),
         is_watch: false,
     };
-    Client::new(&args.whom)?.check(&request)
+    Client::new(&args.client_args)?.check(&request)
 }

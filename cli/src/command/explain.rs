@@ -99,7 +99,7 @@ fn blocks(page: &str) -> Vec<String> {
     let mut blocks: Vec<String> = Vec::new();
     for line in page.lines() {
         let goes_on = blocks.last().is_some_and(|last| {
-            !last.is_empty() && !last.starts_with('#') && !line.is_empty() && !begins_anew(line)
+            !last.is_empty() && !last.starts_with('#') && !line.is_empty() && !starts_block(line)
         });
         match blocks.last_mut().filter(|_| goes_on) {
             Some(last) => {
@@ -112,7 +112,7 @@ fn blocks(page: &str) -> Vec<String> {
     blocks
 }
 
-fn begins_anew(line: &str) -> bool {
+fn starts_block(line: &str) -> bool {
     line.starts_with('#') || marker(line) > 0
 }
 
@@ -122,22 +122,22 @@ fn near(name: &str) -> Vec<&'static str> {
     let mut near: Vec<(f64, &str)> = rule::ALL
         .iter()
         .map(|rule| (likeness(rule), rule.name))
-        .filter(|(likeness, _)| *likeness >= ALIKE)
+        .filter(|(likeness, _)| *likeness >= MIN_SIMILARITY)
         .collect();
     near.sort_by(|one, other| other.0.total_cmp(&one.0));
     near.into_iter()
-        .take(MOST_NEAR)
+        .take(MAX_SUGGESTIONS)
         .map(|(_, name)| name)
         .collect()
 }
 
 /// The minimum similarity (0 to 1) of a suggestion.
-const ALIKE: f64 = 0.75;
-const MOST_NEAR: usize = 3;
+const MIN_SIMILARITY: f64 = 0.75;
+const MAX_SUGGESTIONS: usize = 3;
 
 /// The length of a list marker such as `1. ` or `- `, or 0 if the line has none.
 fn marker(line: &str) -> usize {
-    let number = line.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let number = line.trim_start_matches(|ch: char| ch.is_ascii_digit());
     let is_numbered = number.len() < line.len() && number.starts_with(". ");
     match line.starts_with("- ") {
         true => 2,

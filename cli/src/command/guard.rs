@@ -31,9 +31,9 @@ const NOT_BACK: u8 = 70;
 const NOT_VERIFIED: u8 = 71;
 /// The shell's exit codes for a command that cannot be run or is killed by a signal.
 const CANNOT_RUN: u8 = 126;
-const BY_A_SIGNAL: i32 = 128;
+const SIGNAL_EXIT_BASE: i32 = 128;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Run a command as maintenance, and wait until the node is back
 ///
@@ -90,7 +90,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object at the end
     #[arg(long)]
     json: bool,
@@ -126,12 +126,12 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return ExitCode::from(exit::USAGE);
     }
     let mut outcome = GuardOutcome::default();
-    let client = || Client::new(&args.whom);
+    let client = || Client::new(&args.client_args);
     let guard = match client().and_then(|own| Ok((own, client()?))) {
-        Ok((client, of_interruptions)) => Guard {
+        Ok((client, interrupt_client)) => Guard {
             args,
             client,
-            progress: interrupted::watch(args, of_interruptions),
+            progress: interrupted::watch(args, interrupt_client),
         },
         Err(error) => return refused(args, outcome, &error),
     };
@@ -195,7 +195,7 @@ impl Guard<'_> {
             check: Some(self.check_request()),
             reason: reason
                 .chars()
-                .filter(|letter| !is_unprintable(*letter))
+                .filter(|ch| !is_unprintable(*ch))
                 .take(200)
                 .collect(),
             planned_s: args.planned_s,
@@ -283,7 +283,7 @@ impl Guard<'_> {
     /// conditions when they change.
     fn wait(&self, held: &v1::Lease, outcome: &mut GuardOutcome) -> bool {
         let begun = Instant::now();
-        let mut said = BTreeSet::new();
+        let mut printed = BTreeSet::new();
         loop {
             match self.client.leases(&self.args.cluster) {
                 Ok(list) => {
@@ -291,15 +291,15 @@ impl Guard<'_> {
                         .leases
                         .into_iter()
                         .find(|lease| lease.number == held.number);
-                    if let Some(is_back) = self.judge(lease, begun, &mut said, outcome) {
+                    if let Some(is_back) = self.judge(lease, begun, &mut printed, outcome) {
                         return is_back;
                     }
                 }
                 Err(error) => {
                     let why = format!("no answer, retrying: {}", error_chain(&error));
-                    if said != BTreeSet::from([why.clone()]) {
+                    if printed != BTreeSet::from([why.clone()]) {
                         print_status(&why);
-                        said = BTreeSet::from([why]);
+                        printed = BTreeSet::from([why]);
                     }
                 }
             }
@@ -307,7 +307,7 @@ impl Guard<'_> {
                 self.not_back(outcome, "it is not back and healthy in time");
                 return false;
             }
-            sleep(LOOK_EVERY);
+            sleep(POLL_INTERVAL);
         }
     }
 
@@ -316,7 +316,7 @@ impl Guard<'_> {
         &self,
         lease: Option<v1::Lease>,
         begun: Instant,
-        said: &mut BTreeSet<String>,
+        printed: &mut BTreeSet<String>,
         outcome: &mut GuardOutcome,
     ) -> Option<bool> {
         let Some(lease) = lease.filter(v1::Lease::is_held) else {
@@ -329,8 +329,8 @@ impl Guard<'_> {
             .iter()
             .map(|it| it.sentence.clone())
             .collect();
-        if missing != *said {
-            let news = missing.difference(said);
+        if missing != *printed {
+            let news = missing.difference(printed);
             news.for_each(|missing| print_status(&format!("waiting: {missing}")));
             if missing.is_empty() {
                 let settles_s = lease.settles_ms / 1_000;
@@ -339,7 +339,7 @@ impl Guard<'_> {
                     self.args.node
                 ));
             }
-            *said = missing;
+            *printed = missing;
         }
         let settles = Duration::from_millis(lease.settles_ms);
         let well = Duration::from_millis(lease.healthy_for_ms.unwrap_or_default());
@@ -436,7 +436,7 @@ fn code_of(status: ExitStatus) -> u8 {
         status
             .signal()
             .unwrap_or_default()
-            .saturating_add(BY_A_SIGNAL)
+            .saturating_add(SIGNAL_EXIT_BASE)
     };
     u8::try_from(status.code().unwrap_or_else(signal)).unwrap_or(CANNOT_RUN)
 }

@@ -23,7 +23,7 @@ Exit codes:
   64  wrong usage")]
 pub(crate) struct Args {
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -38,7 +38,7 @@ struct LoginLink<'a> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let link = Client::new(&args.whom).and_then(|client| client.login());
+    let link = Client::new(&args.client_args).and_then(|client| client.login());
     let text = link.map(|link| if args.json { json(&link) } else { text(&link) });
     answer::give(text, args.json)
 }

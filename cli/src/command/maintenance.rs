@@ -50,7 +50,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long, global = true)]
     json: bool,
@@ -80,7 +80,7 @@ enum MaintenanceCommand {
     List,
 }
 
-/// Whose lease is meant.
+/// Options that select a lease.
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 struct LeaseArgs {
@@ -128,7 +128,7 @@ pub(crate) fn seconds(text: &str) -> Result<u32, String> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let (client, cluster) = (Client::new(&args.whom), args.cluster.clone());
+    let (client, cluster) = (Client::new(&args.client_args), args.cluster.clone());
     match &args.what {
         MaintenanceCommand::List => {
             answer::give(client.and_then(|client| list(args, &client)), args.json)

@@ -54,7 +54,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -104,7 +104,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn list(args: &Args) -> Result<String, ReplayError> {
-    let list = Client::new(&args.whom)?.verdicts(&args.cluster)?;
+    let list = Client::new(&args.client_args)?.verdicts(&args.cluster)?;
     if args.json {
         return Ok(answer::to_line(&list));
     }
@@ -135,7 +135,7 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
         let path = PathBuf::from(id);
         fs::read_to_string(&path).map_err(|source| ReplayError::Read { path, source })?
     } else {
-        Client::new(&args.whom)?
+        Client::new(&args.client_args)?
             .verdict(&args.cluster, id)?
             .record_json
     };

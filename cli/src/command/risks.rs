@@ -42,7 +42,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object with all simulated failures
     #[arg(long)]
     json: bool,
@@ -57,7 +57,7 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         cluster: args.cluster.clone(),
         with_pairs: args.depth > 1,
     };
-    let found = Client::new(&args.whom)?.risks(&request)?;
+    let found = Client::new(&args.client_args)?.risks(&request)?;
     Ok(if args.json {
         answer::to_line(&found)
     } else {
@@ -92,7 +92,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
     }
     let is_shown = |risk: &&v1::Risk| all || risk.worst() > v1::Rank::RedundancyLost;
     let shown: Vec<&v1::Risk> = found.risks.iter().filter(is_shown).collect();
-    let most = if all { usize::MAX } else { MOST_OF_A_KIND };
+    let limit = if all { usize::MAX } else { MAX_PER_KIND };
     for kind in shown.chunk_by(|one, other| kind(one) == kind(other)) {
         let Some(first) = kind.first() else {
             continue;
@@ -104,11 +104,11 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         );
         let head = terminal::wrap(&head, 2, width);
         let _ = writeln!(text, "\n{style}{}{style:#}", head.trim_end());
-        for risk in kind.iter().take(most) {
+        for risk in kind.iter().take(limit) {
             let line = format!("  - {}", terminal::foreign(&risk.sentence));
             text.push_str(&terminal::wrap(&line, 4, width));
         }
-        let more = kind.len().saturating_sub(most);
+        let more = kind.len().saturating_sub(limit);
         if more > 0 {
             let line = format!("  - and {more} more of this kind: --all shows them");
             text.push_str(&terminal::wrap(&line, 4, width));
@@ -124,7 +124,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
 }
 
 /// The limit of risks per rank. Pairs of the same rank are mostly one pair repeated on other nodes.
-const MOST_OF_A_KIND: usize = 5;
+const MAX_PER_KIND: usize = 5;
 
 /// Whether quorum holds for all other nodes, even if all that is unknown turns out badly.
 fn is_harmless(risk: &v1::Risk) -> bool {

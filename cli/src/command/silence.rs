@@ -46,7 +46,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long, global = true)]
     json: bool,
@@ -93,7 +93,7 @@ fn pattern(text: &str) -> Result<Pattern, String> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let client = Client::new(&args.whom);
+    let client = Client::new(&args.client_args);
     match &args.what {
         SilenceCommand::List => {
             answer::give(client.and_then(|client| list(args, &client)), args.json)

@@ -65,7 +65,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -84,11 +84,11 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         cluster: args.cluster.clone(),
         failures: failures(args),
     };
-    let played = Client::new(&args.whom)?.what_if(&request)?;
+    let simulation = Client::new(&args.client_args)?.what_if(&request)?;
     Ok(if args.json {
-        answer::to_line(&played)
+        answer::to_line(&simulation)
     } else {
-        render(&played, terminal::width())
+        render(&simulation, terminal::width())
     })
 }
 
@@ -119,27 +119,30 @@ fn failures(args: &Args) -> Vec<v1::Failure> {
     all
 }
 
-fn render(played: &v1::WhatIfResponse, width: Option<usize>) -> String {
-    let style = rank::style(played.worst());
+fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
+    let style = rank::style(simulation.worst());
     let mut text = terminal::wrap(
-        &format!("Simulation: {}", terminal::foreign(&played.premise)),
+        &format!("Simulation: {}", terminal::foreign(&simulation.premise)),
         2,
         width,
     );
-    let result = format!("Result: {}", played.rank().label_with_worst(played.worst()));
+    let result = format!(
+        "Result: {}",
+        simulation.rank().label_with_worst(simulation.worst())
+    );
     let _ = writeln!(
         text,
         "{style}{}{style:#}",
         terminal::wrap(&result, 2, width).trim_end()
     );
-    for line in &played.explanation {
+    for line in &simulation.explanation {
         text.push_str(&terminal::wrap(
             &format!("  - {}", terminal::foreign(line)),
             4,
             width,
         ));
     }
-    for line in &played.unknowns {
+    for line in &simulation.unknowns {
         text.push_str(&terminal::wrap(
             &format!("  ? {}", terminal::foreign(line)),
             4,

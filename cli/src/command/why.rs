@@ -59,7 +59,7 @@ pub(crate) struct Args {
     #[arg(long)]
     local: bool,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -103,16 +103,16 @@ struct Story {
 type Journals = BTreeMap<NodeName, Vec<JournalEvent>>;
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let told = story(args).map(|story| match args.json {
+    let lines = story(args).map(|story| match args.json {
         true => answer::to_line(&story),
         false => plain(&story, args.since, terminal::width()),
     });
-    answer::give(told, args.json)
+    answer::give(lines, args.json)
 }
 
 fn story(args: &Args) -> Result<Story, WhyError> {
     if args.local {
-        return Ok(of_journals(&own_journal(args)?, args));
+        return Ok(story_from_journals(&own_journal(args)?, args));
     }
     match ask(args) {
         Ok(story) => Ok(story),
@@ -120,7 +120,7 @@ fn story(args: &Args) -> Result<Story, WhyError> {
         Err(error) => {
             let why = error_chain(&error);
             let journal = own_journal(args).map_err(|no| WhyError::Neither(why.clone(), no))?;
-            let mut story = of_journals(&journal, args);
+            let mut story = story_from_journals(&journal, args);
             let remark =
                 format!("no collector answers, so this comes from the node's own journal ({why})");
             story.remarks.push(remark);
@@ -130,7 +130,7 @@ fn story(args: &Args) -> Result<Story, WhyError> {
 }
 
 fn ask(args: &Args) -> Result<Story, ClientError> {
-    let client = Client::new(&args.whom)?;
+    let client = Client::new(&args.client_args)?;
     if let Some(node) = &args.node {
         client.find_node(&args.cluster, node)?;
     }
@@ -140,8 +140,8 @@ fn ask(args: &Args) -> Result<Story, ClientError> {
         ..v1::ListHistoryRequest::default()
     };
     let mut journals = Journals::new();
-    client.history(request, &mut |told: HistoryUpdate<'_>| {
-        if let HistoryUpdate::Entry(entry) = told
+    client.history(request, &mut |lines: HistoryUpdate<'_>| {
+        if let HistoryUpdate::Entry(entry) = lines
             && let Ok(node) = NodeName::new(entry.node())
             && let Ok(event) = serde_json::from_str(entry.event_json())
         {
@@ -156,7 +156,7 @@ fn ask(args: &Args) -> Result<Story, ClientError> {
         .into_iter()
         .flat_map(|one| one.incidents)
         .collect();
-    let mut story = of_journals(&journals, args);
+    let mut story = story_from_journals(&journals, args);
     add_incidents(&mut story, &incidents, args);
     Ok(story)
 }
@@ -175,15 +175,15 @@ fn own_journal(args: &Args) -> Result<Journals, NoJournal> {
         &format!("@{}", args.since.as_second()),
     ]);
     journalctl.args(journal::programs().flat_map(|program| ["-t", program]));
-    let said = journalctl.output().map_err(NoJournal::NotRun)?;
-    let read = journal::parse(&String::from_utf8_lossy(&said.stdout))?;
+    let output = journalctl.output().map_err(NoJournal::NotRun)?;
+    let read = journal::parse(&String::from_utf8_lossy(&output.stdout))?;
     Ok(Journals::from([(own, read.value.events)]))
 }
 
-fn of_journals(journals: &Journals, args: &Args) -> Story {
+fn story_from_journals(journals: &Journals, args: &Args) -> Story {
     let is_asked = |node: &NodeName| args.node.as_ref().is_none_or(|asked| asked == node);
-    let of_node = |(node, lines): (&NodeName, &Vec<JournalEvent>)| why::restarts(node, lines);
-    let restarts: Vec<why::Restart> = journals.iter().flat_map(of_node).collect();
+    let node_restarts = |(node, lines): (&NodeName, &Vec<JournalEvent>)| why::restarts(node, lines);
+    let restarts: Vec<why::Restart> = journals.iter().flat_map(node_restarts).collect();
     let mut remarks = Vec::new();
     let mut kept = why::kept_running(journals, &restarts);
     kept.retain(is_asked);
@@ -200,9 +200,9 @@ fn of_journals(journals: &Journals, args: &Args) -> Story {
     let asked = restarts
         .into_iter()
         .filter(|restart| is_asked(&restart.node));
-    let told = why::restart_lines(asked.collect()).into_iter();
+    let rendered = why::restart_lines(asked.collect()).into_iter();
     Story {
-        lines: told
+        lines: rendered
             .map(|(at, sentence)| StoryLine { at, sentence })
             .collect(),
         remarks,

@@ -20,11 +20,11 @@ impl Alerts for Words {
         let asked = request.into_inner();
         let hours =
             (asked.until_unix_ms - jiff::Timestamp::now().as_millisecond() + HOUR_MS / 2) / HOUR_MS;
-        let said = format!(
+        let printed = format!(
             "{} {} {:?} {hours} h {} {}",
             asked.rule, asked.subject, asked.incident, asked.reason, asked.cluster
         );
-        answer(asked.incident.unwrap_or_default(), &said)
+        answer(asked.incident.unwrap_or_default(), &printed)
     }
 
     async fn expire(
@@ -61,8 +61,8 @@ impl Alerts for Words {
         request: Request<v1::AcknowledgeRequest>,
     ) -> Result<Response<v1::AlertResponse>, Status> {
         let asked = request.into_inner();
-        let said = format!("#{} is known: {}", asked.incident, asked.reason);
-        answer(asked.incident, &said)
+        let printed = format!("#{} is known: {}", asked.incident, asked.reason);
+        answer(asked.incident, &printed)
     }
 }
 
@@ -106,7 +106,7 @@ fn check(words: &[&str], code: i32, expected: &str) {
 }
 
 #[test]
-fn a_silence_is_added_listed_and_ended() {
+fn adds_lists_and_ends_silence() {
     let add = ["silence", "add", "--reason", "new cables"];
     let of = |words: &[&'static str]| [&add[..], words].concat();
     check(
@@ -158,7 +158,7 @@ fn a_silence_is_added_listed_and_ended() {
 }
 
 #[test]
-fn an_incident_is_acknowledged() {
+fn acknowledges_incident() {
     let ack = |number| ["ack", number, "--reason", "on it"];
     check(&ack("7"), 0, "DONE - #7 is known: on it\n");
     check(&ack("#7"), 0, "DONE - #7 is known: on it\n");
@@ -186,10 +186,10 @@ fn outcome_is_unknown_without_a_collector() {
         let words = [words, &["--identity", "/nowhere.json"]].concat();
         let output = run(dir.path(), &words);
         assert_eq!(output.status.code(), Some(3), "{words:?}");
-        let said = text(&output.stdout);
+        let printed = text(&output.stdout);
         assert!(
-            said.starts_with("UNKNOWN - ") && said.contains("/nowhere.json"),
-            "{said}"
+            printed.starts_with("UNKNOWN - ") && printed.contains("/nowhere.json"),
+            "{printed}"
         );
         let output = run(dir.path(), &[&words[..], &["--json"]].concat());
         assert_eq!(output.status.code(), Some(3), "{words:?}");
@@ -197,8 +197,8 @@ fn outcome_is_unknown_without_a_collector() {
         assert!(answer["error"].as_str().unwrap().contains("/nowhere.json"));
     }
     let list = ["silence", "list", "--identity", "/nowhere.json"];
-    let said = check_no_answer(&run(dir.path(), &list), &["/nowhere.json"]);
-    expect!["error: there is no /nowhere.json: create it on the collector with `quorate-collector operator add NAME --out FILE`, then pass it with --identity"].assert_eq(&said);
+    let printed = check_no_answer(&run(dir.path(), &list), &["/nowhere.json"]);
+    expect!["error: there is no /nowhere.json: create it on the collector with `quorate-collector operator add NAME --out FILE`, then pass it with --identity"].assert_eq(&printed);
     let refused = ask_in(dir.path(), &["silence", "list", "--cluster", "other"]);
     check_no_answer(&refused, &["not this cluster"]);
 }
@@ -233,7 +233,7 @@ fn status_shows_failing_receiver() {
     let dir = tempfile::tempdir().unwrap();
     let output = ask_in(dir.path(), &["status", "--cluster", "failing"]);
     let shown = text(&output.stdout);
-    // Where the line is broken depends on how many days it is.
+    // The line break depends on the number of days.
     let shown: Vec<&str> = shown.split_whitespace().collect();
     let shown = shown.join(" ");
     let (_, line) = shown.split_once("ops-slack (slack)").unwrap();

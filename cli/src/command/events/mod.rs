@@ -17,9 +17,9 @@ use crate::{answer, exit, terminal};
 /// The number of lines shown by default.
 const DEFAULT_LINES: usize = 50;
 /// The number of entries read for the default lines, before repeats are merged.
-const MOST_READ: u32 = 2_000;
+const MAX_READ: u32 = 2_000;
 /// The collector's limit for the number of newest entries.
-const MOST_LINES: u32 = 10_000;
+const MAX_LINES: u32 = 10_000;
 
 /// Show what happened, line by line
 ///
@@ -66,7 +66,7 @@ pub(crate) struct Args {
     )]
     cluster: String,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object a line
     #[arg(long)]
     json: bool,
@@ -83,8 +83,8 @@ fn lines(text: &str) -> Result<LineLimit, String> {
         return Ok(LineLimit::All);
     }
     match text.parse() {
-        Ok(count) if count <= MOST_LINES => Ok(LineLimit::Newest(count)),
-        _ => Err(format!("a number up to {MOST_LINES}, or `all`")),
+        Ok(count) if count <= MAX_LINES => Ok(LineLimit::Newest(count)),
+        _ => Err(format!("a number up to {MAX_LINES}, or `all`")),
     }
 }
 
@@ -102,7 +102,7 @@ impl Args {
             last: match (self.lines, self.since) {
                 (Some(LineLimit::Newest(count)), _) => Some(count),
                 (Some(LineLimit::All), _) | (None, Some(_)) => None,
-                (None, None) if self.is_latest() => Some(MOST_READ),
+                (None, None) if self.is_latest() => Some(MAX_READ),
                 (None, None) => Some(DEFAULT_LINES as u32),
             },
             follow: self.follow,
@@ -129,8 +129,8 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     let width = terminal::width();
     let mut written = Ok(());
     let mut distinct = DistinctLines::default();
-    let mut reader = |told: HistoryUpdate<'_>| {
-        if let HistoryUpdate::Entry(entry) = &told {
+    let mut reader = |update: HistoryUpdate<'_>| {
+        if let HistoryUpdate::Entry(entry) = &update {
             if args.json {
                 written = terminal::print(&answer::to_line(entry));
             } else if args.follow {
@@ -138,7 +138,7 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
             } else {
                 distinct.add(entry);
             }
-        } else if let Some(notice) = notice(&told) {
+        } else if let Some(notice) = notice(&update) {
             let _ = writeln!(anstream::stderr(), "{notice}");
         }
         match written {
@@ -149,13 +149,13 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     if args.follow {
         let _ = writeln!(anstream::stderr(), "waiting for events; Ctrl-C ends it");
     }
-    Client::new(&args.whom)?.history(args.request(), &mut reader)?;
-    let most = if args.is_latest() {
+    Client::new(&args.client_args)?.history(args.request(), &mut reader)?;
+    let limit = if args.is_latest() {
         DEFAULT_LINES
     } else {
         usize::MAX
     };
-    Ok(written.and_then(|()| terminal::print(&distinct.text(most, width))))
+    Ok(written.and_then(|()| terminal::print(&distinct.text(limit, width))))
 }
 
 /// Merges repeated lines. Each appears at its last position, with a count.
@@ -191,10 +191,10 @@ impl DistinctLines {
     }
 
     /// Formats the newest `most` lines, oldest first.
-    fn text(mut self, most: usize, width: Option<usize>) -> String {
+    fn text(mut self, limit: usize, width: Option<usize>) -> String {
         let mut all: Vec<RepeatedLine> = std::mem::take(&mut self.lines).into_values().collect();
         all.sort_by_key(|one| one.place);
-        let newest = all.split_off(all.len().saturating_sub(most)).into_iter();
+        let newest = all.split_off(all.len().saturating_sub(limit)).into_iter();
         let line = |mut one: RepeatedLine| {
             if one.times > 1 {
                 let _ = write!(one.entry.sentence, " ({} times)", one.times);
@@ -208,12 +208,8 @@ impl DistinctLines {
 /// Drops long numbers, such as times and process ids, which differ between repeats. Short ones,
 /// such as node ids, are significant.
 fn without_long_numbers(text: &str) -> String {
-    let parts = text.split_inclusive(|letter: char| !letter.is_ascii_digit());
-    let is_long = |part: &&str| {
-        part.trim_end_matches(|letter: char| !letter.is_ascii_digit())
-            .len()
-            >= 5
-    };
+    let parts = text.split_inclusive(|ch: char| !ch.is_ascii_digit());
+    let is_long = |part: &&str| part.trim_end_matches(|ch: char| !ch.is_ascii_digit()).len() >= 5;
     parts.filter(|part| !is_long(part)).collect()
 }
 
@@ -226,7 +222,7 @@ mod tests {
     #[test]
     fn repeated_lines_are_merged_before_the_limit() {
         let mut distinct = DistinctLines::default();
-        let mut say = |sentence: String, incident| {
+        let mut emit = |sentence: String, incident| {
             distinct.add(&v1::HistoryEntry {
                 node: Some("pve-01".to_owned()),
                 source: "pmxcfs".to_owned(),
@@ -235,16 +231,16 @@ mod tests {
                 ..v1::HistoryEntry::default()
             });
         };
-        say("node 2 left".to_owned(), None);
-        say("node 3 left".to_owned(), None);
+        emit("node 2 left".to_owned(), None);
+        emit("node 3 left".to_owned(), None);
         for second in 0..1_000 {
-            say(
+            emit(
                 format!("RRD update failed at {}", 1_800_000_000 + second),
                 None,
             );
         }
-        say("#7 is over".to_owned(), Some(7));
-        say("#7 is over".to_owned(), Some(7));
+        emit("#7 is over".to_owned(), Some(7));
+        emit("#7 is over".to_owned(), Some(7));
         let text = distinct.text(4, None);
         let text = anstream::adapter::strip_str(&text).to_string();
         let lines: Vec<&str> = text

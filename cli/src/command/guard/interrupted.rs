@@ -44,7 +44,7 @@ impl GuardProgress {
 /// Starts a thread that reports an interrupting signal. If that fails, `guard` runs without it.
 pub(super) fn watch(args: &Args, client: Client) -> GuardProgress {
     let progress = GuardProgress::default();
-    let (told, args) = (progress.clone(), args.clone());
+    let (shared_progress, args) = (progress.clone(), args.clone());
     let watch = move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -54,7 +54,7 @@ pub(super) fn watch(args: &Args, client: Client) -> GuardProgress {
         // `leave` creates its own runtime.
         drop(runtime);
         if let Some(name) = name {
-            leave(&args, &client, &told, name);
+            leave(&args, &client, &shared_progress, name);
         }
     };
     thread::spawn(watch);
@@ -96,8 +96,8 @@ fn is_hangup_ignored() -> bool {
     mask.is_some_and(|mask| mask & 1 != 0)
 }
 
-fn leave(args: &Args, client: &Client, told: &GuardProgress, name: &str) -> ! {
-    let GuardStage { lease, doing } = told.lock().clone();
+fn leave(args: &Args, client: &Client, shared_progress: &GuardProgress, name: &str) -> ! {
+    let GuardStage { lease, doing } = shared_progress.lock().clone();
     let node = &args.node;
     let mut outcome = GuardOutcome {
         code: NOT_BACK,

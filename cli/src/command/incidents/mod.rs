@@ -36,7 +36,7 @@ pub(crate) struct Args {
     #[arg(long)]
     all: bool,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object; with a NUMBER it includes the effects
     #[arg(long)]
     json: bool,
@@ -69,12 +69,12 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 fn ask(args: &Args) -> Result<String, IncidentsError> {
     let cluster = args.cluster.as_deref().filter(|name| !name.is_empty());
     let with_closed = args.all || args.number.is_some();
-    let answered = Client::new(&args.whom)?.complete_status(cluster, with_closed)?;
+    let answered = Client::new(&args.client_args)?.complete_status(cluster, with_closed)?;
     let width = terminal::width();
     match args.number {
         Some(number) => one(answered, number, args.json, width),
         None if args.json => Ok(json::to_line(&answered)),
-        None => Ok(table::of_incidents(&answered, args.all, width)),
+        None => Ok(table::render_incidents(&answered, args.all, width)),
     }
 }
 
@@ -86,20 +86,20 @@ fn one(
     width: Option<usize>,
 ) -> Result<String, IncidentsError> {
     let clusters = &mut answered.clusters;
-    let is_it = |one: &v1::Incident| one.number == number;
+    let is_match = |one: &v1::Incident| one.number == number;
     if !clusters
         .iter()
-        .any(|cluster| cluster.incidents.iter().any(is_it))
+        .any(|cluster| cluster.incidents.iter().any(is_match))
     {
         let all = clusters.iter().flat_map(|cluster| &cluster.incidents);
         let open = all.filter(|one| one.closed_unix_ms.is_none());
         let open = open.map(|one| format!("#{}", one.number)).collect();
         return Err(IncidentsError::NoSuchNumber { number, open });
     }
-    clusters.retain(|cluster| cluster.incidents.iter().any(is_it));
+    clusters.retain(|cluster| cluster.incidents.iter().any(is_match));
     if is_json {
         for cluster in clusters {
-            let is_part = |one: &v1::Incident| is_it(one) || one.cause == Some(number);
+            let is_part = |one: &v1::Incident| is_match(one) || one.cause == Some(number);
             cluster.incidents.retain(is_part);
         }
         return Ok(json::to_line(&answered));
@@ -107,7 +107,7 @@ fn one(
     let mut texts = Vec::new();
     for cluster in clusters.iter() {
         let found = cluster.incidents.iter().filter(|one| one.number == number);
-        texts.extend(found.map(|one| table::of_one(cluster, one, width)));
+        texts.extend(found.map(|one| table::render_incident(cluster, one, width)));
     }
     Ok(texts.join("\n"))
 }

@@ -12,7 +12,7 @@ use crate::terminal::{self, DOUBTFUL, GOOD, HEAD, PLAIN};
 
 const INDENT: usize = 6;
 
-pub(super) fn of_incidents(
+pub(super) fn render_incidents(
     answered: &v1::GetStatusResponse,
     all: bool,
     width: Option<usize>,
@@ -22,7 +22,7 @@ pub(super) fn of_incidents(
         if number > 0 {
             text.push('\n');
         }
-        of_cluster(cluster, all, width, &mut text);
+        render_cluster(cluster, all, width, &mut text);
     }
     if text.is_empty() {
         text = "no cluster has joined this collector\n".to_owned();
@@ -30,7 +30,7 @@ pub(super) fn of_incidents(
     text
 }
 
-fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text: &mut String) {
+fn render_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text: &mut String) {
     let name = status.name.as_str();
     let roots = open(status).filter(|one| one.cause.is_none()).count();
     let count = match roots {
@@ -53,42 +53,42 @@ fn of_cluster(status: &v1::ClusterStatus, all: bool, width: Option<usize>, text:
             let _ = write!(line, " (because of #{cause})");
         }
         text.push_str(&styled(&terminal::wrap(&line, 4, width), style(one)));
-        let mut tell = |line: &str| {
+        let mut add_line = |line: &str| {
             text.push_str(&terminal::wrap(&format!("    {line}"), INDENT, width));
         };
-        tell(&format!(
+        add_line(&format!(
             "{}; background: `quorate explain {}`",
             since(one),
             terminal::foreign(&one.rule)
         ));
-        notes(one).iter().for_each(|line| tell(line));
+        notes(one).iter().for_each(|line| add_line(line));
         match effects(status, one).count() {
             0 => {}
-            1 => tell(&format!(
+            1 => add_line(&format!(
                 "it causes 1 more incident: see quorate incidents {}",
                 one.number
             )),
-            many => tell(&format!(
+            many => add_line(&format!(
                 "it causes {many} more incidents: see quorate incidents {}",
                 one.number
             )),
         }
-        evidence(one).for_each(|line| tell(&format!("seen on {line}")));
+        evidence(one).for_each(|line| add_line(&format!("seen on {line}")));
         text.push_str(&terminal::remedy(&one.remedy, width));
         text.push_str(&terminal::undo(&one.undo, width));
     }
 }
 
 /// Formats one incident in full.
-pub(super) fn of_one(
+pub(super) fn render_incident(
     status: &v1::ClusterStatus,
     one: &v1::Incident,
     width: Option<usize>,
 ) -> String {
     let mut text = styled(&terminal::wrap(&headline(one, 0), 2, width), style(one));
-    let mut tell = |line: &str| text.push_str(&terminal::wrap(&format!("  {line}"), 4, width));
-    tell(&since(one));
-    notes(one).iter().for_each(|line| tell(line));
+    let mut add_line = |line: &str| text.push_str(&terminal::wrap(&format!("  {line}"), 4, width));
+    add_line(&since(one));
+    notes(one).iter().for_each(|line| add_line(line));
     if let Some(cause) = one.cause {
         let cause = status
             .incidents
@@ -104,9 +104,9 @@ pub(super) fn of_one(
                     )
                 },
             );
-        tell(&format!("caused by {cause}"));
+        add_line(&format!("caused by {cause}"));
     }
-    tell(&format!(
+    add_line(&format!(
         "found by the rule {}: `quorate explain {}` says what it means",
         terminal::foreign(&one.rule),
         terminal::foreign(&one.rule)

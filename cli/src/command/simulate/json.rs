@@ -30,15 +30,15 @@ struct PartitionJson {
     reason: String,
 }
 
-pub(super) fn of_played(played: &Simulation) -> String {
-    let notes = played
+pub(super) fn render_simulation(simulation: &Simulation) -> String {
+    let notes = simulation
         .config
         .notes
         .iter()
         .map(ToString::to_string)
         .collect();
     to_line(&SimulationJson {
-        steps: played.stages.iter().map(step).collect(),
+        steps: simulation.stages.iter().map(step).collect(),
         notes,
     })
 }

@@ -126,11 +126,11 @@ struct SimulationStage {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let answer = play(args).map(|played| {
+    let answer = play(args).map(|simulation| {
         if args.json {
-            json::of_played(&played)
+            json::render_simulation(&simulation)
         } else {
-            table::of_played(&played)
+            table::render_simulation(&simulation)
         }
     });
     match answer {

@@ -9,10 +9,10 @@ use quorum::forecast::Outlook;
 use super::Simulation;
 use crate::terminal::{BAD, DOUBTFUL, GOOD, HEAD};
 
-pub(super) fn of_played(played: &Simulation) -> String {
+pub(super) fn render_simulation(simulation: &Simulation) -> String {
     let mut text = String::new();
-    let config = &played.config;
-    let name = played
+    let config = &simulation.config;
+    let name = simulation
         .cluster_name
         .as_deref()
         .unwrap_or("cluster without a name");
@@ -20,7 +20,7 @@ pub(super) fn of_played(played: &Simulation) -> String {
     for note in &config.notes {
         let _ = writeln!(text, "{DOUBTFUL}note{DOUBTFUL:#}: {note}");
     }
-    let rows: Vec<Vec<String>> = played
+    let rows: Vec<Vec<String>> = simulation
         .stages
         .iter()
         .map(|stage| stage.partitions.iter().map(nodes).collect())
@@ -32,7 +32,7 @@ pub(super) fn of_played(played: &Simulation) -> String {
         .max()
         .unwrap_or(0)
         .max("NODES".len());
-    for (stage, nodes) in played.stages.iter().zip(rows) {
+    for (stage, nodes) in simulation.stages.iter().zip(rows) {
         let step = stage.step.as_deref().unwrap_or("start");
         let _ = writeln!(text, "\n{HEAD}{step}{HEAD:#}");
         if nodes.is_empty() {

@@ -39,7 +39,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
     #[command(flatten)]
-    whom: ClientArgs,
+    client_args: ClientArgs,
     /// Print one JSON object instead of a table
     #[arg(long)]
     json: bool,
@@ -51,10 +51,10 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn ask(args: &Args) -> Result<String, ClientError> {
     let cluster = args.cluster.as_deref().filter(|name| !name.is_empty());
-    let answered = Client::new(&args.whom)?.status(cluster, false)?;
+    let answered = Client::new(&args.client_args)?.status(cluster, false)?;
     Ok(if args.json {
         json::to_line(&answered)
     } else {
-        table::of_status(&answered, terminal::width().unwrap_or(NO_TERMINAL))
+        table::render_status(&answered, terminal::width().unwrap_or(NO_TERMINAL))
     })
 }

@@ -23,7 +23,7 @@ struct NodeRow<'a> {
     node: Option<&'a v1::NodeStatus>,
 }
 
-pub(super) fn of_nodes(status: &v1::ClusterStatus, width: usize) -> String {
+pub(super) fn render_nodes(status: &v1::ClusterStatus, width: usize) -> String {
     let nothing = v1::LinkMatrix::default();
     let matrix = MatrixView::new(status.link_matrix.as_ref().unwrap_or(&nothing));
     let rows = rows(status, &matrix);
@@ -119,15 +119,15 @@ fn apart(rows: &[NodeRow<'_>], matrix: &MatrixView<'_>, width: usize) -> String 
 }
 
 fn remarkable(rows: &[NodeRow<'_>], width: usize) -> String {
-    let (plain, told): (Vec<&NodeRow<'_>>, Vec<&NodeRow<'_>>) =
+    let (plain, notable): (Vec<&NodeRow<'_>>, Vec<&NodeRow<'_>>) =
         rows.iter().partition(|row| is_well(row));
     let mut text = String::new();
-    for row in &told {
+    for row in &notable {
         let line = format!("  {}: {}", row.name, facts(row).join("; "));
         text.push_str(&terminal::wrap(&line, INDENT * 2, Some(width)));
     }
     if !plain.is_empty() {
-        let which = match (plain.len(), told.is_empty()) {
+        let which = match (plain.len(), notable.is_empty()) {
             (1, false) => "the other node is".to_owned(),
             (many, false) => format!("the other {many} nodes are"),
             (1, true) => "the node is".to_owned(),
@@ -169,7 +169,7 @@ fn facts(row: &NodeRow<'_>) -> Vec<String> {
     match node.agent_state() {
         v1::AgentState::Connected => {}
         v1::AgentState::NeverHeard => facts.push("never reported".to_owned()),
-        _ => facts.push(heard(node).0),
+        _ => facts.push(last_report(node).0),
     }
     match node.quorate.filter(|_| is_fresh(node)) {
         Some(true) => {}
@@ -194,24 +194,26 @@ const NO_AGENT: &str = "no agent";
 const NONE: &str = "none";
 const UNKNOWN: &str = "unknown";
 
-type Said = (String, Style);
+type StyledText = (String, Style);
 
 fn columns(rows: &[NodeRow<'_>]) -> Vec<GridColumn> {
-    let column = |head: &str, said: fn(&v1::NodeStatus) -> Said| {
+    let column = |head: &str, cell_of: fn(&v1::NodeStatus) -> StyledText| {
         let cell = |row: &NodeRow<'_>| {
-            let (text, style) = row.node.map_or((UNKNOWN.to_owned(), DOUBTFUL), said);
+            let (text, style) = row.node.map_or((UNKNOWN.to_owned(), DOUBTFUL), cell_of);
             Cell::styled(text, style)
         };
         GridColumn::new(head, rows.iter().map(cell))
     };
     let any = |is: fn(&v1::NodeStatus) -> bool| rows.iter().filter_map(|row| row.node).any(is);
-    let heard = |row: &NodeRow<'_>| {
-        let (text, style) = row.node.map_or((NO_AGENT.to_owned(), DOUBTFUL), heard);
+    let last_report = |row: &NodeRow<'_>| {
+        let (text, style) = row
+            .node
+            .map_or((NO_AGENT.to_owned(), DOUBTFUL), last_report);
         Cell::styled(text, style)
     };
     let mut columns = vec![
         GridColumn::new("NODE", rows.iter().map(|row| Cell::plain(row.name.clone()))),
-        GridColumn::new("REPORTED", rows.iter().map(heard)),
+        GridColumn::new("REPORTED", rows.iter().map(last_report)),
         column("QUORATE", quorate),
     ];
     if any(|node| node.skew_ms.is_some_and(is_off)) {
@@ -246,11 +248,11 @@ fn is_fresh(node: &v1::NodeStatus) -> bool {
         && node.corosync_age_ms.is_some_and(|age| age <= FRESH_MS)
 }
 
-fn unknown() -> Said {
+fn unknown() -> StyledText {
     (UNKNOWN.to_owned(), DOUBTFUL)
 }
 
-fn heard(node: &v1::NodeStatus) -> Said {
+fn last_report(node: &v1::NodeStatus) -> StyledText {
     let ago = node.last_seen_ago_ms.map(terminal::age);
     match (node.agent_state(), ago) {
         (v1::AgentState::Connected, Some(ago)) => (format!("{ago} ago"), PLAIN),
@@ -264,7 +266,7 @@ fn heard(node: &v1::NodeStatus) -> Said {
     }
 }
 
-fn quorate(node: &v1::NodeStatus) -> Said {
+fn quorate(node: &v1::NodeStatus) -> StyledText {
     match node.quorate.filter(|_| is_fresh(node)) {
         Some(true) => ("yes".to_owned(), GOOD),
         Some(false) => ("no".to_owned(), BAD),
@@ -272,14 +274,14 @@ fn quorate(node: &v1::NodeStatus) -> Said {
     }
 }
 
-fn agent(node: &v1::NodeStatus) -> Said {
+fn agent(node: &v1::NodeStatus) -> StyledText {
     match &node.agent_version {
         None => unknown(),
         Some(version) => (terminal::foreign(version), PLAIN),
     }
 }
 
-fn bonds(node: &v1::NodeStatus) -> Said {
+fn bonds(node: &v1::NodeStatus) -> StyledText {
     let Some(bonds) = &node.bonds else {
         return unknown();
     };
@@ -310,7 +312,7 @@ fn is_off(skew_ms: i64) -> bool {
     skew_ms.unsigned_abs() > SKEW_SHOWN_MS
 }
 
-fn clock(node: &v1::NodeStatus) -> Said {
+fn clock(node: &v1::NodeStatus) -> StyledText {
     match node.skew_ms {
         None => unknown(),
         Some(skew) if !is_off(skew) => (format!("within {SKEW_SHOWN_MS} ms"), PLAIN),
@@ -330,7 +332,7 @@ fn has_dropped(node: &v1::NodeStatus) -> bool {
     dropped.is_some_and(|dropped| dropped.events > 0 || dropped.announcements > 0)
 }
 
-fn dropped(node: &v1::NodeStatus) -> Said {
+fn dropped(node: &v1::NodeStatus) -> StyledText {
     let Some(dropped) = &node.dropped else {
         return unknown();
     };

@@ -11,7 +11,7 @@ use model::rule::{self, Urgency};
 use proto::v1;
 
 use super::grid::INDENT;
-use super::nodes::of_nodes;
+use super::nodes::render_nodes;
 use super::receivers;
 use crate::command::severity;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
@@ -22,11 +22,11 @@ const ID_CHARS: usize = 8;
 const MAX_UNCONFIRMED: usize = 3;
 const SHA256: &str = "sha256-";
 
-pub(super) fn of_status(answered: &v1::GetStatusResponse, width: usize) -> String {
+pub(super) fn render_status(answered: &v1::GetStatusResponse, width: usize) -> String {
     let mut text = String::new();
     let clusters = &answered.clusters;
     let store = answered.store.as_ref();
-    let of_store = store
+    let store_lines = store
         .map(|store| super::store::lines(store, width))
         .unwrap_or_default();
     if clusters.is_empty() && store.is_none_or(|store| store.remote_clusters.is_empty()) {
@@ -34,7 +34,7 @@ pub(super) fn of_status(answered: &v1::GetStatusResponse, width: usize) -> Strin
             "no cluster has joined the collector at {}; `quorate-collector token create` there shows how",
             answered.address()
         );
-        return terminal::wrap(&line, INDENT, Some(width)) + &of_store;
+        return terminal::wrap(&line, INDENT, Some(width)) + &store_lines;
     }
     for (number, cluster) in clusters.iter().enumerate() {
         if number > 0 {
@@ -46,9 +46,9 @@ pub(super) fn of_status(answered: &v1::GetStatusResponse, width: usize) -> Strin
             width,
             &mut text,
         );
-        of_cluster(cluster, width, &mut text);
+        render_cluster(cluster, width, &mut text);
     }
-    text.push_str(&of_store);
+    text.push_str(&store_lines);
     if let Some(at) = answered.newest_backup_unix_s {
         let age_s = Timestamp::now().as_second().saturating_sub(at);
         let age = terminal::age(
@@ -61,7 +61,7 @@ pub(super) fn of_status(answered: &v1::GetStatusResponse, width: usize) -> Strin
     text
 }
 
-fn of_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
+fn render_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     if !status.is_authority {
         let line = "  this collector gives no verdicts while another one also claims the cluster";
         text.push_str(&terminal::wrap(line, INDENT * 2, Some(width)));
@@ -75,7 +75,7 @@ fn of_cluster(status: &v1::ClusterStatus, width: usize, text: &mut String) {
         push(text, &format!("  ! {line}"), INDENT * 2, width, DOUBTFUL);
     }
     text.push('\n');
-    text.push_str(&of_nodes(status, width));
+    text.push_str(&render_nodes(status, width));
 }
 
 /// The votes of each partition. The first is printed next to the cluster's name.
@@ -151,14 +151,14 @@ fn incidents(status: &v1::ClusterStatus, width: usize, text: &mut String) {
     }
     let are_few = causes.iter().filter(|one| !one.is_found).count() <= MAX_UNCONFIRMED;
     // List severe causes even if they are unconfirmed.
-    let is_told = |one: &&v1::Incident| {
+    let is_current = |one: &&v1::Incident| {
         are_few
             || one.is_found
             || !matches!(one.severity(), v1::Severity::Info | v1::Severity::Warning)
     };
-    let (told, not_found): (Vec<&v1::Incident>, Vec<&v1::Incident>) =
-        causes.into_iter().partition(is_told);
-    for one in told {
+    let (current, not_found): (Vec<&v1::Incident>, Vec<&v1::Incident>) =
+        causes.into_iter().partition(is_current);
+    for one in current {
         incident(one, width, text);
     }
     not_found_now(not_found.len(), width, text);
@@ -210,13 +210,14 @@ fn incident(one: &v1::Incident, width: usize, text: &mut String) {
         terminal::foreign(&sentence)
     );
 
-    let said = [
+    let notes = [
         (one.acknowledgement.is_some(), " (acknowledged)"),
         (one.silence.is_some(), " (silenced)"),
     ];
     line.extend(
-        said.iter()
-            .filter(|(is_so, _)| *is_so)
+        notes
+            .iter()
+            .filter(|(applies, _)| *applies)
             .map(|(_, word)| *word),
     );
     push(text, &line, INDENT * 2, width, style);

@@ -58,7 +58,10 @@ fn cluster() -> v1::ClusterStatus {
 }
 
 #[track_caller]
-#[allow(clippy::needless_pass_by_value, reason = "expect! gives a value")]
+#[allow(
+    clippy::needless_pass_by_value,
+    reason = "expect! returns an owned value"
+)]
 fn check(text: &str, expected: Expect) {
     let text = anstream::adapter::strip_str(text).to_string();
     assert!(
@@ -73,7 +76,7 @@ fn check(text: &str, expected: Expect) {
 fn one_incident_is_shown_in_full() {
     let status = cluster();
     check(
-        &of_one(&status, &status.incidents[0], Some(60)),
+        &render_incident(&status, &status.incidents[0], Some(60)),
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
@@ -101,7 +104,7 @@ fn one_incident_is_shown_in_full() {
         "#]],
     );
     check(
-        &of_one(&status, &status.incidents[1], Some(60)),
+        &render_incident(&status, &status.incidents[1], Some(60)),
         expect![[r#"
             #8 warning: bond0 of pve-01 runs on 1 of 2 ports: eno2 is
               down
@@ -134,7 +137,7 @@ fn acknowledgement_and_silence_are_shown() {
     cause.history.clear();
     status.incidents.truncate(1);
     check(
-        &of_one(&status, &status.incidents[0], Some(60)),
+        &render_incident(&status, &status.incidents[0], Some(60)),
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
@@ -163,7 +166,7 @@ fn list_has_each_cause_once() {
         ..v1::GetStatusResponse::default()
     };
     check(
-        &of_incidents(&answered, false, Some(60)),
+        &render_incidents(&answered, false, Some(60)),
         expect![[r#"
             : 1 open incident
               #7 critical: switch sw-a is gone: 2 nodes have no carrier

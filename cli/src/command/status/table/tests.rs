@@ -109,7 +109,10 @@ fn incident(
 }
 
 #[track_caller]
-#[allow(clippy::needless_pass_by_value, reason = "expect! gives a value")]
+#[allow(
+    clippy::needless_pass_by_value,
+    reason = "expect! returns an owned value"
+)]
 fn check(clusters: Vec<v1::ClusterStatus>, width: usize, expected: Expect) {
     let text = plain(clusters, width);
     expected.assert_eq(&text);
@@ -122,7 +125,7 @@ fn plain(clusters: Vec<v1::ClusterStatus>, width: usize) -> String {
         clusters,
         ..v1::GetStatusResponse::default()
     };
-    let text = of_status(&answered, width);
+    let text = render_status(&answered, width);
     let text = anstream::adapter::strip_str(&text).to_string();
     for line in text.lines() {
         assert!(line.chars().count() <= width, "{width}: {line}");
@@ -658,6 +661,6 @@ fn newest_backup_is_the_last_line() {
         newest_backup_unix_s: Some(three_days_ago),
         ..v1::GetStatusResponse::default()
     };
-    let text = of_status(&answered, 80);
+    let text = render_status(&answered, 80);
     expect!["newest backup of the collector: 3 d ago"].assert_eq(text.lines().last().unwrap());
 }
