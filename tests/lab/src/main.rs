@@ -3,7 +3,7 @@
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "it talks to a developer at a terminal"
+    reason = "this is a command-line tool for developers"
 )]
 
 mod bench;

@@ -10,7 +10,7 @@ use quorate_tests::{Browser, Look, Rack, TIMEOUT, wait_until};
 use xtask::command::pictures::Pictures;
 use xtask::shell;
 
-/// Where the tests write them.
+/// The directory to which the tests write the pages.
 const PAGES: &str = "target/tmp/pages";
 const SERVER: &str = "http://127.0.0.1:8000";
 

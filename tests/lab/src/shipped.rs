@@ -1,4 +1,4 @@
-//! The agent as it is shipped: built with a profile of its own (Cargo.toml), which keeps it small.
+//! The agent as shipped, built with its size-optimized profile from Cargo.toml.
 
 use std::path::PathBuf;
 

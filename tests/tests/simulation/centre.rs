@@ -34,7 +34,7 @@ pub(crate) struct Centre {
 
 impl Centre {
     pub(crate) fn start(cluster: &ClusterId, ledger: &Memory, writer: u64, now_ms: u64) -> Self {
-        // A store that cannot be read just now is read again, as the program does.
+        // Retry if the store cannot be read, as the collector does.
         let snapshot = loop {
             if let Ok(snapshot) = ledger.snapshot_now(cluster) {
                 break snapshot;
@@ -59,8 +59,8 @@ impl Centre {
 
     pub(crate) fn lease(&mut self, ask: &LeaseRequest, now_ms: u64) {
         let now = self.now(now_ms);
-        if let Err(told) = self.core.lease(0, ask, now) {
-            self.leased.push(*told);
+        if let Err(answer) = self.core.lease(0, ask, now) {
+            self.leased.push(*answer);
         }
     }
 
@@ -84,12 +84,12 @@ impl Centre {
         let now = self.now(now_ms);
         for (wire, owner) in owners.iter().enumerate() {
             if let Some(node) = nodes.get(*owner) {
-                self.hear(wire, &mut wires[wire], node, now, now_ms);
+                self.receive(wire, &mut wires[wire], node, now, now_ms);
             }
         }
         self.core.tick(now);
-        if let Some((_, wish)) = self.asked.take_if(|(at_ms, _)| *at_ms <= now_ms) {
-            self.ask(wish, ledger, now);
+        if let Some((_, request)) = self.asked.take_if(|(at_ms, _)| *at_ms <= now_ms) {
+            self.ask(request, ledger, now);
         }
         while let Some(output) = self.core.next_output() {
             self.put_out(output, wires, now_ms, chance);
@@ -100,7 +100,7 @@ impl Centre {
         }
     }
 
-    fn hear(&mut self, number: usize, wire: &mut Wire, node: &Node, now: Now, now_ms: u64) {
+    fn receive(&mut self, number: usize, wire: &mut Wire, node: &Node, now: Now, now_ms: u64) {
         if wire.centre_knows(now_ms) {
             if let Some((stream, _)) = self.streams.remove(&number) {
                 self.core.closed(stream);
@@ -132,8 +132,8 @@ impl Centre {
         }
     }
 
-    fn ask(&mut self, wish: LedgerRequest, ledger: &Memory, now: Now) {
-        match wish {
+    fn ask(&mut self, request: LedgerRequest, ledger: &Memory, now: Now) {
+        match request {
             LedgerRequest::Append {
                 expected,
                 epoch,
@@ -181,13 +181,13 @@ impl Centre {
                 }
                 self.core.closed(stream);
             }
-            Output::Ledger(wish) => {
+            Output::Ledger(request) => {
                 assert!(
                     self.asked.is_none(),
                     "the ledger is asked one thing at a time"
                 );
                 let at_ms = now_ms + chance.u64(0..=SLOWEST_LEDGER_MS);
-                self.asked = Some((at_ms, wish));
+                self.asked = Some((at_ms, request));
             }
             Output::Answered { .. } | Output::Alerted { .. } => {}
             Output::Leased { told, .. } => self.leased.push(*told),

@@ -18,8 +18,8 @@ use super::node::{BONDS, Node};
 /// The calm time before an incident closes, and the time within which a recurrence reopens it.
 const CALM_MS: u64 = 30_000;
 const RETURN_MS: i64 = 600_000;
-/// How far the collector may lag behind a node that it calls connected: missed heartbeats, and what is under way.
-const BEHIND_MS: u64 = 15_000;
+/// The maximum lag behind a connected node, from missed heartbeats and messages in flight.
+const MAX_LAG_MS: u64 = 15_000;
 
 type Key = (RuleId, Thing);
 
@@ -27,10 +27,10 @@ type Key = (RuleId, Thing);
 pub(crate) struct History {
     seed: u64,
     numbers: BTreeMap<Number, Key>,
-    /// The last incident about each thing, and when it was over.
+    /// The last incident of each subject, and when it closed.
     last: BTreeMap<Key, (Number, Option<i64>)>,
-    /// Since when a bond is shown with a port down, the ledger waits for nothing, and no incident is open.
-    untold_ms: BTreeMap<Thing, u64>,
+    /// The time since which a bond has had a port down with no incident and no pending write.
+    unreported_since_ms: BTreeMap<Thing, u64>,
 }
 
 impl History {
@@ -46,9 +46,9 @@ impl History {
         self.numbers.len() as u64
     }
 
-    /// Nobody looks.
+    /// Records that the collector is not running.
     pub(crate) fn blind(&mut self) {
-        self.untold_ms.clear();
+        self.unreported_since_ms.clear();
     }
 
     pub(crate) fn look(&mut self, view: &ClusterView, nodes: &[Node], now_ms: u64) {
@@ -64,7 +64,7 @@ impl History {
         for incident in view.incidents.open().chain(view.incidents.closed()) {
             self.meet(incident, nodes);
         }
-        self.check_told(view, now_ms);
+        self.check_reported(view, now_ms);
     }
 
     fn meet(&mut self, incident: &Incident, nodes: &[Node]) {
@@ -102,7 +102,7 @@ impl History {
         let calm_ms = over_ms.saturating_sub(CALM_MS);
         let down_ms = node.longest_down_ms(bond, calm_ms, over_ms);
         assert!(
-            down_ms <= BEHIND_MS,
+            down_ms <= MAX_LAG_MS,
             "seed {}: over at {over_ms}, and down for {down_ms} ms just before: {incident:?}",
             self.seed
         );
@@ -110,17 +110,20 @@ impl History {
 
     /// Checks that every visible fault has an incident, once the rules have run and no ledger write
     /// is pending.
-    fn check_told(&mut self, view: &ClusterView, now_ms: u64) {
+    fn check_reported(&mut self, view: &ClusterView, now_ms: u64) {
         let open = open_bonds(view);
         let shown = if view.steps_waiting == 0 {
             shown_down(view)
         } else {
             BTreeSet::new()
         };
-        self.untold_ms
+        self.unreported_since_ms
             .retain(|thing, _| shown.contains(thing) && !open.contains(thing));
         for thing in shown.difference(&open) {
-            let since_ms = *self.untold_ms.entry(thing.clone()).or_insert(now_ms);
+            let since_ms = *self
+                .unreported_since_ms
+                .entry(thing.clone())
+                .or_insert(now_ms);
             assert!(
                 now_ms - since_ms <= SETTLES_MS + LOOK_AGAIN_MS + 1_000,
                 "seed {}: {thing:?} is shown as degraded since {since_ms}, and no incident is open at {now_ms}",
@@ -148,10 +151,10 @@ pub(crate) fn down_bonds(nodes: &[Node]) -> BTreeSet<Thing> {
 
 /// The bonds of connected nodes that the collector shows with a port down.
 fn shown_down(view: &ClusterView) -> BTreeSet<Thing> {
-    let heard = view.nodes.iter();
-    let heard = heard.filter(|(_, node)| node.hearing == Hearing::Connected);
+    let connected = view.nodes.iter();
+    let connected = connected.filter(|(_, node)| node.hearing == Hearing::Connected);
     let mut down = BTreeSet::new();
-    for (name, node) in heard {
+    for (name, node) in connected {
         let Some(aged) = node.facts.get(&Family::Bonds) else {
             continue;
         };
@@ -184,6 +187,6 @@ fn bond_of<'a>(incident: &Incident, nodes: &'a [Node]) -> Option<(&'a Node, usiz
     let mut all = nodes
         .iter()
         .flat_map(|node| (0..BONDS).map(move |bond| (node, bond)));
-    let is_it = |(node, bond): &(&Node, usize)| thing(node, *bond) == incident.subject;
-    all.find(is_it).filter(|_| incident.rule == RULE)
+    let is_match = |(node, bond): &(&Node, usize)| thing(node, *bond) == incident.subject;
+    all.find(is_match).filter(|_| incident.rule == RULE)
 }

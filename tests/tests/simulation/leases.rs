@@ -43,8 +43,8 @@ impl Asking {
         })
     }
 
-    pub(crate) fn hear(&mut self, told: &LeaseAnswer) {
-        let Some(lease) = told.lease.as_ref().filter(|_| told.outcome.is_done()) else {
+    pub(crate) fn receive(&mut self, answer: &LeaseAnswer) {
+        let Some(lease) = answer.lease.as_ref().filter(|_| answer.outcome.is_done()) else {
             return;
         };
         if lease.state == LeaseState::Broken {

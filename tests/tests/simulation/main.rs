@@ -2,13 +2,13 @@
 //! and store fail. The state machines are the real ones, without sockets and disks.
 //! [`World::check`] has the final checks; `centre`, `node` and `history` have the invariants.
 //!
-//! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-tests --test simulation` plays one again; `cargo xtask gather simulation`
-//! plays more.
+//! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-tests --test simulation` reruns one seed;
+//! `cargo xtask gather simulation` runs more.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "all of it is a test, and says so by failing"
+    reason = "test code may panic"
 )]
 
 mod centre;
@@ -20,7 +20,7 @@ mod world;
 
 use world::World;
 
-/// About two minutes; `cargo xtask gather simulation` goes on from there, and `cargo xtask test` plays a third.
+/// The default number of seeds: about two minutes, or a third of that with `QUORATE_QUICK`.
 fn usual_seeds() -> u64 {
     match std::env::var_os("QUORATE_QUICK") {
         Some(_) => 33,
@@ -33,7 +33,7 @@ fn wanted(variable: &str, usual: u64) -> u64 {
 }
 
 #[test]
-fn whatever_fails_invariants_hold() {
+fn invariants_hold_under_faults() {
     let first = wanted("QUORATE_SEED", 1);
     let seeds = first..first + wanted("QUORATE_SEEDS", usual_seeds());
     let (mut events, mut streams, mut restarts, mut incidents, mut leases) = (0, 0, 0, 0, 0);

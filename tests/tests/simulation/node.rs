@@ -20,11 +20,11 @@ use super::wire::Wire;
 
 /// Records per read of the spool.
 const READ_AT_ONCE: usize = 40;
-const LONGEST_PAUSE_MS: u64 = 5_000;
+const MAX_PAUSE_MS: u64 = 5_000;
 /// Bonds of a node, with two ports each.
 pub(crate) const BONDS: usize = 2;
 /// Acknowledged records that stay in the spool because they share a segment with later ones.
-const KEPT_BEHIND: u64 = 5;
+const RETAINED_AFTER_ACK: u64 = 5;
 
 pub(crate) struct Node {
     pub(crate) name: NodeName,
@@ -33,11 +33,11 @@ pub(crate) struct Node {
     boottime_ahead_ms: u64,
     wall_ahead_ms: i64,
     pub(crate) facts: BTreeMap<Family, Arc<ReadFact>>,
-    /// When each was read, on the world's clock.
+    /// The simulated time at which each fact was read.
     pub(crate) read_ms: BTreeMap<Family, u64>,
     /// When a port of each bond went down or came back, and whether it was down then.
     pub(crate) ports: [Vec<(u64, bool)>; BONDS],
-    /// What happened, from number 1.
+    /// The node's events, numbered from 1.
     pub(crate) events: Vec<String>,
     acknowledged: u64,
     spool_id: [u8; 16],
@@ -82,7 +82,7 @@ impl Node {
     pub(crate) fn restart(&mut self, now_ms: u64, chance: &mut fastrand::Rng) {
         self.instance += 1;
         self.stream = None;
-        self.may_dial_ms = now_ms + chance.u64(0..LONGEST_PAUSE_MS);
+        self.may_dial_ms = now_ms + chance.u64(0..MAX_PAUSE_MS);
         let families: Vec<Family> = self.facts.keys().copied().collect();
         for family in families {
             self.read(family, now_ms, chance);
@@ -100,37 +100,37 @@ impl Node {
             (1, _) => family.absent(),
             // Other families have other shapes; one that is known is enough for patches.
             _ if family == Family::Lldp => neighbours(now_ms, chance),
-            // Digits alone make no new reason: tools write times into theirs.
+            // A change in digits alone is not a new reason, because tools put times in their errors.
             _ => family.failed(ReadError::other(format!(
                 "reason {}",
                 chance.char('a'..='z')
             ))),
         };
-        self.tell(family, fact, now_ms);
+        self.publish(family, fact, now_ms);
     }
 
-    /// A cable is pulled or plugged in, and mostly it can be read.
+    /// Pulls or plugs in a cable. The result is usually readable.
     pub(crate) fn pull_or_plug(&mut self, bond: usize, now_ms: u64, chance: &mut fastrand::Rng) {
         self.ports[bond].push((now_ms, !self.is_down(bond)));
         self.read(Family::Bonds, now_ms, chance);
     }
 
-    /// Most cables are plugged in, and all can be read.
-    pub(crate) fn mend(&mut self, now_ms: u64, chance: &mut fastrand::Rng) {
+    /// Plugs in most cables and makes all bonds readable.
+    pub(crate) fn repair(&mut self, now_ms: u64, chance: &mut fastrand::Rng) {
         for bond in 0..BONDS {
             if self.is_down(bond) && chance.u8(0..4) > 0 {
                 self.ports[bond].push((now_ms, false));
             }
         }
         let bonds = self.bonds(now_ms);
-        self.tell(Family::Bonds, bonds, now_ms);
+        self.publish(Family::Bonds, bonds, now_ms);
     }
 
     pub(crate) fn is_down(&self, bond: usize) -> bool {
         self.ports[bond].last().is_some_and(|(_, is_down)| *is_down)
     }
 
-    /// The longest time within these moments that the port of a bond was down without a break.
+    /// The longest continuous time in this interval for which the bond's port was down.
     pub(crate) fn longest_down_ms(&self, bond: usize, from_ms: u64, to_ms: u64) -> u64 {
         let ends = self.ports[bond].iter().skip(1).map(|(at, _)| *at);
         let ends = ends.chain([u64::MAX]);
@@ -158,7 +158,7 @@ impl Node {
         Family::Bonds.known(&text, at, Vec::new()).unwrap()
     }
 
-    fn tell(&mut self, family: Family, fact: Fact, now_ms: u64) {
+    fn publish(&mut self, family: Family, fact: Fact, now_ms: u64) {
         let fact = Arc::new(ReadFact {
             fact: Arc::new(fact),
             read_at_boottime_ms: now_ms + self.boottime_ahead_ms,
@@ -186,7 +186,7 @@ impl Node {
     }
 
     fn first_number(&self) -> u64 {
-        1 + self.acknowledged.saturating_sub(KEPT_BEHIND)
+        1 + self.acknowledged.saturating_sub(RETAINED_AFTER_ACK)
     }
 
     pub(crate) fn dial(&mut self, wire: usize, now_ms: u64) {
@@ -246,7 +246,7 @@ impl Node {
         let is_over = wire.node_knows(now_ms) || stream.session.silent_for(now).is_some();
         if is_over {
             wire.close(now_ms);
-            self.may_dial_ms = now_ms + chance.u64(0..LONGEST_PAUSE_MS);
+            self.may_dial_ms = now_ms + chance.u64(0..MAX_PAUSE_MS);
             return;
         }
         while wire.has_room() {

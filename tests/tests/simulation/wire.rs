@@ -7,15 +7,15 @@ use proto::v1;
 
 /// The maximum number of an agent's messages in flight.
 const ROOM: usize = 3;
-const LONGEST_DELAY_MS: u64 = 400;
+const MAX_DELAY_MS: u64 = 400;
 /// The longest time until an end notices that the other is gone.
-const LONGEST_IGNORANCE_MS: u64 = 20_000;
+const MAX_DETECTION_MS: u64 = 20_000;
 
 #[derive(Debug)]
 pub(crate) struct Wire {
     to_centre: Lane<v1::AgentMessage>,
     to_node: Lane<v1::CollectorMessage>,
-    /// When each end notices that it is broken; nothing arrives any more.
+    /// The times at which each end notices the break. No more messages arrive.
     broken: Option<Broken>,
 }
 
@@ -39,9 +39,10 @@ impl<T> Lane<T> {
 
     /// Queues the message after those in flight.
     fn send(&mut self, message: T, now_ms: u64, chance: &mut fastrand::Rng) {
-        let arrives_ms = now_ms + chance.u64(0..=LONGEST_DELAY_MS);
-        let behind = self.under_way.back().map_or(0, |(at, _)| *at);
-        self.under_way.push_back((arrives_ms.max(behind), message));
+        let arrives_ms = now_ms + chance.u64(0..=MAX_DELAY_MS);
+        let last_arrival_ms = self.under_way.back().map_or(0, |(at, _)| *at);
+        self.under_way
+            .push_back((arrives_ms.max(last_arrival_ms), message));
     }
 
     fn arrived(&mut self, now_ms: u64) -> Option<T> {
@@ -102,13 +103,13 @@ impl Wire {
             self.to_centre.under_way.clear();
             self.to_node.under_way.clear();
             self.broken = Some(Broken {
-                node_knows_ms: now_ms + chance.u64(0..=LONGEST_IGNORANCE_MS),
-                centre_knows_ms: now_ms + chance.u64(0..=LONGEST_IGNORANCE_MS),
+                node_knows_ms: now_ms + chance.u64(0..=MAX_DETECTION_MS),
+                centre_knows_ms: now_ms + chance.u64(0..=MAX_DETECTION_MS),
             });
         }
     }
 
-    /// One end closes it: the other one learns of it soon.
+    /// Closes the connection at one end. The other end notices soon.
     pub(crate) fn close(&mut self, now_ms: u64) {
         let known = Broken {
             node_knows_ms: now_ms,

@@ -1,4 +1,4 @@
-//! Three nodes, a collector, a ledger, and a time that passes in steps.
+//! Three nodes, a collector, a ledger and a simulated clock.
 
 use std::collections::BTreeMap;
 
@@ -27,10 +27,10 @@ const STEP_MS: u64 = 50;
 const LIFE_MS: u64 = 120_000;
 /// The longest time allowed for recovery.
 const REST_MS: u64 = 300_000;
-/// Then in longer steps until no incident changes any more: what flapped is over only after ten minutes.
+/// A longer step, used until incidents stop changing. A flapping one closes after ten minutes.
 const CALM_STEP_MS: u64 = 500;
 const CALM_MS: u64 = 700_000;
-const LONGEST_ABSENCE_MS: u64 = 20_000;
+const MAX_DOWNTIME_MS: u64 = 20_000;
 /// Faults per thousand appends and reads.
 const FAULTS: Faults = Faults {
     conflict: 50,
@@ -119,7 +119,7 @@ impl World {
     pub(crate) fn come_to_rest(&mut self) {
         self.ledger.set_faults(Faults::default());
         for node in &mut self.nodes {
-            node.mend(self.now_ms, &mut self.chance);
+            node.repair(self.now_ms, &mut self.chance);
         }
         let end_ms = self.now_ms + REST_MS;
         while self.unsettled().is_some() {
@@ -189,7 +189,7 @@ impl World {
             if self.chance.bool() {
                 self.ledger.power_cut();
             }
-            self.centre = Err(now_ms + self.chance.u64(0..LONGEST_ABSENCE_MS));
+            self.centre = Err(now_ms + self.chance.u64(0..MAX_DOWNTIME_MS));
         }
     }
 
@@ -224,8 +224,8 @@ impl World {
                 now_ms,
                 &mut self.chance,
             );
-            for told in std::mem::take(&mut centre.leased) {
-                self.asking.hear(&told);
+            for answer in std::mem::take(&mut centre.leased) {
+                self.asking.receive(&answer);
             }
             if let Some(view) = &centre.view {
                 self.history.look(view, &self.nodes, now_ms);
@@ -264,7 +264,7 @@ impl World {
         self.asking.check(self.seed, &kept.leases)
     }
 
-    /// What has not arrived yet.
+    /// Describes the data that has not arrived yet.
     fn unsettled(&self) -> Option<String> {
         let Ok(centre) = &self.centre else {
             return Some("the collector is away".to_owned());
@@ -307,7 +307,7 @@ impl World {
         None
     }
 
-    /// Every event is kept, once, and in the order in which it happened on its node.
+    /// Checks that every event is stored exactly once, in its node's order.
     pub(crate) fn check(&self) {
         let mut kept: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         let mut after = 0;

@@ -36,9 +36,9 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
         }
         lines.push(line);
     }
-    let said = figures("quorate-model", "brain")?;
-    println!("{said}");
-    lines.push(said);
+    let output = figures("quorate-model", "brain")?;
+    println!("{output}");
+    lines.push(output);
     if args.record {
         let command = format!("cargo xtask bench commands --runs {}", args.runs);
         record::keep("bench", &command, &lines.join("\n"))?;
@@ -51,8 +51,8 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
 fn figures(package: &str, bench: &str) -> Result<String> {
     let mut run = shell::cargo();
     run.args(["bench", "--locked", "--quiet", "-p", package]);
-    let said = shell::output(run.args(["--features", "testing", "--bench", bench]))?;
-    Ok(said.trim_end().to_owned())
+    let output = shell::output(run.args(["--features", "testing", "--bench", bench]))?;
+    Ok(output.trim_end().to_owned())
 }
 
 fn subjects(dir: &Path) -> Result<Vec<Subject>> {
@@ -94,7 +94,7 @@ fn mean_ms(command: &[String], runs: u32, dir: &Path) -> Result<f64> {
     let mean = json
         .pointer("/results/0/mean")
         .and_then(serde_json::Value::as_f64);
-    Ok(mean.context("hyperfine told no mean")? * 1000.0)
+    Ok(mean.context("hyperfine reported no mean")? * 1000.0)
 }
 
 fn peak_mb(command: &[String]) -> Result<u64> {
@@ -103,8 +103,8 @@ fn peak_mb(command: &[String]) -> Result<u64> {
         .arg("%M")
         .args(command)
         .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    let kilobytes: u64 = said.trim().lines().last().unwrap_or_default().parse()?;
+    let printed = String::from_utf8_lossy(&output.stderr);
+    let kilobytes: u64 = printed.trim().lines().last().unwrap_or_default().parse()?;
     Ok(kilobytes.div_ceil(1024))
 }
 

@@ -8,11 +8,11 @@ use quorate_tests::children;
 
 use xtask::shell;
 
-/// Follows a process over time. Processor time is the kernel's own account, with ended children in it.
+/// Samples a process over time. CPU time comes from the kernel and includes exited children.
 #[derive(Debug)]
 pub(super) struct Meter {
     root: Pid,
-    ticks_a_second: f64,
+    ticks_per_second: f64,
     cpu_at_start: f64,
 
     pss_kib: Vec<u64>,
@@ -23,7 +23,7 @@ impl Meter {
         let ticks = shell::output(Command::new("getconf").arg("CLK_TCK"))?;
         let mut meter = Self {
             root,
-            ticks_a_second: ticks.trim().parse()?,
+            ticks_per_second: ticks.trim().parse()?,
             cpu_at_start: 0.0,
 
             pss_kib: Vec::new(),
@@ -40,7 +40,7 @@ impl Meter {
 
         let mut pss = 0;
         for pid in tree {
-            // A child that has ended meanwhile takes nothing.
+            // A child that has exited in the meantime counts as zero.
             let Ok(rollup) = std::fs::read_to_string(format!("/proc/{pid}/smaps_rollup")) else {
                 continue;
             };
@@ -50,7 +50,7 @@ impl Meter {
         Ok(())
     }
 
-    /// Seconds of one core since it was started; running and ended children included.
+    /// CPU seconds since the start, including running and exited children.
     pub(super) fn cpu_since_start(&self) -> Result<f64> {
         Ok(self.cpu_seconds()? - self.cpu_at_start)
     }
@@ -67,7 +67,7 @@ impl Meter {
         for pid in self.tree()?.into_iter().filter(|pid| *pid != self.root) {
             ticks += stat(pid).ok().as_deref().and_then(cpu_ticks).unwrap_or(0);
         }
-        Ok(ticks as f64 / self.ticks_a_second)
+        Ok(ticks as f64 / self.ticks_per_second)
     }
 
     /// The process and all its descendants.

@@ -91,20 +91,20 @@ fn pull_each_switch(what: &str, rack: &Rack, hook: &Hook, scrape_s: u64) -> Resu
             .nodes()
             .map(|node| rack.cable(node, switch))
             .collect::<Result<_>>()?;
-        // At any moment between two scrapes.
+        // Fail at a random point between two scrapes.
         thread::sleep(Duration::from_millis(
             1_500 + fastrand::u64(..scrape_s * 1_000),
         ));
         hook.forget();
         let pulled = Instant::now();
         cables.iter().try_for_each(Cable::cut)?;
-        let told = wait_until("the alert", TIMEOUT, || {
+        let alert = wait_until("the alert", TIMEOUT, || {
             Ok(hook
                 .deliveries()
                 .into_iter()
                 .find(|one| one.body.to_string().contains(&format!("eth{switch}"))))
         })?;
-        times.push((told.arrived - pulled).as_secs_f64());
+        times.push((alert.arrived - pulled).as_secs_f64());
     }
     times.sort_by(f64::total_cmp);
     let (median, longest) = times
@@ -178,7 +178,7 @@ impl PrometheusPace {
 
 const RULES: &str = "groups: [{name: cards, rules: [{alert: NoCarrier, expr: 'node_network_carrier{device=~\"eth.+\"} == 0'}]}]\n";
 
-/// The one number that a query gives; `None`: it gives none yet.
+/// The single value that a query returns, or `None` if there is no result yet.
 fn ask(rack: &Rack, query: &str) -> Result<Option<usize>> {
     let output = rack
         .command(STATION, "curl")?

@@ -14,9 +14,9 @@ use super::cost::Meter;
 use super::plot::{self, PlotPoint};
 use super::simulated::{PER_CLUSTER, SimulatedFleet, count};
 
-/// The collector limits the handshakes of one address.
+/// The collector limits handshakes per address.
 const PER_MACHINE: usize = 2_200;
-/// New clusters have had their incidents by then, and agents send measures.
+/// By then, new clusters have opened their incidents and agents send measurements.
 const SETTLE: Duration = Duration::from_secs(90);
 const MEASURE: Duration = Duration::from_secs(30);
 

@@ -124,7 +124,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// Memory and processor of each, with its children.
+/// Memory and CPU use of each agent, including its children.
 fn measure(rack: &Rack, programs: &[Program], seconds: u64) -> Result<Vec<String>> {
     let start =
         |program: &Program| Meter::start(program.pid()).with_context(|| program.stderr.rest());

@@ -15,7 +15,7 @@ const AGENTS: usize = 32;
 const PULLS: usize = 200;
 
 pub(super) fn run() -> Result<Vec<String>> {
-    // On a disk: the files of a rack are in memory.
+    // Use a disk, because a rack keeps its files in memory.
     let state = tempfile::tempdir()?;
     let mut stage = Stage::set(
         Plan::new(3, 2),
@@ -67,7 +67,7 @@ pub(super) fn run() -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// Acknowledged events a second.
+/// Acknowledged events per second.
 fn rate_during<T>(fleet: &SimulatedFleet, work: impl FnOnce() -> Result<T>) -> Result<(f64, T)> {
     let (before, done, after) = (fleet.state()?, work()?, fleet.state()?);
     let events = count(&after.text, "events_kept")? - count(&before.text, "events_kept")?;
@@ -83,14 +83,14 @@ fn verdict_times(stage: &Stage) -> Result<Vec<Duration>> {
     let cable = stage.rack.cable("pve-03", 1)?;
     let wait_until_found = |is_found: bool| {
         let begun = Instant::now();
-        let is_it = |one: &proto::v1::Incident| {
+        let is_match = |one: &proto::v1::Incident| {
             one.is_found && one.rule == "corosync-link-down" && one.subject_label() == "pve-03"
         };
         while stage
             .collector
             .incidents(&stage.rack, "rack")?
             .iter()
-            .any(is_it)
+            .any(is_match)
             != is_found
         {
             ensure!(

@@ -1,4 +1,5 @@
-//! `cargo xtask bench`: what Quorate costs and how fast it is, beside its peers from Debian. Each part gives a table.
+//! `cargo xtask bench` compares Quorate's cost and speed with similar Debian packages. Each
+//! benchmark prints a table.
 
 mod commands;
 mod cost;

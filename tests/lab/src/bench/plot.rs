@@ -18,20 +18,20 @@ pub(super) fn svg(points: &[PlotPoint]) -> String {
 }
 
 fn chart(points: &[PlotPoint], left: u32, title: &str, value: fn(&PlotPoint) -> f64) -> String {
-    let most = points.iter().map(value).fold(1.0, f64::max);
+    let limit = points.iter().map(value).fold(1.0, f64::max);
     let agents = points.last().map_or(1.0, |point| point.agents);
     let (mut line, mut dots) = (String::new(), String::new());
     for point in points {
         let (x, y) = (
             point.agents / agents * 300.0,
-            200.0 - value(point) / most * 160.0,
+            200.0 - value(point) / limit * 160.0,
         );
         line += &format!("{x:.0},{y:.0} ");
         dots += &format!("<circle cx='{x:.0}' cy='{y:.0}' r='3' fill='#3b6fd4'/>");
     }
     format!(
         "<g transform='translate({left})'><text y='22' font-weight='bold'>{title}</text><path d='M0 40V200H300' fill='none' stroke='#999'/>\
-         <g text-anchor='end'><text x='-8' y='44'>{most:.0}</text><text x='-8' y='204'>0</text><text x='300' y='218'>{agents} agents</text></g>\
+         <g text-anchor='end'><text x='-8' y='44'>{limit:.0}</text><text x='-8' y='204'>0</text><text x='300' y='218'>{agents} agents</text></g>\
          <polyline points='{line}' fill='none' stroke='#3b6fd4' stroke-width='2'/>{dots}</g>"
     )
 }

@@ -1,4 +1,4 @@
-//! Simulated agents for a collector, in clusters of eight, from a machine of their own.
+//! Simulated agents for a collector, in clusters of eight, running on a separate machine.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) struct SimulatedFleet(pub(super) Program);
 
 impl SimulatedFleet {
-    /// Enrols the agents with these numbers, and waits until all are answered.
+    /// Enrols the agents with these numbers and waits until the collector has answered them all.
     pub(super) fn start(
         rack: &mut Rack,
         collector: &Collector,
@@ -36,10 +36,10 @@ impl SimulatedFleet {
     }
 
     pub(super) fn wait_for(&self, event: &str) -> Result<Line> {
-        let is_it = |line: &Line| line.text.starts_with(&format!(r#"{{"event":"{event}""#));
+        let is_match = |line: &Line| line.text.starts_with(&format!(r#"{{"event":"{event}""#));
         self.0
             .stdout
-            .expect(event, TIMEOUT, is_it)
+            .expect(event, TIMEOUT, is_match)
             .with_context(|| self.0.stderr.rest())
     }
 

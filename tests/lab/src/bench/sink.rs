@@ -22,7 +22,7 @@ const TOGETHER: usize = 256;
 
 struct EventSink(Option<mpsc::Sender<(v1::Events, Answers)>>);
 
-/// Answers in the place of the collector of this state directory, until the runtime is dropped.
+/// Replaces the collector of this state directory until the runtime is dropped.
 pub(super) fn start(state_dir: &Path, syncs: bool) -> Result<tokio::runtime::Runtime> {
     let runtime = tokio::runtime::Runtime::new()?;
     let _inside = runtime.enter();

@@ -33,7 +33,7 @@ pub(super) fn play(screen: &Screen, scene: &mut dyn Breakable) -> Result<()> {
     if screen.is_hurried() || !std::io::stdin().is_terminal() {
         return Ok(());
     }
-    screen.say("The cluster is yours now. Break something, and ask:");
+    screen.narrate("The cluster is yours now. Break something, and ask:");
     loop {
         println!("\n  {}", choices(scene.toggles()));
         print!("> ");

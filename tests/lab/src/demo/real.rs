@@ -21,10 +21,10 @@ const NODES: usize = 8;
 const LINKS: usize = 2;
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const CONFIG: &str = "/etc/quorate/collector.toml";
-/// The agents reach the collector over the first network alone; this one dies.
+/// The switch that fails. The agents reach the collector over the other network.
 const DYING: usize = 1;
 const NO_GO: i32 = 2;
-/// What can be broken after the story, by the key that does it.
+/// The components that the user can fail after the demo, with their keys.
 const SWITCH: &str = "1";
 const CABLE: &str = "2";
 const NODE: &str = "3";
@@ -40,7 +40,7 @@ struct RealCluster {
     hook: Hook,
     agents: Vec<Agent>,
     toggles: Vec<Toggle>,
-    /// Where a browser of this machine finds the page.
+    /// The page's address for a local browser.
     page_port: u16,
 }
 
@@ -108,24 +108,24 @@ fn toggles() -> Vec<Toggle> {
 
 pub(super) fn play(screen: &Screen) -> Result<()> {
     let mut scene = set()?;
-    screen.say("Eight nodes, two corosync networks with a switch each (sw-0, sw-1), an agent on every node, and a collector beside them:");
+    screen.narrate("Eight nodes, two corosync networks with a switch each (sw-0, sw-1), an agent on every node, and a collector beside them:");
     screen.show(&scene, &["status"])?;
     screen.invite(&scene)?;
-    screen.say("What would happen if something failed? Every failure is played through corosync's rules, before it happens:");
+    screen.narrate("What would happen if something failed? Every failure is played through corosync's rules, before it happens:");
     screen.show(&scene, &["risks"])?;
-    screen.say("May a node be rebooted now? May a switch be taken down?");
+    screen.narrate("May a node be rebooted now? May a switch be taken down?");
     screen.show(&scene, &["check", "pve-03"])?;
     screen.show(&scene, &["check", "--switch", "sw-0"])?;
 
-    screen.say("Now the other switch, sw-1, loses its power. Eight nodes lose a port; that is one cause, and one message in the chat:");
+    screen.narrate("Now the other switch, sw-1, loses its power. Eight nodes lose a port; that is one cause, and one message in the chat:");
     let before = Instant::now();
     scene.rack.kill_switch(DYING)?;
-    let told = message(&scene, 0)?;
-    let took = told.arrived.duration_since(before);
+    let alert = message(&scene, 0)?;
+    let took = alert.arrived.duration_since(before);
     println!("\n  {} ms later:", took.as_millis());
-    screen.chat(&told.body);
+    screen.chat(&alert.body);
     screen.show(&scene, &["incidents"])?;
-    screen.say("All of corosync hangs on sw-0 now, and everybody who asks is told:");
+    screen.narrate("All of corosync hangs on sw-0 now, and everybody who asks is told:");
     wait_until("corosync to notice", TIMEOUT, || {
         let answer = scene.ask(&["check", "--switch", "sw-0"])?.output()?;
         Ok((answer.status.code() == Some(NO_GO)).then_some(()))
@@ -135,12 +135,13 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     screen.show(&scene, &["check", "--switch", "sw-0"])?;
     screen.show(&scene, &["check", "pve-03"])?;
 
-    screen.say("sw-1 has its power again. When it has been well for half a minute, it is over:");
+    screen
+        .narrate("sw-1 has its power again. When it has been well for half a minute, it is over:");
     scene.rack.revive_switch(DYING)?;
     screen.chat(&message(&scene, 1)?.body);
     screen.show(&scene, &["check", "pve-03"])?;
     playground::play(screen, &mut scene)?;
-    screen.say("Everything that was started ends with this program.");
+    screen.narrate("Everything that was started ends with this program.");
     Ok(())
 }
 

@@ -18,12 +18,12 @@ use super::screen::Screen;
 
 const NODES: &str = "3";
 
-/// A program that ends with this one.
+/// A child process that is killed on drop.
 struct RunningProgram(Child);
 
 impl Drop for RunningProgram {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -65,7 +65,7 @@ impl Breakable for RecordedCluster {
 
 impl RecordedCluster {
     /// The messages that the chat received, in order.
-    fn told(&self) -> Result<Vec<Value>> {
+    fn received_messages(&self) -> Result<Vec<Value>> {
         let text = fs::read_to_string(self.file("told")).unwrap_or_default();
         let lines = text.lines().map(|line| Ok(serde_json::from_str(line)?));
         lines.collect()
@@ -85,8 +85,8 @@ impl RecordedCluster {
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
         let mut fleet = RunningProgram(fleet.spawn().context("cannot run the recorded nodes")?);
-        let said = fleet.0.stdout.take().context("no standard output")?;
-        let mut lines = BufReader::new(said).lines();
+        let output = fleet.0.stdout.take().context("no standard output")?;
+        let mut lines = BufReader::new(output).lines();
         let all = lines.find(|line| {
             line.as_ref()
                 .is_ok_and(|line| line.contains("\"all_answered\""))
@@ -103,41 +103,41 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     let mut scene = set()?;
     let token = command(&scene, &["token", "create", "--uses", NODES])?;
     let token = token
-        .split(|letter: char| letter.is_whitespace() || letter == '"')
+        .split(|ch: char| ch.is_whitespace() || ch == '"')
         .find(|word| word.starts_with("quorate1_"))
         .context("there is no token")?;
     wait_until("the collector to take nodes", TIMEOUT, || {
         Ok(TcpStream::connect(&scene.enrolment).ok())
     })?;
     let nodes = scene.nodes(&["--enrolment", &scene.enrolment, "--token", token])?;
-    screen.say("Three recorded nodes, and a collector:");
+    screen.narrate("Three recorded nodes, and a collector:");
     screen.show(&scene, &["status"])?;
     screen.invite(&scene)?;
-    screen.say("What would happen if something failed?");
+    screen.narrate("What would happen if something failed?");
     screen.show(&scene, &["risks"])?;
-    screen.say("May a node be rebooted now? What was recorded says less than a living node, and what is not known is never a GO:");
+    screen.narrate("May a node be rebooted now? What was recorded says less than a living node, and what is not known is never a GO:");
     screen.show(&scene, &["check", "pve-03"])?;
 
-    screen.say("Now cables are pulled out of bonds. The chat hears:");
+    screen.narrate("Now cables are pulled out of bonds. The chat hears:");
     drop(nodes);
     let pulled = scene.nodes(&["--pull-cables"])?;
-    let told = wait_until("the message", TIMEOUT, || {
-        Ok(scene.told()?.first().cloned())
+    let alert = wait_until("the message", TIMEOUT, || {
+        Ok(scene.received_messages()?.first().cloned())
     })?;
-    screen.chat(&told);
+    screen.chat(&alert);
     screen.show(&scene, &["incidents"])?;
 
-    screen.say("They are in again. When all has been well for half a minute, it is over:");
+    screen.narrate("They are in again. When all has been well for half a minute, it is over:");
     drop(pulled);
     let _nodes = scene.nodes(&[])?;
     let over = wait_until("the end", TIMEOUT, || {
         let is_end = |one: &&Value| one.get("kind").and_then(Value::as_str) == Some("over");
-        Ok(scene.told()?.iter().find(is_end).cloned())
+        Ok(scene.received_messages()?.iter().find(is_end).cloned())
     })?;
     screen.chat(&over);
     screen.show(&scene, &["status"])?;
     playground::play(screen, &mut scene)?;
-    screen.say("Everything that was started ends with this program.");
+    screen.narrate("Everything that was started ends with this program.");
     Ok(())
 }
 
@@ -186,7 +186,7 @@ fn command(scene: &RecordedCluster, words: &[&str]) -> Result<String> {
     run(scene.dir.path(), words)
 }
 
-/// One of the collector's other commands; gives what it printed.
+/// Runs a collector subcommand and returns its output.
 fn run(dir: &Path, words: &[&str]) -> Result<String> {
     xtask::shell::output(&mut collector(dir, words)?)
 }

@@ -24,9 +24,9 @@ fn login(scene: &dyn DemoCluster) -> Result<String> {
 }
 
 impl Screen {
-    /// A link for a browser: whoever opens it sees all that happens from then on.
+    /// A browser link that shows the cluster live.
     pub(super) fn invite(&self, scene: &dyn DemoCluster) -> Result<()> {
-        self.say("The same in a browser, while it happens. The link is good once, and the browser warns of the collector's own certificate:");
+        self.narrate("The same in a browser, while it happens. The link is good once, and the browser warns of the collector's own certificate:");
         println!("\n  {}", login(scene)?);
         Ok(())
     }
@@ -43,7 +43,7 @@ impl Screen {
         self.pause.is_zero()
     }
 
-    pub(super) fn say(&self, words: &str) {
+    pub(super) fn narrate(&self, words: &str) {
         println!("\n{}", self.bold(&format!("== {words}")));
     }
 

@@ -23,7 +23,7 @@ use xtask::shell;
 const RECIPE: &str = "build-machine.sh";
 /// An emulated machine needs about 6 minutes for the captures on two idle cores.
 const CAPTURES_DEADLINE_S: u32 = 1800;
-/// And about as long for the agent's cases.
+/// The agent's cases take about as long as the captures.
 const AGENT_DEADLINE_S: u32 = 2600;
 /// Time for one boot and shutdown.
 const SHUTDOWN_DEADLINE_S: u32 = 300;
@@ -55,7 +55,7 @@ fn captures(out: &Path) -> anyhow::Result<()> {
     let status = run_machine(results.path(), CAPTURES_DEADLINE_S, &files)?;
     ensure!(
         status == "0",
-        "the machine's script ended with {status}: what it said is above; {} is left as it was",
+        "the machine's script ended with {status}: its output is above; {} is left as it was",
         out.display()
     );
     for part in ["bonding", "trees"] {
@@ -102,7 +102,7 @@ fn shutdown() -> anyhow::Result<()> {
     let status = run_container(&results, SHUTDOWN_DEADLINE_S, &files)?;
     ensure!(
         status == "0",
-        "the reboot was not kept before the agent was stopped: what it said is above"
+        "the reboot was not stored before the agent was stopped: its output is above"
     );
     Ok(())
 }
@@ -146,7 +146,7 @@ fn run_by(
     Ok(status.trim().to_owned())
 }
 
-/// The machine's directory in the cache; it is built if there is none of this recipe.
+/// Returns the machine's cache directory. Builds the machine if this recipe is not cached.
 fn machine() -> anyhow::Result<PathBuf> {
     let recipe = fs::read(script(RECIPE)).with_context(|| format!("{RECIPE} cannot be read"))?;
     let cache = shell::cache_dir()?.join("lab");

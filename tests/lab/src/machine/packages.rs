@@ -13,7 +13,7 @@ use super::{built, run_machine, script, strip, workspace};
 use xtask::command::lab::{DEFAULT_NODES, Packages};
 use xtask::{deb, record};
 
-/// Eight nodes that boot, install, fail, upgrade and purge on an emulated machine of two cores.
+/// Time for eight nodes to boot, install, fail, upgrade and purge on two emulated cores.
 const DEADLINE_S: u32 = 3 * 3600;
 /// The machine's result file, with one line per observation.
 const SEEN: &str = "packages.txt";
@@ -35,7 +35,7 @@ pub(super) fn run(args: &Packages) -> anyhow::Result<()> {
     let settings = inputs.path().join(SETTINGS);
     let (this, next) = (env!("CARGO_PKG_VERSION"), deb::NEXT);
     let text = format!("nodes={}\nthis={this}\nnext={next}\n", args.nodes);
-    fs::write(&settings, text).context("what the machine is told")?;
+    fs::write(&settings, text).context("cannot write the machine's settings")?;
     files.push(settings);
     let pve = inputs.path().join("pve");
     fs::create_dir(&pve).context("a directory for the cluster's keys")?;

@@ -22,12 +22,12 @@ use xtask::shell;
 
 /// An emulated machine boots in about 7 s and creates its certificates on the first boot.
 const FIRST_WORD: Duration = Duration::from_secs(300);
-/// From the first acknowledgement of a life to the cut.
-const LONGEST_LIFE_MS: u64 = 8_000;
+/// The longest time from a boot's first acknowledgement to the power cut.
+const MAX_LIFE_MS: u64 = 8_000;
 /// Every so many boots, one lasts long enough for an incident to close (30 s of calm).
 const LONG_LIFE_EVERY: u32 = 5;
 const LONG_LIFE_MS: u64 = 60_000;
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// `no_timer_check`: as in run-machine.sh.
 const COMMAND_LINE: &str = r#"root=/dev/vda rw console=ttyS0 quiet no_timer_check panic=-1 init=/bin/bash -- -c "mount -t proc proc /proc; mount -t sysfs sys /sys; mkdir -p /lab; tar -xf /dev/vdb -C /lab; exec bash /lab/power-init.sh""#;
 
@@ -43,9 +43,9 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
         } else {
             0
         };
-        let life = Duration::from_millis(moments.u64(0..LONGEST_LIFE_MS) + more_ms);
+        let life = Duration::from_millis(moments.u64(0..MAX_LIFE_MS) + more_ms);
         let log = lab.live(cut, life)?;
-        promised.hear(&log);
+        promised.read_log(&log);
         shown(&mut history, &log).with_context(|| format!("in the life before cut {cut}"))?;
         println!(
             "cut {cut} of {}, {:.1} s after the first acknowledgement: {} events promised, {} incidents shown",
@@ -57,9 +57,9 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
     }
     let log = lab.audit()?;
     promised.check(&kept(&log))?;
-    let looks = shown(&mut history, &log).context("in the last life")?;
+    let polls = shown(&mut history, &log).context("in the last life")?;
     ensure!(
-        looks > 0 && history.count() > 0,
+        polls > 0 && history.count() > 0,
         "no incident was ever shown"
     );
     println!(
@@ -77,8 +77,8 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
 
 /// Compares one boot's incidents with all earlier ones. Returns how often they were printed.
 fn shown(history: &mut History, log: &str) -> anyhow::Result<usize> {
-    let looks = log.lines().filter_map(watch::read);
-    looks
+    let polls = log.lines().filter_map(watch::read);
+    polls
         .map(|look| history.look(&look))
         .try_fold(0, |count, look| look.map(|()| count + 1))
 }
@@ -134,9 +134,9 @@ impl Lab {
             machine.wait_for(&log, "\"opened\":")?;
         }
         std::thread::sleep(life);
-        // It is killed where it stands.
+        // Kill the machine without a shutdown.
         drop(machine);
-        fs::read_to_string(&log).context("what the machine said")
+        fs::read_to_string(&log).context("cannot read the machine's log")
     }
 
     /// The last boot, in which the fleet queries what is stored.
@@ -210,18 +210,18 @@ impl VirtualMachine {
         let end = Instant::now() + FIRST_WORD;
         loop {
             let has_ended = self.0.try_wait()?.is_some();
-            let said = fs::read_to_string(log)?;
-            if said.contains(word) {
+            let output = fs::read_to_string(log)?;
+            if output.contains(word) {
                 return Ok(());
             }
             if has_ended || Instant::now() > end {
                 let kernel = fs::read(console(log))?;
                 let kernel = String::from_utf8_lossy(&kernel);
                 bail!(
-                    "the machine did not say {word:?}; it said:\n{said}\nand its kernel:\n{kernel}"
+                    "the machine did not print {word:?}; its output:\n{output}\nand its kernel:\n{kernel}"
                 );
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -240,7 +240,7 @@ struct SpoolKey {
     spool: String,
 }
 
-/// `{"event":"ack",…}`: all up to here are on disk, the collector said.
+/// `{"event":"ack",…}`: the collector acknowledged all events up to this one.
 #[derive(Debug, Deserialize)]
 struct Ack {
     #[serde(flatten)]
@@ -248,7 +248,7 @@ struct Ack {
     up_to: u64,
 }
 
-/// `{"event":"kept",…}`: what the collector has of a spool.
+/// `{"event":"kept",…}`: the events of a spool that the collector has stored.
 #[derive(Debug, Deserialize)]
 struct KeptEvents {
     #[serde(flatten)]
@@ -266,7 +266,7 @@ struct Promises {
 
 impl Promises {
     /// Reads a boot's log. A truncated last line is ignored.
-    fn hear(&mut self, log: &str) {
+    fn read_log(&mut self, log: &str) {
         for line in log.lines() {
             if let Ok(Ack { spool, up_to }) = serde_json::from_str(line) {
                 let known = self.up_to.entry(spool).or_default();
@@ -323,7 +323,7 @@ mod tests {
     #[test]
     fn lost_acknowledged_event_is_detected() {
         let mut promises = Promises::default();
-        promises.hear(ACKS);
+        promises.read_log(ACKS);
         assert_eq!(promises.events(), 9);
         assert!(promises.check(&kept_of(1, 9, 9)).is_ok());
         assert!(promises.check(&kept_of(1, 12, 12)).is_ok());

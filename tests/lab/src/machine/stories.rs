@@ -16,7 +16,7 @@ use xtask::record;
 /// An emulated machine needs about a quarter of an hour on two idle cores.
 const DEADLINE_S: u32 = 2400;
 /// The machine's result file: each failure, followed by what was reported.
-const TOLD: &str = "stories.txt";
+const RESULT_FILE: &str = "stories.txt";
 /// Each program is built by the package of the same name.
 const PROGRAMS: [&str; 3] = ["quorate-agent", "quorate-collector", "quorate"];
 
@@ -43,12 +43,13 @@ pub(super) fn run(args: &Stories) -> anyhow::Result<()> {
     let status = run_machine(out, DEADLINE_S, &files)?;
     ensure!(
         status == "0",
-        "not every failure was told as one incident: what was told is above, all incidents are in {}",
+        "not every failure was reported as one incident: the report is above, all incidents are in {}",
         out.display()
     );
     if args.record {
-        let told = fs::read_to_string(out.join(TOLD)).context("what was told")?;
-        record::keep("lab-stories", "cargo xtask lab stories", told.trim_end())?;
+        let report =
+            fs::read_to_string(out.join(RESULT_FILE)).context("cannot read the result file")?;
+        record::keep("lab-stories", "cargo xtask lab stories", report.trim_end())?;
     }
     Ok(())
 }

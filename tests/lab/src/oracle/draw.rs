@@ -16,7 +16,7 @@ pub(crate) enum Act {
     Qdevice(bool),
 }
 
-/// One cluster and what happens to it.
+/// A cluster and its scenario.
 #[derive(Debug, Clone)]
 pub(crate) struct DrawnCase {
     pub(crate) nodes: Vec<(u32, u32)>,
@@ -27,7 +27,7 @@ pub(crate) struct DrawnCase {
 
 impl DrawnCase {
     pub(crate) fn draw(seed: u64, number: u64) -> Self {
-        // Two numbers make one stream: neighbours must not share their first draws.
+        // Mix both numbers so that adjacent cases do not start with the same random values.
         let mut rng = Rng::with_seed(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ number);
         for _ in 0..8 {
             rng.u64(..);

@@ -13,23 +13,23 @@ use quorum::event::{Event, QdeviceState};
 use super::vqsim::VqsimAnswer;
 
 /// The maximum number of candidate clusters. Only the first ones are followed.
-const MOST_CLUSTERS: usize = 200;
+const MAX_CLUSTERS: usize = 200;
 
 /// One step's events, and every node's answer after it settled.
 pub(crate) struct PlayRecord {
-    /// How many acts of the story had been played; 0 is the start.
+    /// The number of acts run so far; 0 is the initial state.
     pub(crate) after: usize,
-    /// How the qdevice answers from here on, where that changes without being an event.
+    /// The qdevice's new behaviour, if it changes without an event.
     pub(crate) qdevice: Option<QdeviceState>,
     pub(crate) events: Vec<Event>,
     pub(crate) answers: BTreeMap<u32, VqsimAnswer>,
 }
 
-/// How the model comes to corosync's answers.
+/// The message order in which the model reaches corosync's answers.
 pub(crate) enum Explanation {
     /// In the likeliest order.
     Plain,
-    /// In another order: what a node hears first decides here.
+    /// In another order: the result depends on which message a node receives first.
     OtherOrder,
     /// No order matches. Holds the number of acts and both sides' answers.
     None { after: usize, what: String },
@@ -86,7 +86,7 @@ fn each<E>(
     let mut after = Vec::new();
     for cluster in clusters {
         for outcome in play(cluster)? {
-            if after.len() < MOST_CLUSTERS && !after.contains(&outcome) {
+            if after.len() < MAX_CLUSTERS && !after.contains(&outcome) {
                 after.push(outcome);
             }
         }
@@ -94,8 +94,8 @@ fn each<E>(
     Ok(after)
 }
 
-/// The clusters whose every node answers as corosync did. Partition by partition, because partitions do not hear
-/// each other: each has an order of its own.
+/// Returns the clusters in which every node answers as corosync did. Partitions exchange no
+/// messages, so each is ordered independently.
 fn fitting(clusters: &[Voters], answers: &BTreeMap<u32, VqsimAnswer>) -> Vec<Voters> {
     let Some(first) = clusters.first() else {
         return Vec::new();
@@ -120,7 +120,7 @@ fn fitting(clusters: &[Voters], answers: &BTreeMap<u32, VqsimAnswer>) -> Vec<Vot
                     .map(|other| cluster.clone().with_partition_of(other, *node))
                     .collect()
             })
-            .take(MOST_CLUSTERS)
+            .take(MAX_CLUSTERS)
             .collect();
     }
     fitting
@@ -128,24 +128,25 @@ fn fitting(clusters: &[Voters], answers: &BTreeMap<u32, VqsimAnswer>) -> Vec<Vot
 
 fn agree(cluster: &Voters, nodes: &[NodeId], answers: &BTreeMap<u32, VqsimAnswer>) -> bool {
     nodes.iter().all(|id| {
-        let said = answers.get(&id.get()).map(|answer| answer.quorate);
-        said.is_some() && said == cluster.voter(*id).map(|voter| voter.is_quorate())
+        let actual = answers.get(&id.get()).map(|answer| answer.quorate);
+        actual.is_some() && actual == cluster.voter(*id).map(|voter| voter.is_quorate())
     })
 }
 
 fn describe(clusters: &[Voters], answers: &BTreeMap<u32, VqsimAnswer>) -> String {
-    let said: Vec<String> = answers
+    let actual: Vec<String> = answers
         .iter()
         .map(|(id, answer)| format!("{id}={}", u8::from(answer.quorate)))
         .collect();
     let one = |cluster: &Voters| {
         let partitions = cluster.partitions();
         let partitions = partitions.iter().map(|part| {
-            let says = |id: &NodeId| cluster.voter(*id).is_some_and(|voter| voter.is_quorate());
+            let is_quorate =
+                |id: &NodeId| cluster.voter(*id).is_some_and(|voter| voter.is_quorate());
             let nodes = part
                 .nodes
                 .iter()
-                .map(|id| format!("{id}={}", u8::from(says(id))));
+                .map(|id| format!("{id}={}", u8::from(is_quorate(id))));
             format!("{} ({})", nodes.collect::<Vec<_>>().join(" "), part.reason)
         });
         partitions.collect::<Vec<_>>().join("; ")
@@ -153,7 +154,7 @@ fn describe(clusters: &[Voters], answers: &BTreeMap<u32, VqsimAnswer>) -> String
     let ours: Vec<String> = clusters.iter().take(3).map(one).collect();
     format!(
         "corosync says {}; the model says {}",
-        said.join(" "),
+        actual.join(" "),
         ours.join(" or ")
     )
 }

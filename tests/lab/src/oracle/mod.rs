@@ -72,12 +72,12 @@ fn report(
     results.sort_by_key(|(number, _)| *number);
     let mut tally = OracleTally::default();
     let mut failed = Vec::new();
-    let mut unplayed = 0;
+    let mut skipped_cases = 0;
     for (number, outcome) in results {
         match outcome {
             Err(error) => {
                 println!("case {number} could not be played: {error:#}");
-                unplayed += 1;
+                skipped_cases += 1;
             }
             Ok(PlayOutcome::Agreed {
                 acts,
@@ -120,8 +120,8 @@ fn report(
         println!("  the smallest story that shows it: {}", path.display());
     }
     ensure!(
-        failed.is_empty() && unplayed == 0,
-        "{} of {} disagree, {unplayed} could not be played",
+        failed.is_empty() && skipped_cases == 0,
+        "{} of {} disagree, {skipped_cases} could not be played",
         failed.len(),
         args.cases
     );

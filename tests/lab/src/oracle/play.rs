@@ -17,16 +17,16 @@ use super::vqsim::{FormerAnswers, Vqsim};
 /// Generated cases use a last-man-standing window of 100 ms.
 const PAUSE_LAST_MAN: Duration = Duration::from_millis(600);
 
-/// corosync's nodes count for the last time when a barrier says that all have heard all. The simulator has no such
-/// barrier: its nodes count for the last time when they have spoken, whatever they have heard by then. Forming the
-/// same memberships once more (a qdevice command for no node does that and nothing else) makes up for it.
+/// corosync does its final vote count after a barrier, when every node has received all messages.
+/// The simulator has no barrier: a node counts as soon as it has sent its own. Re-forming the same
+/// memberships compensates for that, and a qdevice command for no node does exactly this.
 const SYNC_ALL: &str = "qdevice off";
 
 pub(crate) enum PlayOutcome {
     Agreed {
         acts: usize,
         answers: usize,
-        /// Another than the likeliest order of messages had to be looked for.
+        /// The likeliest message order did not match, so others were searched.
         other_order: bool,
     },
     RefusedByBoth,
@@ -37,12 +37,12 @@ pub(crate) enum PlayOutcome {
 #[derive(Debug, Clone)]
 pub(crate) struct Disagreement {
     pub(crate) case: DrawnCase,
-    /// How many acts had been played; 0 is the start.
+    /// The number of acts run so far; 0 is the initial state.
     after: usize,
     what: String,
 }
 
-/// Plays the case in the simulator and in the model.
+/// Runs the case in the simulator and in the model.
 pub(crate) fn play(case: &DrawnCase) -> Result<PlayOutcome> {
     let text = case.corosync_conf();
     let conf = corosync_conf::parse(&text).context("the drawn corosync.conf cannot be read")?;
@@ -143,7 +143,7 @@ pub(crate) fn shrink(found: &Disagreement) -> Disagreement {
 }
 
 impl DrawnCase {
-    /// As a scenario for crates/quorum/testdata: `UPDATE_EXPECT=1` fills in what the model answers.
+    /// Formats the case for crates/quorum/testdata. `UPDATE_EXPECT=1` fills in the model's answers.
     pub(crate) fn as_scenario(&self) -> String {
         let conf = self.corosync_conf();
         let mut text = format!("conf\n{conf}----\n\nstart without qdevice\n----\n");

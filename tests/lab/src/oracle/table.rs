@@ -8,12 +8,12 @@ use quorum::event::{Event, QdeviceState};
 
 use super::draw::{Act, DrawnCase};
 
-/// For the messages that follow a new ring.
+/// Time for the messages that follow a new ring.
 pub(crate) const PAUSE: Duration = Duration::from_millis(300);
 /// Generated cases use a qdevice timeout of 1 s, and the simulator's first poll comes that late.
 const PAUSE_QDEVICE: Duration = Duration::from_millis(2300);
 
-/// One command of the simulator and what it is in the model.
+/// A simulator command and its equivalent in the model.
 pub(crate) struct SimulatorStep {
     pub(crate) command: String,
     pub(crate) events: Vec<Event>,
@@ -21,7 +21,7 @@ pub(crate) struct SimulatorStep {
     /// membership.
     pub(crate) new_ring: BTreeSet<u32>,
     pub(crate) pause: Duration,
-    /// How the qdevice answers from here on, where that is no event.
+    /// The qdevice's new behaviour, if it changes without an event.
     pub(crate) qdevice: Option<QdeviceState>,
 }
 
@@ -134,7 +134,7 @@ impl SimulatorState {
         let before = self.partitions();
         let mut seats: Vec<String> = before.keys().map(usize::to_string).collect();
         if seats.len() == 1 {
-            // With an empty partition: the command wants two.
+            // The command needs two partitions, even if one is empty.
             seats.push("15".into());
         }
         let first = before.keys().next().copied().unwrap_or(0);
@@ -144,8 +144,8 @@ impl SimulatorState {
         (command, events)
     }
 
-    /// The groups without nodes that are down, and with the rest of each old partition as a group of its own, as
-    /// the model has it: a story that was made smaller may not name everybody.
+    /// Removes stopped nodes from the groups and adds the rest of each old partition as a separate
+    /// group, as the model does. A minimized scenario may not list every node.
     fn whole_groups(&self, groups: &[Vec<u32>]) -> Vec<Vec<u32>> {
         let named: BTreeSet<u32> = groups.iter().flatten().copied().collect();
         let runs = |id: &&u32| self.running.contains(id);

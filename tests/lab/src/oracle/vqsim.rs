@@ -1,8 +1,8 @@
 //! The real corosync-vqsim, driven through its standard input.
 //!
-//! Its option `-c` is broken in 3.1.7, so it runs in a mount namespace with its own /etc/corosync. It answers a
-//! command before all its processes have heard of it: an answer counts once every partition shows one ring id and
-//! a pause has passed for the messages that follow; it is taken then, whatever the model says.
+//! Its `-c` option is broken in 3.1.7, so it runs in a mount namespace with its own /etc/corosync.
+//! It answers a command before all its processes have received it. An answer therefore counts only
+//! after every partition shows one ring id and a pause has passed, regardless of the model's result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 use tempfile::TempDir;
 
-/// How long rings may take to become equal: far longer than they ever do.
+/// A generous timeout for the ring ids to converge.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// The answer of one simulated node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VqsimAnswer {
     pub(crate) quorate: bool,
-    /// The ring id and the members as this node has them.
+    /// The ring id and the members as this node sees them.
     pub(crate) ring: String,
     pub(crate) partition: usize,
 }
@@ -63,7 +63,7 @@ impl Vqsim {
         let dir = tempfile::tempdir()?;
         let conf = dir.path().join("corosync.conf");
         std::fs::write(&conf, corosync_conf)?;
-        // The package brings no /etc/corosync; an empty directory is all that is left of this.
+        // The package has no /etc/corosync. This leaves only an empty directory on the host.
         let script = "set -e; mkdir -p /etc/corosync; mount --make-rprivate /; \
                       mount -t tmpfs tmpfs /etc/corosync; cp \"$0\" /etc/corosync/corosync.conf; exec corosync-vqsim 2>&1";
         let mut child = Command::new("unshare")
@@ -81,7 +81,7 @@ impl Vqsim {
         thread::spawn(move || {
             let mut reader = BufReader::new(output);
             let mut line = Vec::new();
-            // Ends when the simulator does; then nobody reads any more.
+            // The thread ends when the simulator exits.
             while reader
                 .read_until(b'\n', &mut line)
                 .is_ok_and(|bytes| bytes > 0)

@@ -21,10 +21,10 @@ pub(super) fn run(args: &Messages) -> Result<()> {
         troubles.len(),
         args.racks
     );
-    let all = play(&troubles, args.racks, &|told| println!("{told}"))?;
+    let all = play(&troubles, args.racks, &|report| println!("{report}"))?;
     let wrong: Vec<String> = all
         .iter()
-        .filter(|told| !told.is_right())
+        .filter(|report| !report.is_right())
         .map(Told::to_string)
         .collect();
     let right = all.len() - wrong.len();
@@ -38,7 +38,7 @@ pub(super) fn run(args: &Messages) -> Result<()> {
         record::keep("messages", "cargo xtask rack messages --record", &table)?;
     }
     if !wrong.is_empty() {
-        bail!("told wrongly:\n{}", wrong.join("\n"));
+        bail!("wrong alerts:\n{}", wrong.join("\n"));
     }
     Ok(())
 }
