@@ -8,7 +8,7 @@ use model::rule::{self, RuleId};
 use crate::terminal::HEAD;
 use crate::{answer, terminal};
 
-/// Explain a rule: what it means, what to do, how to undo that
+/// Explain a rule: what it means, an example, and what to do
 ///
 /// Without a rule, lists all rules.
 #[derive(Debug, clap::Args)]

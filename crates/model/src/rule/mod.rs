@@ -276,9 +276,29 @@ mod tests {
         for rule in ALL {
             assert!(names.insert(rule.name), "{} stands twice", rule.name);
             assert!(rule.page.starts_with("# "), "{}: no title", rule.name);
-            for section in ["## Meaning", "## Evidence", "## What to do", "## To undo"] {
+            for section in ["## Meaning", "## Example", "## What to do"] {
                 let found = rule.page.contains(&format!("\n{section}\n"));
                 assert!(found, "{}: no section {section}", rule.name);
+            }
+        }
+    }
+
+    #[test]
+    fn examples_are_copied_from_snapshots() {
+        // The examples of `late-history` and `corosync-node-left` come from these files.
+        let other_snapshots = concat!(
+            include_str!("../incident/late.rs"),
+            include_str!("../../testdata/scenarios/node-loses-power/expect.txt"),
+        );
+        for (rule, _, source) in FILES {
+            let lines = rule.page.lines();
+            let examples: Vec<&str> = lines.filter_map(|line| line.strip_prefix("> ")).collect();
+            assert!(!examples.is_empty(), "{rule}: no example");
+            for example in examples {
+                assert!(
+                    source.contains(example) || other_snapshots.contains(example),
+                    "{rule}: no snapshot contains the example {example:?}"
+                );
             }
         }
     }
