@@ -1,6 +1,6 @@
 //! Roles and the permission table, which is checked before a request reaches a service.
 //!
-//! Methods that are not in the table are denied. docs/architecture.md has the same table; a test
+//! Methods that are not in the table are denied. docs/security.md has the same table; a test
 //! compares the two.
 
 use facts::identity::{ClusterId, Role};

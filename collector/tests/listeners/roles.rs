@@ -13,7 +13,7 @@ use tonic::{Code, Request};
 use crate::house::House;
 
 const COLLECTOR: &str = include_str!("../../../docs/collector.md");
-const ARCHITECTURE: &str = include_str!("../../../docs/architecture.md");
+const SECURITY: &str = include_str!("../../../docs/security.md");
 
 #[test]
 fn role_table_matches_the_docs() {
@@ -21,7 +21,7 @@ fn role_table_matches_the_docs() {
         "| method | {} |",
         Caller::ALL.map(Caller::as_str).join(" | ")
     );
-    let rows = ARCHITECTURE.lines().skip_while(|line| *line != head);
+    let rows = SECURITY.lines().skip_while(|line| *line != head);
     let rows: Vec<&str> = rows
         .skip(2)
         .take_while(|line| line.starts_with('|'))
@@ -33,7 +33,7 @@ fn role_table_matches_the_docs() {
             format!("| `{method}` | {cells} |")
         })
         .collect();
-    assert_eq!(rows, expect, "docs/architecture.md, below {head}");
+    assert_eq!(rows, expect, "docs/security.md, below {head}");
 }
 
 #[test]
