@@ -20,6 +20,29 @@ use crate::qnetd;
 use crate::voter::Voter;
 
 /// A cluster at one moment.
+///
+/// # Examples
+///
+/// Quorum depends on earlier events. With `two_node`, a node keeps quorum when its peer fails, but
+/// does not get it when it starts alone:
+///
+/// ```
+/// use quorum::cluster::Voters;
+/// use quorum::conf::{ConfNode, CorosyncConf};
+/// use quorum::config::QuorumConfig;
+///
+/// let node = |id| ConfNode { node_id: Some(id), ..ConfNode::default() };
+/// let mut conf = CorosyncConf { nodes: (1..=2).map(node).collect(), ..CorosyncConf::default() };
+/// conf.quorum.two_node = Some(true);
+/// let healthy = Voters::healthy(QuorumConfig::new(&conf)?);
+///
+/// let survivor = healthy.step(&"down 2".parse()?)?;
+/// assert!(survivor.partitions()[0].quorate);
+///
+/// let restarted = survivor.step(&"down 1".parse()?)?.step(&"up 1".parse()?)?;
+/// assert!(!restarted.partitions()[0].quorate);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Voters {
     config: Arc<QuorumConfig>,

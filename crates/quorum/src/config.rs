@@ -13,6 +13,25 @@ use crate::qnetd::{Algorithm, TieBreaker};
 
 /// The effective quorum options of one cluster, identical on every node. Run-time state is in
 /// [`crate::voter::Voter`].
+///
+/// # Examples
+///
+/// `two_node` implies `wait_for_all`, and corosync rejects it together with a qdevice:
+///
+/// ```
+/// use quorum::conf::{ConfNode, CorosyncConf, DeviceSection};
+/// use quorum::config::{BadQuorumConfig, QuorumConfig};
+///
+/// let node = |id| ConfNode { node_id: Some(id), ..ConfNode::default() };
+/// let mut conf = CorosyncConf { nodes: (1..=2).map(node).collect(), ..CorosyncConf::default() };
+/// conf.quorum.two_node = Some(true);
+/// assert!(QuorumConfig::new(&conf)?.wait_for_all);
+///
+/// let model = Some("net".to_owned());
+/// conf.quorum.device = Some(DeviceSection { model, ..DeviceSection::default() });
+/// assert_eq!(QuorumConfig::new(&conf), Err(BadQuorumConfig::TwoNodeWithDevice));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumConfig {
     /// Every configured node with its votes.

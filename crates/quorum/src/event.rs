@@ -5,6 +5,22 @@ use std::collections::BTreeSet;
 use crate::node_id::NodeId;
 
 /// Something that happens to a cluster.
+///
+/// # Examples
+///
+/// Events can be parsed from text. The syntax is described in [`crate::story`].
+///
+/// ```
+/// use std::collections::BTreeSet;
+///
+/// use quorum::event::Event;
+/// use quorum::node_id::NodeId;
+///
+/// let nodes = BTreeSet::from([NodeId::new(1)?, NodeId::new(3)?]);
+/// assert_eq!("down 1,3".parse::<Event>()?, Event::Down(nodes));
+/// assert!("down 0".parse::<Event>().is_err());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// These nodes fail at the same time without notice: power loss, kernel crash or fencing.

@@ -12,6 +12,28 @@ use crate::partition::PartitionVerdict;
 const MAX_CLUSTERS: usize = 64;
 
 /// All possible clusters after the events so far.
+///
+/// # Examples
+///
+/// Three nodes survive one failure, but not two:
+///
+/// ```
+/// use quorum::conf::{ConfNode, CorosyncConf};
+/// use quorum::config::QuorumConfig;
+/// use quorum::forecast::Forecast;
+///
+/// let node = |id| ConfNode { node_id: Some(id), ..ConfNode::default() };
+/// let conf = CorosyncConf { nodes: (1..=3).map(node).collect(), ..CorosyncConf::default() };
+/// let healthy = Forecast::healthy(QuorumConfig::new(&conf)?);
+///
+/// let one_down = healthy.step(&"down 3".parse()?)?;
+/// let outlooks = one_down.partitions();
+/// assert!(outlooks[0].certain && outlooks[0].partition.quorate);
+///
+/// let two_down = one_down.step(&"down 2".parse()?)?;
+/// assert!(!two_down.partitions()[0].partition.quorate);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Clone)]
 pub struct Forecast {
     /// The cluster that results from the likeliest message order.

@@ -1,5 +1,6 @@
-//! Corosync's votequorum as a library: which part of a cluster has quorum, and what happens when
-//! nodes fail. Votequorum is a state machine, not a formula. This crate uses no I/O and no clock.
+#![doc = include_str!("../README.md")]
+//!
+//! ## Modules
 //!
 //! - [`conf`] holds a corosync.conf. [`config`] extracts its options and rejects what corosync
 //!   rejects.
@@ -10,10 +11,6 @@
 //! - [`partition`] is the verdict for one partition, with its reason as a sentence.
 //! - [`forecast`] determines which verdicts are certain.
 //! - [`story`] parses events from text.
-//!
-//! The references are exec/votequorum.c of corosync 3.1 and votequorum(5). `cargo xtask oracle`
-//! compares this crate with corosync-vqsim, which runs that code. `tests/exhaustive.rs` compares it
-//! with a second, naive implementation.
 
 pub mod cluster;
 pub mod conf;
