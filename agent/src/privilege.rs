@@ -203,7 +203,7 @@ mod tests {
                 _ => &[],
             })
             .arg(std::env::current_exe().unwrap())
-            .args(["--exact", "--nocapture"])
+            .args(["--ignored", "--exact", "--nocapture"])
             .arg("privilege::tests::as_root::only_net_admin_remains")
             .env(BEGIN, how)
             .output()
@@ -239,6 +239,7 @@ mod tests {
 
         /// The test process keeps its privileges; a child drops them.
         #[test]
+        #[ignore = "needs root"]
         fn only_net_admin_remains() {
             if let Ok(how) = std::env::var(BEGIN) {
                 return begin(&how);

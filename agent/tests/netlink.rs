@@ -92,6 +92,7 @@ mod as_root {
     use super::*;
 
     #[test]
+    #[ignore = "needs root"]
     fn netlink_matches_ip_and_bridge() {
         let dir = tempfile::tempdir().unwrap();
         let (live, captured) = both(dir.path());
@@ -113,6 +114,7 @@ mod as_root {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn reading_links_needs_no_capability() {
         let dir = tempfile::tempdir().unwrap();
         let own = env!("CARGO_BIN_EXE_quorate-agent");

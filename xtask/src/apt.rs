@@ -85,7 +85,7 @@ mod tests {
         for call in script.split("; ") {
             let program = dir.path().join(call.split(' ').next().unwrap());
             std::fs::write(&program, "#!/bin/sh\necho \"$@\"\n").unwrap();
-            std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).unwrap();
+            std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
         }
         let shims = concat!(env!("CARGO_MANIFEST_DIR"), "/no-services");
         let mut shell = Command::new("/bin/sh");

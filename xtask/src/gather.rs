@@ -63,7 +63,7 @@ const FIGURES: [Figure; 13] = [
         name: "healthy",
         unit: "seconds",
         part: 900,
-        command: "QUORATE_SECONDS={many} cargo test -p quorate-tests --test clusters healthy:: -- --nocapture",
+        command: "QUORATE_SECONDS={many} cargo test -p quorate-tests --test clusters healthy:: -- --ignored --nocapture",
     },
     Figure {
         name: "power",
@@ -81,27 +81,27 @@ const FIGURES: [Figure; 13] = [
         name: "kills",
         unit: "kills",
         part: 30,
-        command: "QUORATE_KILLS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test clusters alerts::every -- --nocapture",
+        command: "QUORATE_KILLS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test clusters alerts::every -- --ignored --nocapture",
     },
     Figure {
         name: "leases",
         unit: "rounds",
         part: 10,
         command: "QUORATE_ASKERS=50 QUORATE_ROUNDS={many} QUORATE_SEED={seed} \
-            cargo test -p quorate-tests --test clusters leases::never_two -- --nocapture",
+            cargo test -p quorate-tests --test clusters leases::never_two -- --ignored --nocapture",
     },
     Figure {
         name: "failovers",
         unit: "rounds",
         part: 25,
-        command: "QUORATE_ROUNDS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test clusters members::failover -- --nocapture",
+        command: "QUORATE_ROUNDS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test clusters members::failover -- --ignored --nocapture",
     },
     Figure {
         name: "wire",
         unit: "kills of each",
         part: 20,
         command: "QUORATE_RESTARTS={many} QUORATE_SEED={seed} \
-            cargo test -p quorate-tests --test clusters wire::every -- --nocapture",
+            cargo test -p quorate-tests --test clusters wire::every -- --ignored --nocapture",
     },
     Figure {
         name: "simulation",
@@ -113,7 +113,7 @@ const FIGURES: [Figure; 13] = [
         name: "journal",
         unit: "kills",
         part: 500,
-        command: "QUORATE_KILLS={many} QUORATE_SEED={seed} cargo test -p quorate-agent journal::tests::as_root::kill::every -- --nocapture",
+        command: "QUORATE_KILLS={many} QUORATE_SEED={seed} cargo test -p quorate-agent journal::tests::as_root::kill::every -- --ignored --nocapture",
     },
 ];
 

@@ -45,6 +45,7 @@ async fn until(what: impl Fn() -> bool) {
 }
 
 #[tokio::test]
+#[ignore = "needs dbus-daemon"]
 async fn shutdown_is_delayed_until_reported_or_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
@@ -78,6 +79,7 @@ async fn shutdown_is_delayed_until_reported_or_timeout() {
 }
 
 #[tokio::test]
+#[ignore = "needs dbus-daemon"]
 async fn systemd_before_255_gives_no_shutdown_mode() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
@@ -89,6 +91,7 @@ async fn systemd_before_255_gives_no_shutdown_mode() {
 }
 
 #[tokio::test]
+#[ignore = "needs dbus-daemon"]
 async fn forged_signal_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;
@@ -104,6 +107,7 @@ async fn forged_signal_is_ignored() {
 }
 
 #[tokio::test]
+#[ignore = "needs dbus-daemon"]
 async fn lock_is_retaken_after_logind_or_bus_restart() {
     let dir = tempfile::tempdir().unwrap();
     let bus = FakeBus::start(dir.path()).await;

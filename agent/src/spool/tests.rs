@@ -308,6 +308,7 @@ mod as_root {
 
     /// Mounts a small file system in a private mount namespace.
     #[test]
+    #[ignore = "needs root"]
     fn full_disk_is_reported_without_data_loss() {
         use nix::mount::{MntFlags, MsFlags, mount, umount2};
         const NONE: Option<&str> = None;

@@ -221,6 +221,7 @@ fn damaged_ledger_fails_the_backup() {
 }
 
 #[test]
+#[ignore = "needs age"]
 fn encrypted_backup_needs_its_key() {
     let dir = tempfile::tempdir().unwrap();
     let key = |name: &str| {

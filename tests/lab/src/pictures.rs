@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context as _, Result};
 use quorate_tests::{Browser, Look, Rack, TIMEOUT, wait_until};

@@ -19,7 +19,7 @@ const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const FLEET: &str = env!("CARGO_BIN_EXE_fleet");
 /// Time for all effects of a dead switch to appear. Corosync notices last.
 const AFTERWARDS: Duration = Duration::from_secs(25);
-/// A tenth of what is asked for: `QUORATE_KILLS=300 cargo test -p quorate-tests --test alerts` is all of it, `QUORATE_SEED=4` begins elsewhere.
+/// A tenth of what is asked for: `QUORATE_KILLS=300 cargo test -p quorate-tests --test clusters alerts -- --ignored` is all of it, `QUORATE_SEED=4` begins elsewhere.
 const KILLS: u64 = 30;
 /// Kills per collector. An incident that recurs often is flapping and stays open for ten minutes.
 const KILLS_A_TIME: u64 = 30;
@@ -63,6 +63,7 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn dead_switch_sends_one_alert_and_one_resolution() {
     let (nodes, links) = (4, 2);
     let mut rack = Rack::new(nodes, links).unwrap();
@@ -145,6 +146,7 @@ fn moody(seed: u64) -> impl Fn(usize) -> Reply + Send + Sync {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn every_alert_arrives_in_order_despite_kills() {
     let kills = wanted("QUORATE_KILLS").unwrap_or(KILLS);
     let first = wanted("QUORATE_SEED").unwrap_or(1);

@@ -164,6 +164,7 @@ fn ansible(dir: &Path, nodes: &[String]) -> Child {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn documented_automation_examples_work() {
     let mut stage = stage();
     exit_codes_and_first_lines_are_a_monitoring_plugins(&mut stage);

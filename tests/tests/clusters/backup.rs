@@ -136,6 +136,7 @@ fn check_rows(events: &[v1::StoredEvent]) -> u64 {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn restored_collector_resumes_and_reports_gaps() {
     let mut stage = Stage::set();
     stage.rack.wait_for_cluster().unwrap();

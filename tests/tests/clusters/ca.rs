@@ -94,6 +94,7 @@ impl Stage {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn ca_rotation_keeps_nodes_enrolled() {
     let mut stage = Stage::set();
     stage.collector.wait_for_agents(&stage.rack, NODES).unwrap();

@@ -99,6 +99,7 @@ fn the_page_asks_ceph_only_for_who_opens_the_node(stage: &Stage) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn reboot_verdict_follows_ceph() {
     let plan = Plan::new(3, 2).token_ms(TOKEN_MS).playing_boot();
     let mut stage = Stage::set(plan, &format!("{UNHURRIED}{EXTERNAL}")).unwrap();

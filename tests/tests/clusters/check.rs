@@ -28,6 +28,7 @@ fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn check_explains_unknown_and_no_go() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
@@ -90,6 +91,7 @@ fn check_explains_unknown_and_no_go() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn mistyped_names_get_one_line_and_exit_3() {
     let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let (node, switch) = ("pve-3; did you mean pve-03?", "sw1; did you mean sw-1?");

@@ -49,6 +49,7 @@ fn wait_for_lines(collector: &Collector, rack: &Rack, expect: &[u64]) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn one_collector_gets_everything_and_a_second_is_refused() {
     let mut rack = Rack::new(2, 1).unwrap();
     give_cluster_id(&rack, CLUSTER).unwrap();

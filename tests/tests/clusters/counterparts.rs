@@ -126,6 +126,7 @@ impl Alertmanager {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn alertmanager_fires_and_resolves() {
     let alertmanager = Alertmanager::start();
     let tell = |kind| {
@@ -150,6 +151,7 @@ fn alertmanager_fires_and_resolves() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn escalation_stays_one_alert_in_alertmanager() {
     let alertmanager = Alertmanager::start();
     let before = json!([{
@@ -299,6 +301,7 @@ fn check_mail(security: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn mail_uses_starttls_and_rejects_untrusted_servers() {
     expect![[r#"
         not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid
@@ -306,6 +309,7 @@ fn mail_uses_starttls_and_rejects_untrusted_servers() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn mail_uses_implicit_tls() {
     expect![[r#"
         not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid
@@ -330,6 +334,7 @@ server.serve_forever()
 ";
 
 #[test]
+#[ignore = "needs root"]
 fn a_service_that_speaks_no_newer_tls_than_1_2_is_told_if_it_is_trusted() {
     let dir = tempfile::tempdir().unwrap();
     let (roots, certificate, key) = certificates(dir.path());
@@ -453,6 +458,7 @@ impl Matrix {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_message_in_a_room_is_seen_replied_to_and_edited() {
     let matrix = Matrix::start();
     let keys = format!(

@@ -121,6 +121,7 @@ fn heard(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn watchdog_alarm_opens_incident_before_reset() {
     let stage = Stage::set();
     let mut says = stage.rack.command("pve-02", "systemd-cat").unwrap();
@@ -134,6 +135,7 @@ fn watchdog_alarm_opens_incident_before_reset() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn follower_gets_each_event_once_despite_kills() {
     let mut stage = Stage::set();
     let nodes: Vec<String> = stage.rack.nodes().map(str::to_owned).collect();
@@ -191,6 +193,7 @@ fn follower_gets_each_event_once_despite_kills() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn status_shows_cut_link_and_lost_node() {
     let mut stage = Stage::set();
     let all = NODES * (NODES - 1) * LINKS;

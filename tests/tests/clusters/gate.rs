@@ -8,6 +8,7 @@ use super::wanted;
 const SITUATIONS: usize = 6;
 
 #[test]
+#[ignore = "needs root"]
 fn go_verdict_never_costs_quorum() {
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));
     let situations =

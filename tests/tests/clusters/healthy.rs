@@ -1,6 +1,6 @@
 //! Polls a healthy cluster of eight every second. Every `check` must be GO, no screen may show
 //! `unknown`, and no incident may open. To run it for an hour: `QUORATE_SECONDS=3600 cargo test -p
-//! quorate-tests --test clusters healthy`.
+//! quorate-tests --test clusters healthy -- --ignored`.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::thread;
@@ -37,6 +37,7 @@ fn doubts(stage: &Stage, node: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_healthy_cluster_is_go_and_known_every_second() {
     let stage = gate::stage().unwrap();
     let names: Vec<String> = stage.rack.running().map(str::to_owned).collect();

@@ -85,6 +85,7 @@ fn give_up(stage: &Stage, lease: &Value) {
 /// The collector is killed at a random moment during the requests. A lease reported as granted must
 /// exist, but a granted lease may go unreported.
 #[test]
+#[ignore = "needs root"]
 fn never_two_get_it_whenever_the_collector_is_killed() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     fastrand::seed(wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..)));
@@ -115,6 +116,7 @@ fn never_two_get_it_whenever_the_collector_is_killed() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn lease_is_exclusive_durable_and_explains_downtime() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
@@ -184,6 +186,7 @@ fn both(stage: &Stage, rules: [&str; 2]) -> Option<[Value; 2]> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn switch_lease_suppresses_alerts_until_switch_returns() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let name = switch_name(1);
@@ -227,6 +230,7 @@ fn switch_lease_suppresses_alerts_until_switch_returns() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn guard_refuses_waits_and_says_how_it_ended() {
     let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let guard = |args: &[&str]| {
@@ -308,6 +312,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn missing_node_can_be_accepted_until_it_returns() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let accept = |node: &str| {

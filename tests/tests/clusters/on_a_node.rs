@@ -39,6 +39,7 @@ fn begin<'a>(node: &'a str, reason: &'a str) -> [&'a str; 8] {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_checks_any_node_but_leases_only_its_own() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
@@ -91,6 +92,7 @@ fn by_its_own_word(stage: &Stage) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn non_root_user_is_refused() {
     let stage = Stage::declared(Plan::new(2, 1).token_ms(TOKEN_MS)).unwrap();
     let binary = terminal_binary().unwrap();
@@ -107,6 +109,7 @@ fn non_root_user_is_refused() {
 /// needs its result. A rack node does not report its boot state, so the verdict is UNKNOWN and
 /// nothing is blocked.
 #[test]
+#[ignore = "needs root"]
 fn reboot_guard_requests_a_verdict() {
     let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let agent = agent_binary().unwrap();

@@ -9,6 +9,7 @@ use quorate_tests::truth::Stage;
 use quorate_tests::{Plan, TIMEOUT, in_network_of};
 
 #[test]
+#[ignore = "needs root"]
 fn one_agent_mails_collector_outage_and_recovery() {
     let mut stage = Stage::declared(Plan::new(3, 1)).unwrap();
     let pmxcfs = tempfile::tempdir().unwrap();

@@ -19,6 +19,7 @@ fn collector(dir: &Path, words: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_acts_as_the_state_directory_owner() {
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
@@ -55,6 +56,7 @@ const LEAD_ASTRAY: &str = "while :; do for dir in \"$1\"/.quorate-restore-*; do
     ln -sf \"$2\" \"$dir/ca/key.pem\"; ln -sf \"$2\" \"$dir/identity.db\"; done; done 2>/dev/null";
 
 #[test]
+#[ignore = "needs root"]
 fn restore_by_root_resists_symlink_attacks() {
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();

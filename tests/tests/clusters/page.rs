@@ -52,6 +52,7 @@ fn log_in(stage: &Stage, browser: &Browser) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn open_page_stays_current() {
     let plan = Plan::new(3, 2).playing_boot();
     let toml = format!("{UNHURRIED}\n{}", declaration(&plan));

@@ -5,6 +5,7 @@
 use quorate_tests::{Collector, Rack, python};
 
 #[test]
+#[ignore = "needs root"]
 fn python_client_enrols_streams_and_queries() {
     let mut rack = Rack::new(1, 1).unwrap();
     let collector = Collector::start(&mut rack, 1).unwrap();

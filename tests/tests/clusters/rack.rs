@@ -36,6 +36,7 @@ fn carrier(rack: &Rack, node: &str, card: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_nodes_of_a_rack_form_one_quorate_cluster() {
     let rack = Rack::new(5, 2).unwrap();
     assert_eq!(rack.nodes().count(), 5);
@@ -51,6 +52,7 @@ fn the_nodes_of_a_rack_form_one_quorate_cluster() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn cable_and_switch_failures_take_links_down() {
     let mut rack = Rack::new(3, 2).unwrap();
     rack.cut_cable("pve-03", 1).unwrap();
@@ -84,6 +86,7 @@ fn cable_and_switch_failures_take_links_down() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_node_without_power_is_missing_until_it_has_power_again() {
     let mut rack = Rack::new(3, 1).unwrap();
     fs::write(rack.path("pve-02", "/etc/kept").unwrap(), "on disk").unwrap();
@@ -99,6 +102,7 @@ fn a_node_without_power_is_missing_until_it_has_power_again() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn corosync_can_be_stopped_killed_frozen_and_started_again() {
     let rack = Rack::new(3, 1).unwrap();
     rack.stop_corosync("pve-03").unwrap();
@@ -125,6 +129,7 @@ fn corosync_can_be_stopped_killed_frozen_and_started_again() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn addresses_and_mtu_are_those_of_the_card() {
     let rack = Rack::new(1, 1).unwrap();
     let shown = || {
@@ -142,6 +147,7 @@ fn addresses_and_mtu_are_those_of_the_card() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn program_output_streams_and_ends_with_rack() {
     let rack = Rack::new(1, 1).unwrap();
     let script = r#"echo noise; echo '{"number": 1}'; echo '{"number": 2}'; exec sleep 1000"#;
@@ -244,6 +250,7 @@ fn wait_until_gone(processes: &BTreeSet<String>, namespaces: &BTreeSet<String>) 
 }
 
 #[test]
+#[ignore = "needs root"]
 fn killed_builder_leaks_nothing() {
     let before = Surroundings::now();
     let (mut holder, namespaces) = another_holder(3);
@@ -258,6 +265,7 @@ fn killed_builder_leaks_nothing() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn racks_run_concurrently_and_in_sequence() {
     let before = Surroundings::now();
     let (mut other, other_namespaces) = another_holder(2);
@@ -280,6 +288,7 @@ fn racks_run_concurrently_and_in_sequence() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_station_is_on_every_switch_and_its_cables_can_be_pulled() {
     let mut rack = Rack::new(1, 2).unwrap();
     rack.add_station("collector").unwrap();
@@ -297,6 +306,7 @@ fn a_station_is_on_every_switch_and_its_cables_can_be_pulled() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_node_has_a_journal_that_its_agent_follows() {
     let rack = Rack::new(1, 1).unwrap();
     let _journal = Journal::start(&rack, "pve-01").unwrap();

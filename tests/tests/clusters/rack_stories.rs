@@ -84,6 +84,7 @@ fn expect_one_cause(stage: &Stage, rule: &str, subject: &str) -> v1::Incident {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_mute_switch_is_one_incident_of_its_network() {
     let mut stage = stage(4, 2);
     stage.rack.mute_switch(1).unwrap();
@@ -91,6 +92,7 @@ fn a_mute_switch_is_one_incident_of_its_network() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_cable_that_passes_one_way_only_is_one_incident_of_its_node() {
     let stage = stage(4, 2);
     stage.rack.deafen("pve-03", 1).unwrap();
@@ -99,6 +101,7 @@ fn a_cable_that_passes_one_way_only_is_one_incident_of_its_node() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_dead_switch_is_named() {
     let mut stage = stage(4, 2);
     stage.rack.kill_switch(1).unwrap();
@@ -106,6 +109,7 @@ fn a_dead_switch_is_named() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn dead_switch_is_named_despite_carrying_agent_streams() {
     let mut stage = stage(4, 2);
     stage.rack.kill_switch(0).unwrap();
@@ -113,6 +117,7 @@ fn dead_switch_is_named_despite_carrying_agent_streams() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn swapped_cables_are_one_incident_of_their_node() {
     let stage = stage(4, 2);
     stage.rack.swap_cables("pve-03", 0, 1).unwrap();
@@ -120,6 +125,7 @@ fn swapped_cables_are_one_incident_of_their_node() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn losing_half_the_nodes_is_one_switch_incident() {
     let mut stage = of_plan(Plan::new(8, 1).halves());
     stage.rack.cut_uplink(0).unwrap();
@@ -131,6 +137,7 @@ fn losing_half_the_nodes_is_one_switch_incident() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn losing_the_only_switch_makes_cluster_unreachable() {
     let mut stage = stage(4, 1);
     stage.rack.kill_switch(0).unwrap();

@@ -83,6 +83,7 @@ fn end_of(mut guard: Child, stage: &Stage, node: &str) -> Output {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn rolling_restart_stops_at_a_missing_node() {
     let mut stage = gate::stage().unwrap();
     let many = wanted("QUORATE_NODES").map_or(RESTARTED, |many| many.try_into().unwrap());

@@ -51,6 +51,7 @@ fn status(agent: &Program, key: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn agent_drops_privileges_answers_root_and_cleans_up() {
     let rack = Rack::new(2, 1).unwrap();
     let agent = start(&rack);
@@ -83,6 +84,7 @@ fn agent_drops_privileges_answers_root_and_cleans_up() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn killed_agent_keeps_its_spool() {
     let rack = Rack::new(1, 1).unwrap();
     let spool = |rack: &Rack| {
@@ -102,6 +104,7 @@ fn killed_agent_keeps_its_spool() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn bare_node_reports_all_facts_absent() {
     let rack = Rack::new(1, 1).unwrap();
     rack.stop_corosync(NODE).unwrap();
@@ -132,6 +135,7 @@ fn bare_node_reports_all_facts_absent() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn frozen_corosync_blocks_only_one_thread() {
     let rack = Rack::new(2, 1).unwrap();
     let agent = start(&rack);
@@ -172,6 +176,7 @@ fn frozen_corosync_blocks_only_one_thread() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn lldpd_is_read_without_root_privileges() {
     let rack = Rack::new(1, 1).unwrap();
     let _lldpd = rack.start(NODE, "lldpd", &["-d"]).unwrap();

@@ -45,6 +45,7 @@ fn shut_down_one_of(nodes: usize) -> (Stage, Hook) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn reboot_that_costs_quorum_is_an_alert() {
     let (_stage, hook) = shut_down_one_of(2);
     let first = wait_until("an alert", TIMEOUT, || {
@@ -55,6 +56,7 @@ fn reboot_that_costs_quorum_is_an_alert() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn reboot_that_the_others_survive_is_silent() {
     let (stage, hook) = shut_down_one_of(3);
     wait_for_incident(&stage, rule::corosync_node_left::RULE);

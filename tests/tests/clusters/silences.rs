@@ -32,6 +32,7 @@ fn incident(stage: &Stage, is_so: impl Fn(&Value) -> bool) -> Value {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn acknowledgement_and_silence_last_until_ended() {
     let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     stage.rack.stop_node("pve-03").unwrap();

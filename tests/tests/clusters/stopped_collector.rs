@@ -71,6 +71,7 @@ fn heard(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_stopped_collector_does_not_grow_the_agent_and_loses_only_what_is_counted() {
     let mut rack = Rack::new(1, 1).unwrap();
     give_cluster_id(&rack, CLUSTER).unwrap();

@@ -12,6 +12,7 @@ const FAILURES: usize = 6;
 const AT_ONCE: usize = 2;
 
 #[test]
+#[ignore = "needs root"]
 fn what_if_predicts_real_failures() {
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));
     let failures = wanted("QUORATE_FAILURES").map_or(FAILURES, |many| many.try_into().unwrap());

@@ -174,6 +174,7 @@ fn changes<'a>(line: &'a Value, path: &'a str) -> impl Iterator<Item = &'a Value
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pulled_cable_reports_lost_carrier_and_link() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);
@@ -188,6 +189,7 @@ fn pulled_cable_reports_lost_carrier_and_link() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn dead_switch_drops_carrier_but_mute_switch_only_links() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);
@@ -206,6 +208,7 @@ fn dead_switch_drops_carrier_but_mute_switch_only_links() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn powered_off_node_leaves_the_membership() {
     let mut rack = Rack::new(3, 1).unwrap();
     let mut watch = Watch::start(&rack);
@@ -221,6 +224,7 @@ fn powered_off_node_leaves_the_membership() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn address_and_mtu_changes_are_reported() {
     let rack = Rack::new(2, 1).unwrap();
     let mut watch = Watch::start(&rack);
@@ -240,6 +244,7 @@ fn address_and_mtu_changes_are_reported() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn corosync_stop_kill_and_restart_are_reported() {
     let rack = Rack::new(3, 1).unwrap();
     let mut watch = Watch::start(&rack);
@@ -265,6 +270,7 @@ fn corosync_stop_kill_and_restart_are_reported() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn frozen_corosync_times_out_without_stalling_others() {
     let mut rack = Rack::new(3, 2).unwrap();
     let mut watch = Watch::start(&rack);

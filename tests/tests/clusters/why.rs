@@ -69,6 +69,7 @@ fn boot_and_say(stage: &mut Stage, number: usize, lines: &str) -> Journal {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn each_restart_has_its_cause() {
     let mut stage = Stage::declared(Plan::new(NODES.len(), 1).playing_boot()).unwrap();
     for (number, (node, end, begin, cause)) in NODES.into_iter().enumerate() {

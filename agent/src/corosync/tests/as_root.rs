@@ -84,6 +84,7 @@ fn check_same(rack: &mut Rack, node: usize) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn libraries_agree_with_tools() {
     let _alone = ALONE.lock();
     let mut rack = Rack::start(3, "");
@@ -199,6 +200,7 @@ fn shared_memory_mappings() -> usize {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn watch_reports_changes_hangs_and_exits() {
     let _alone = ALONE.lock();
     let mut rack = Rack::start(3, "");

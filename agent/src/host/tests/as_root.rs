@@ -44,6 +44,7 @@ fn in_private(test: impl FnOnce(&Path) + Send) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn hanging_mount_blocks_only_one_thread() {
     in_private(|root| {
         let server = mount_silent(&root.join("etc/pve"));

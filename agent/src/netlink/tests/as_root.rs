@@ -34,6 +34,7 @@ fn run(line: &str) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn neighbour_lookup_returns_resolved_addresses() {
     in_namespace(|| {
         run("ip link add vmbr0 type bridge");
@@ -63,6 +64,7 @@ fn neighbour_lookup_returns_resolved_addresses() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn learnt_addresses_are_counted_by_port() {
     in_namespace(|| {
         run("ip link add vmbr0 type bridge");
@@ -102,6 +104,7 @@ fn learnt_addresses_are_counted_by_port() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn lost_carrier_wakes_the_listener() {
     in_namespace(|| {
         run("ip link add eno1 type veth peer name eno1p");
@@ -130,6 +133,7 @@ fn lost_carrier_wakes_the_listener() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flood_of_changes_is_rate_limited() {
     in_namespace(|| {
         let began = Instant::now();

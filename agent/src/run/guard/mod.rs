@@ -223,6 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs dbus-daemon"]
     async fn lock_follows_decision() {
         let dir = tempfile::tempdir().unwrap();
         let bus = FakeBus::start(dir.path()).await;
@@ -247,6 +248,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs dbus-daemon"]
     async fn lost_lock_is_retaken_while_bus_exists() {
         let dir = tempfile::tempdir().unwrap();
         let bus = FakeBus::start(dir.path()).await;

@@ -107,6 +107,7 @@ fn ran(process: &mut Process) -> String {
 
 /// Needs openvswitch-switch.
 #[test]
+#[ignore = "needs Open vSwitch"]
 fn reads_and_captures_real_switch() {
     let nobody = tempfile::tempdir().unwrap();
     let nowhere = Host::live_below(nobody.path(), &Timeouts::new(MINUTE));
@@ -174,6 +175,7 @@ fn reads_and_captures_real_switch() {
 
 /// Needs openvswitch-switch.
 #[test]
+#[ignore = "needs Open vSwitch"]
 fn configuration_change_causes_a_wake() {
     let switch = Switch::begin();
     let path = switch.run("db.sock");

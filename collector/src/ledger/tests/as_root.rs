@@ -19,6 +19,7 @@ async fn patient_snapshot(ledger: &SqlLedger) -> crate::ledger::Snapshot {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn all_rules_hold_on_postgresql() {
     let trio = trio();
     let mut tests = Command::new(std::env::current_exe().unwrap());
@@ -32,6 +33,7 @@ fn all_rules_hold_on_postgresql() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn unreplicated_commit_is_not_visible() {
     let trio = trio();
     let ledger = on_postgres(&trio.url());
@@ -47,6 +49,7 @@ async fn unreplicated_commit_is_not_visible() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn failover_keeps_acknowledged_appends() {
     let trio = trio();
     let ledger = on_postgres(&trio.url());

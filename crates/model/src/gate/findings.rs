@@ -152,7 +152,7 @@ fn topic(family: Family) -> &'static str {
     }
 }
 
-/// Warns of families that a node has not reported. For a target, the other grounds cover all of
+/// Warns of families that a node has not reported. For a target, the other checks cover all of
 /// them except corosync.
 fn unread(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let counts = |family: &Family| *family == Family::Corosync || !case.is_target(node.name());

@@ -1,7 +1,7 @@
-//! The gate judges whether a request is safe now. Each ground is one module that checks
+//! The gate judges whether a request is safe now. Each check is one module that checks
 //! independently, and the verdict lists all their reasons.
 //!
-//! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each ground returns its part of
+//! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each check returns its part of
 //! the proof once it has seen enough, and no other module can construct that part. Unknown data
 //! withholds the proof. Finding nothing wrong is not evidence.
 

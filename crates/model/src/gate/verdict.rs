@@ -135,7 +135,7 @@ impl Reason {
     }
 }
 
-/// The proof that a GO requires. Only its own ground can construct each part, from fresh readings.
+/// The proof that a GO requires. Only its own check can construct each part, from fresh readings.
 #[derive(Debug)]
 pub(super) struct GoProof {
     votes: votes::EnoughVotes,

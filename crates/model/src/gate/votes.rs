@@ -260,7 +260,7 @@ fn remaining_part<'a>(
             corosync.and_then(|corosync| corosync.quorate) == Some(true)
         });
         if !was_quorate {
-            // These nodes already had no quorum. Another ground reports that.
+            // These nodes already had no quorum. Another check reports that.
             continue;
         }
         is_kept = false;

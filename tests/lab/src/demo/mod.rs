@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Demo) -> Result<()> {
     let screen = Screen::new(Duration::from_secs(args.pause));
     if !shell::is_root() {
         if !args.recorded {
-            screen.say(
+            screen.narrate(
                 "Real nodes need root or sudo, so these are recorded nodes, with a real collector.",
             );
         }
@@ -42,9 +42,9 @@ pub(crate) fn run(args: &Demo) -> Result<()> {
     if args.recorded {
         return recorded::play(&screen);
     }
-    screen.say("Makes eight nodes, each with a real corosync, on this machine.");
+    screen.narrate("Makes eight nodes, each with a real corosync, on this machine.");
     if let Err(error) = Rack::new(1, 1) {
-        screen.say(&format!("No node can be made here: {error:#}. So these are recorded nodes, with a real collector. A container that may make network namespaces and mounts (`--privileged`) has real ones."));
+        screen.narrate(&format!("No node can be made here: {error:#}. So these are recorded nodes, with a real collector. A container that may make network namespaces and mounts (`--privileged`) has real ones."));
         return recorded::play(&screen);
     }
     real::play(&screen)

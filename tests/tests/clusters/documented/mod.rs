@@ -67,6 +67,7 @@ fn is_for_a_rack(documented: &Documented) -> bool {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn every_documented_command_is_covered() {
     let told: BTreeSet<PathBuf> = [ASKED.as_slice(), &OPERATED]
         .concat()
@@ -85,6 +86,7 @@ fn every_documented_command_is_covered() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn documented_setup_and_queries_work() {
     let mut stand = Stand::build().unwrap();
     let (set_up, asked): (Vec<_>, Vec<_>) = to_run(&ASKED).into_iter().partition(is_set_up);
@@ -116,6 +118,7 @@ fn is_set_up(documented: &Documented) -> bool {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn documented_operations_work() {
     let mut stand = Stand::build().unwrap();
     let all = to_run(&OPERATED);

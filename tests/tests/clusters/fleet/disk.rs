@@ -111,6 +111,7 @@ fn check_exactly_once(stage: &Stage, fleet: &Program, before: &BTreeMap<Spool, u
 }
 
 #[test]
+#[ignore = "needs root"]
 fn full_disk_loses_no_acknowledged_event() {
     let (stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS + 1);
@@ -134,6 +135,7 @@ fn full_disk_loses_no_acknowledged_event() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn collector_starts_on_full_disk_and_recovers() {
     let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS);
@@ -151,6 +153,7 @@ fn collector_starts_on_full_disk_and_recovers() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn failed_disk_loses_no_acknowledged_event() {
     let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS);
@@ -170,6 +173,7 @@ fn failed_disk_loses_no_acknowledged_event() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn collector_starts_on_failed_disk_and_recovers() {
     let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
     stage.enrol(AGENTS);
@@ -193,6 +197,7 @@ fn collector_starts_on_failed_disk_and_recovers() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn damaged_ledger_stops_acks_but_not_monitoring() {
     let mut stage = Stage::set();
     stage.enrol(AGENTS);

@@ -57,6 +57,7 @@ fn carrier(stage: &Stage, link: usize) -> Option<bool> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flapping_agent_does_not_delay_others() {
     let stage = Stage::set();
     stage.enrol(AGENTS);

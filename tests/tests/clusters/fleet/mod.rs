@@ -17,6 +17,7 @@ use stage::{Stage, is, of, spool};
 const MANY: usize = 200;
 
 #[test]
+#[ignore = "needs root"]
 fn agents_enrol_and_acknowledged_events_are_stored() {
     let stage = Stage::set();
     let first = stage.enrol(40);
@@ -42,6 +43,7 @@ fn agents_enrol_and_acknowledged_events_are_stored() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn agents_reconnect_without_loss_or_duplicates() {
     let mut stage = Stage::set();
     stage.enrol(MANY);
@@ -58,6 +60,7 @@ fn agents_reconnect_without_loss_or_duplicates() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn an_agent_that_speaks_as_another_node_is_refused() {
     let stage = Stage::set();
     stage.enrol(1);
@@ -74,6 +77,7 @@ fn an_agent_that_speaks_as_another_node_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn agents_outside_the_version_window_are_refused() {
     let stage = Stage::set();
     stage.enrol(1);

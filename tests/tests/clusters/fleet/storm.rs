@@ -46,6 +46,7 @@ fn memory_max_mib() -> u64 {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn stolen_key_attacks_do_not_affect_others() {
     let stage = Stage::set();
     stage.enrol(AGENTS);

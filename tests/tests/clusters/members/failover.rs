@@ -157,6 +157,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
 }
 
 #[test]
+#[ignore = "needs root"]
 fn never_two_leases_each_event_once_each_alert_at_least_once() {
     let (rounds, seed) = (
         wanted("QUORATE_ROUNDS").unwrap_or(5),

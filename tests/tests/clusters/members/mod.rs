@@ -13,6 +13,7 @@ use super::text;
 use site::{MemberSite, wait};
 
 #[test]
+#[ignore = "needs root"]
 fn database_outage_allows_alerts_but_no_leases() {
     let mut site = MemberSite::build(2);
     let fleet = site.start_fleet();
@@ -41,6 +42,7 @@ fn database_outage_allows_alerts_but_no_leases() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn members_share_identities_and_the_database_cannot_invent_one() {
     let site = MemberSite::build(2);
     let (rack, first, second) = (&site.stage.rack, site.member(0), site.member(1));
@@ -106,6 +108,7 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn unreachable_member_loses_the_cluster() {
     let site = MemberSite::build(2);
     let (rack, deaf) = (&site.stage.rack, site.member(site.deciding()).station());

@@ -49,6 +49,7 @@ fn run(command: &mut Command) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn frozen_disk_makes_collector_unready_but_not_exit() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Disk::mount(dir.path());

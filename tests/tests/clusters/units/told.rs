@@ -199,6 +199,7 @@ pub(crate) fn init(dir: &Path, state: &Path) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn agent_notifies_ready_watchdog_and_stopping() {
     let dir = tempfile::tempdir().unwrap();
     let systemd = Systemd::new(dir.path());
@@ -238,6 +239,7 @@ fn agent_notifies_ready_watchdog_and_stopping() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn blocked_agent_stops_watchdog_pings() {
     let dir = tempfile::tempdir().unwrap();
     let systemd = Systemd::new(dir.path());
@@ -254,6 +256,7 @@ fn blocked_agent_stops_watchdog_pings() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn collector_notifies_ready_reloading_and_stopping() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
@@ -297,6 +300,7 @@ fn collector_notifies_ready_reloading_and_stopping() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn failed_or_blocked_collector_does_not_notify() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");

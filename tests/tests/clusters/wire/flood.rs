@@ -35,6 +35,7 @@ fn open(incidents: &[v1::Incident]) -> Vec<&v1::Incident> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn log_flood_is_one_incident_in_bounded_memory() {
     let mut stage = Stage::set(1);
     stage.rack.wait_for_cluster().unwrap();

@@ -124,6 +124,7 @@ impl Collector {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn every_line_is_spooled_once_despite_kills() {
     let wanted = |variable, usual| {
         std::env::var(variable).map_or(usual, |number: String| number.parse().unwrap())

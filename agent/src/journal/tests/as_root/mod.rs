@@ -120,6 +120,7 @@ fn as_kept(lines: &[String]) -> Vec<(RecordKind, String)> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn resumes_exactly_after_restart_and_rotation() {
     let journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
@@ -156,6 +157,7 @@ fn resumes_exactly_after_restart_and_rotation() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn ignores_other_programs_and_classifies_known_lines() {
     let journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
@@ -174,6 +176,7 @@ fn ignores_other_programs_and_classifies_known_lines() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn starting_now_skips_history() {
     let journald = Journald::start();
     journald.log_lines("corosync", &lines(1, 5));
@@ -185,6 +188,7 @@ fn starting_now_skips_history() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn vacuumed_journal_is_reported_as_a_gap() {
     let mut journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
@@ -222,6 +226,7 @@ fn vacuumed_journal_is_reported_as_a_gap() {
 
 /// Needs root: a small file system is mounted in a mount namespace of the follower's threads.
 #[test]
+#[ignore = "needs root"]
 fn spool_catches_up_after_a_full_disk() {
     use nix::mount::{MsFlags, mount};
     const NONE: Option<&str> = None;
@@ -258,6 +263,7 @@ fn spool_catches_up_after_a_full_disk() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn missing_configured_journal_is_a_failure() {
     let settings = JournalSettings {
         directory: Some("/no/such/journal".into()),
