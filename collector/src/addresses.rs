@@ -85,9 +85,9 @@ mod tests {
 
     #[track_caller]
     fn check(text: &str, fleet: &str, enrolment: &str) {
-        let told = AgentAddresses::new(&[HostAddress::parse(text).unwrap()], 7460, 7461);
-        assert_eq!(told.fleet, [fleet]);
-        assert_eq!(told.enrolment, [enrolment]);
+        let addresses = AgentAddresses::new(&[HostAddress::parse(text).unwrap()], 7460, 7461);
+        assert_eq!(addresses.fleet, [fleet]);
+        assert_eq!(addresses.enrolment, [enrolment]);
     }
 
     #[test]

@@ -21,7 +21,7 @@ use crate::identity::{Identities, IdentityError};
 use crate::identity_watch::IdentityWatch;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::listener::{self, EnrolmentAdmission, PeerAdmission};
-use crate::tls_listener::{OwnCertificate, for_strangers, server, with_certificates};
+use crate::tls_listener::{OwnCertificate, for_unauthenticated, server, with_certificates};
 
 // Log lines that tests wait for.
 pub const LISTENING_ON: &str = "listening for agents and people on";
@@ -30,12 +30,12 @@ pub const ENROLMENT_CLOSED: &str = "enrolment is closed: there is no valid token
 
 /// The connection limits for agents and people, in total and per certificate. An agent uses one
 /// connection, and a second while it renews.
-const MOST_CONNECTIONS: usize = 60_000;
-const MOST_OF_A_CERTIFICATE: usize = 16;
+const MAX_CONNECTIONS: usize = 60_000;
+const MAX_PER_CERTIFICATE: usize = 16;
 /// The connection limits for enrolment, in total and per address.
-const MOST_ENROLMENTS: usize = 256;
-const MOST_ENROLMENTS_OF_ONE: usize = 128;
-const LONGEST_ENROLMENT: Duration = Duration::from_secs(10);
+const MAX_ENROLMENTS: usize = 256;
+const MAX_ENROLMENTS_PER_ADDRESS: usize = 128;
+const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between attempts to open the enrolment listener. The previous listener may not be
 /// closed yet, so an error is logged only after `ATTEMPTS` failures.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -80,9 +80,9 @@ pub struct Collector {
     listener: TcpListener,
     fleet: SocketAddr,
     enrolment: SocketAddr,
-    told: AgentAddresses,
+    advertised: AgentAddresses,
     changes: watch::Sender<u64>,
-    screen: AuthLayer,
+    auth_layer: AuthLayer,
 }
 
 impl Collector {
@@ -101,7 +101,7 @@ impl Collector {
         let (enrolment, _) = bound("enrolment.listen", listen.enrolment)?;
         let texts = match listen.addresses.as_slice() {
             [] => identities.addresses()?,
-            said => said.to_vec(),
+            configured => configured.to_vec(),
         };
         let addresses = texts.iter().map(|text| HostAddress::parse(text));
         let addresses: Vec<HostAddress> = addresses.collect::<Result<_, _>>()?;
@@ -110,11 +110,11 @@ impl Collector {
         Ok(Self {
             own: Arc::new(OwnCertificate::new(&identities)?),
             identities,
-            screen: AuthLayer::for_peers(Arc::clone(&refusals)),
+            auth_layer: AuthLayer::for_peers(Arc::clone(&refusals)),
             refusals,
-            connections: Connections::new(MOST_CONNECTIONS, MOST_OF_A_CERTIFICATE),
+            connections: Connections::new(MAX_CONNECTIONS, MAX_PER_CERTIFICATE),
             listener,
-            told: AgentAddresses::new(&addresses, fleet.port(), enrolment.port()),
+            advertised: AgentAddresses::new(&addresses, fleet.port(), enrolment.port()),
             fleet,
             enrolment,
             changes: watch::channel(0).0,
@@ -136,8 +136,8 @@ impl Collector {
 
     /// Returns the authorization layer that authenticated requests pass before they reach a
     /// service.
-    pub(crate) fn screen(&self) -> AuthLayer {
-        self.screen.clone()
+    pub(crate) fn auth_layer(&self) -> AuthLayer {
+        self.auth_layer.clone()
     }
 
     /// Returns the open connections of agents and people.
@@ -146,7 +146,7 @@ impl Collector {
     }
 
     pub fn agent_addresses(&self) -> AgentAddresses {
-        self.told.clone()
+        self.advertised.clone()
     }
 
     /// Returns the address of the listener for agents and people.
@@ -168,7 +168,7 @@ impl Collector {
         until: impl Future<Output = ()>,
     ) -> Result<(), ServeError> {
         let tls = with_certificates(&self.identities, Arc::clone(&self.own))?;
-        let strangers = for_strangers(Arc::clone(&self.own))?;
+        let strangers = for_unauthenticated(Arc::clone(&self.own))?;
         let host = PeerAdmission {
             identities: Arc::clone(&self.identities),
         };
@@ -195,7 +195,7 @@ impl Collector {
             Arc::clone(&self.refusals),
         );
         let fleet = server()
-            .layer(self.screen)
+            .layer(self.auth_layer)
             .serve_with_incoming(routes.prepare(), incoming);
         let enrolment = Enrolment {
             address: self.enrolment,
@@ -204,9 +204,9 @@ impl Collector {
                 self.identities,
                 keepers,
                 Arc::clone(&self.refusals),
-                self.told,
+                self.advertised,
             ),
-            connections: Connections::new(MOST_ENROLMENTS, MOST_ENROLMENTS_OF_ONE),
+            connections: Connections::new(MAX_ENROLMENTS, MAX_ENROLMENTS_PER_ADDRESS),
             refusals: self.refusals,
         };
         tokio::select! {
@@ -255,7 +255,7 @@ impl Enrolment {
 
     async fn answer(&self, listener: TcpListener) {
         let host = EnrolmentAdmission {
-            longest: Some(LONGEST_ENROLMENT),
+            longest: Some(ENROLMENT_TIMEOUT),
         };
         let incoming = listener::open(
             listener,
@@ -265,7 +265,7 @@ impl Enrolment {
             Arc::clone(&self.refusals),
         );
         let answered = server()
-            .layer(AuthLayer::for_strangers(Arc::clone(&self.refusals)))
+            .layer(AuthLayer::for_unauthenticated(Arc::clone(&self.refusals)))
             .add_service(self.service.clone())
             .serve_with_incoming(incoming)
             .await;

@@ -90,9 +90,9 @@ fn field(tag: u32, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Repeats `part` to nearly fill a message of `most` bytes.
-fn full_of(part: &[u8], most: usize) -> Vec<u8> {
-    part.repeat((most - 64) / part.len())
+/// Repeats `part` to nearly fill a message of `max_bytes` bytes.
+fn full_of(part: &[u8], max_bytes: usize) -> Vec<u8> {
+    part.repeat((max_bytes - 64) / part.len())
 }
 
 fn known(family: Family, json: String) -> Vec<u8> {
@@ -106,10 +106,10 @@ fn known(family: Family, json: String) -> Vec<u8> {
         state: Some(v1::fact::State::Known(known)),
     };
     let facts = vec![fact];
-    said(Message::Report(v1::Report { revision: 1, facts }))
+    encode_message(Message::Report(v1::Report { revision: 1, facts }))
 }
 
-fn said(message: Message) -> Vec<u8> {
+fn encode_message(message: Message) -> Vec<u8> {
     let message = v1::AgentMessage {
         boottime_ms: 1,
         message: Some(message),
@@ -196,8 +196,8 @@ fn honest() -> Vec<ReadMessage> {
     };
     let bonds = r#"[{"name":"bond0","ports":[{"name":"eno1"}]}]"#.to_owned();
     vec![
-        (take, said(Message::Hello(hello))),
-        (take, said(Message::Events(events))),
+        (take, encode_message(Message::Hello(hello))),
+        (take, encode_message(Message::Events(events))),
         (take, known(Family::Bonds, bonds)),
         (enrol, request.encode_to_vec()),
     ]

@@ -65,8 +65,8 @@ impl IdentityService for NoIdentities {
 
 /// Attaches the caller's identity to a request, as the real listener does.
 fn whoever(mut request: http::Request<Body>) -> http::Request<Body> {
-    let said = request.headers().get("test-identity");
-    if let Some(text) = said.and_then(|said| said.to_str().ok()) {
+    let header = request.headers().get("test-identity");
+    if let Some(text) = header.and_then(|header| header.to_str().ok()) {
         let peer = Peer {
             identity: Identity::parse(text).unwrap(),
             serial: "01".to_owned(),
@@ -169,7 +169,7 @@ impl Line {
         }
     }
 
-    async fn say(&self, message: FromAgent) {
+    async fn send(&self, message: FromAgent) {
         let message = v1::AgentMessage {
             boottime_ms: 500_000,
             message: Some(message),
@@ -177,7 +177,7 @@ impl Line {
         self.to_collector.send(message).await.unwrap();
     }
 
-    async fn hear(&mut self) -> Result<FromCollector, Status> {
+    async fn receive(&mut self) -> Result<FromCollector, Status> {
         let message = self.from_collector.message().await?;
         Ok(message.unwrap().message.unwrap())
     }
@@ -258,16 +258,16 @@ fn check_status(status: &v1::GetStatusResponse) {
 async fn viewer_sees_what_an_agent_reports() {
     let channel = serve().await;
     let mut line = Line::open(&channel, &agent("pve-01")).await;
-    line.say(hello("pve-01")).await;
-    let Ok(FromCollector::Welcome(welcome)) = line.hear().await else {
+    line.send(hello("pve-01")).await;
+    let Ok(FromCollector::Welcome(welcome)) = line.receive().await else {
         panic!("no welcome");
     };
     assert_eq!(welcome.heartbeat_ms, 2_000);
     let facts = vec![corosync()];
-    line.say(FromAgent::Report(v1::Report { revision: 1, facts }))
+    line.send(FromAgent::Report(v1::Report { revision: 1, facts }))
         .await;
-    line.say(events(&[1, 2])).await;
-    let Ok(FromCollector::EventsKept(kept)) = line.hear().await else {
+    line.send(events(&[1, 2])).await;
+    let Ok(FromCollector::EventsKept(kept)) = line.receive().await else {
         panic!("not kept");
     };
     assert_eq!(kept.up_to, 2);
@@ -308,7 +308,7 @@ async fn viewer_sees_what_an_agent_reports() {
         .into_inner();
     let kept = followed.message().await.unwrap().unwrap();
     assert_eq!((kept.position, kept.event), (2, Some(event(2))));
-    line.say(events(&[3])).await;
+    line.send(events(&[3])).await;
     let kept = followed.message().await.unwrap().unwrap();
     assert_eq!(
         (kept.position, kept.node.as_str(), kept.event),
@@ -321,15 +321,15 @@ async fn viewer_sees_what_an_agent_reports() {
 async fn an_agent_does_not_rename_its_cluster() {
     let channel = serve().await;
     let mut right = Line::open(&channel, &agent("pve-02")).await;
-    right.say(hello("pve-02")).await;
-    right.hear().await.unwrap();
+    right.send(hello("pve-02")).await;
+    right.receive().await.unwrap();
     let FromAgent::Hello(mut lie) = hello("pve-01") else {
         panic!("no hello");
     };
     lie.cluster.as_mut().unwrap().name = "lab".to_owned();
     let mut liar = Line::open(&channel, &agent("pve-01")).await;
-    liar.say(FromAgent::Hello(lie)).await;
-    liar.hear().await.unwrap();
+    liar.send(FromAgent::Hello(lie)).await;
+    liar.receive().await.unwrap();
 
     let mut query = QueryClient::new(channel);
     let mut ask = async |cluster: &str| {
@@ -342,8 +342,10 @@ async fn an_agent_does_not_rename_its_cluster() {
     let status = ask("pve").await.unwrap().into_inner();
     assert_eq!(status.clusters[0].name, "pve");
     let findings = &status.clusters[0].findings;
-    let said = findings.iter().filter(|said| said.contains("\"lab\""));
-    assert_eq!(said.count(), 1, "{findings:?}");
+    let finding = findings
+        .iter()
+        .filter(|finding| finding.contains("\"lab\""));
+    assert_eq!(finding.count(), 1, "{findings:?}");
     assert_eq!(ask("lab").await.unwrap_err().code(), Code::NotFound);
 }
 
@@ -351,12 +353,12 @@ async fn an_agent_does_not_rename_its_cluster() {
 async fn impersonation_is_refused_without_disturbing_others() {
     let channel = serve().await;
     let mut right = Line::open(&channel, &agent("pve-01")).await;
-    right.say(hello("pve-01")).await;
-    right.hear().await.unwrap();
+    right.send(hello("pve-01")).await;
+    right.receive().await.unwrap();
 
     let mut wrong = Line::open(&channel, &agent("pve-02")).await;
-    wrong.say(hello("pve-01")).await;
-    let refused = wrong.hear().await.unwrap_err();
+    wrong.send(hello("pve-01")).await;
+    let refused = wrong.receive().await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
 
     let (_messages, none) = mpsc::channel(1);
@@ -372,26 +374,26 @@ async fn impersonation_is_refused_without_disturbing_others() {
     assert_eq!(refused.unwrap_err().code(), Code::Unauthenticated);
 
     let mut nonsense = Line::open(&channel, &agent("pve-03")).await;
-    nonsense.say(hello("pve-03")).await;
-    nonsense.hear().await.unwrap();
-    nonsense.say(events(&[7])).await;
-    let refused = nonsense.hear().await.unwrap_err();
+    nonsense.send(hello("pve-03")).await;
+    nonsense.receive().await.unwrap();
+    nonsense.send(events(&[7])).await;
+    let refused = nonsense.receive().await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
     nonsense = Line::open(&channel, &agent("pve-03")).await;
-    nonsense.say(hello("pve-03")).await;
-    nonsense.hear().await.unwrap();
-    nonsense.say(hello("pve-03")).await;
-    let refused = nonsense.hear().await.unwrap_err();
+    nonsense.send(hello("pve-03")).await;
+    nonsense.receive().await.unwrap();
+    nonsense.send(hello("pve-03")).await;
+    let refused = nonsense.receive().await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
 
     right
-        .say(FromAgent::Heartbeat(v1::Heartbeat {
+        .send(FromAgent::Heartbeat(v1::Heartbeat {
             number: 1,
             ..Default::default()
         }))
         .await;
     assert!(matches!(
-        right.hear().await,
+        right.receive().await,
         Ok(FromCollector::HeartbeatAnswer(_))
     ));
 }
@@ -400,8 +402,8 @@ async fn impersonation_is_refused_without_disturbing_others() {
 async fn oversized_message_ends_its_stream() {
     let channel = serve().await;
     let mut line = Line::open(&channel, &agent("pve-01")).await;
-    line.say(hello("pve-01")).await;
-    line.hear().await.unwrap();
+    line.send(hello("pve-01")).await;
+    line.receive().await.unwrap();
     let mut fact = corosync();
     let json = format!("\"{}\"", "x".repeat(17 << 20));
     fact.state = Some(v1::fact::State::Known(v1::Known {
@@ -410,9 +412,9 @@ async fn oversized_message_ends_its_stream() {
         problems: vec![],
     }));
     let facts = vec![fact];
-    line.say(FromAgent::Report(v1::Report { revision: 1, facts }))
+    line.send(FromAgent::Report(v1::Report { revision: 1, facts }))
         .await;
-    let refused = line.hear().await.unwrap_err();
+    let refused = line.receive().await.unwrap_err();
     assert_eq!(refused.code(), Code::OutOfRange, "{refused:?}");
 }
 

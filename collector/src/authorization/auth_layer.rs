@@ -35,7 +35,7 @@ impl AuthLayer {
     }
 
     /// Creates the layer for unauthenticated clients. Their listener serves only enrolment.
-    pub(crate) fn for_strangers(refusals: Arc<Refusals>) -> Self {
+    pub(crate) fn for_unauthenticated(refusals: Arc<Refusals>) -> Self {
         Self {
             refusals,
             quotas: Arc::default(),
@@ -76,7 +76,7 @@ impl<S> Layer<S> for AuthLayer {
     fn layer(&self, inner: S) -> AuthService<S> {
         AuthService {
             inner,
-            screen: self.clone(),
+            auth: self.clone(),
         }
     }
 }
@@ -85,7 +85,7 @@ impl<S> Layer<S> for AuthLayer {
 #[derive(Debug, Clone)]
 pub(crate) struct AuthService<S> {
     inner: S,
-    screen: AuthLayer,
+    auth: AuthLayer,
 }
 
 impl<S> Service<Request<Body>> for AuthService<S>
@@ -102,10 +102,10 @@ where
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        if let Err(status) = self.screen.admit(&mut request) {
+        if let Err(status) = self.auth.admit(&mut request) {
             return Box::pin(async move { Ok(status.into_http()) });
         }
-        let refusals = Arc::clone(&self.screen.refusals);
+        let refusals = Arc::clone(&self.auth.refusals);
         let extensions = request.extensions();
         let address = extensions
             .get::<Peer>()

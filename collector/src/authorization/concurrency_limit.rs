@@ -8,15 +8,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 #[derive(Debug)]
 pub(crate) struct ConcurrencyLimit {
-    most: usize,
+    limit: usize,
     /// Contains only callers that hold a permit.
     by_caller: Mutex<BTreeMap<String, Arc<Semaphore>>>,
 }
 
 impl ConcurrencyLimit {
-    pub(crate) fn new(most: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         Self {
-            most,
+            limit,
             by_caller: Mutex::default(),
         }
     }
@@ -25,9 +25,9 @@ impl ConcurrencyLimit {
     pub(crate) fn open(&self, caller: &Identity) -> Option<OwnedSemaphorePermit> {
         let by_caller = self.by_caller.lock();
         let mut by_caller = by_caller.unwrap_or_else(PoisonError::into_inner);
-        by_caller.retain(|_, open| open.available_permits() < self.most);
+        by_caller.retain(|_, open| open.available_permits() < self.limit);
         let open = by_caller.entry(caller.to_string());
-        let open = open.or_insert_with(|| Arc::new(Semaphore::new(self.most)));
+        let open = open.or_insert_with(|| Arc::new(Semaphore::new(self.limit)));
         Arc::clone(open).try_acquire_owned().ok()
     }
 }

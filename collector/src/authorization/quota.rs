@@ -66,7 +66,7 @@ pub(crate) struct Quota {
     row: Row,
     refused: AtomicU64,
     at_once: ConcurrencyLimit,
-    of_late: Mutex<RateLimit<String>>,
+    recent: Mutex<RateLimit<String>>,
 }
 
 /// The recent requests of all clients.
@@ -112,29 +112,29 @@ impl Quotas {
 
 impl Quota {
     pub(crate) fn new(row: Row) -> Self {
-        let (_, at_once, a_minute) = row;
+        let (_, at_once, per_minute) = row;
         Self {
             row,
             refused: AtomicU64::new(0),
             at_once: ConcurrencyLimit::new(at_once),
-            of_late: Mutex::new(RateLimit::new(a_minute)),
+            recent: Mutex::new(RateLimit::new(per_minute)),
         }
     }
 
     pub(crate) fn turn(&self, caller: &Identity) -> Result<QuotaPermit, Status> {
-        let (method, at_once, a_minute) = self.row;
+        let (method, at_once, per_minute) = self.row;
         let permit = self.at_once.open(caller).ok_or_else(|| {
             Status::resource_exhausted(format!(
                 "{method}: you already have {at_once} requests running; wait for one to finish"
             ))
         })?;
-        let mut of_late = self.of_late.lock().unwrap_or_else(PoisonError::into_inner);
-        if of_late.is_too_many(caller.to_string(), Instant::now()) {
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        if recent.is_too_many(caller.to_string(), Instant::now()) {
             return Err(Status::resource_exhausted(format!(
-                "{method}: you reached the limit of {a_minute} requests a minute; try again in a minute"
+                "{method}: you reached the limit of {per_minute} requests a minute; try again in a minute"
             )));
         }
-        of_late.add(caller.to_string(), Instant::now());
+        recent.add(caller.to_string(), Instant::now());
         Ok(QuotaPermit(Arc::new(permit)))
     }
 }

@@ -12,15 +12,15 @@ const REMEMBERED: usize = 4_096;
 #[derive(Debug)]
 pub(crate) struct RateLimit<K = IpAddr> {
     /// The attempts allowed per source in one [`WINDOW`]. Further ones are refused until it ends.
-    most: u32,
+    limit: u32,
     by_source: BTreeMap<K, (Instant, u32)>,
     by_age: BTreeSet<(Instant, K)>,
 }
 
 impl<K: Ord + Clone> RateLimit<K> {
-    pub(crate) fn new(most: u32) -> Self {
+    pub(crate) fn new(limit: u32) -> Self {
         Self {
-            most,
+            limit,
             by_source: BTreeMap::new(),
             by_age: BTreeSet::new(),
         }
@@ -36,7 +36,7 @@ impl<K: Ord + Clone> RateLimit<K> {
             self.by_source.remove(&from);
             return false;
         }
-        *count >= self.most
+        *count >= self.limit
     }
 
     pub(crate) fn add(&mut self, from: K, now: Instant) {
@@ -56,14 +56,14 @@ impl<K: Ord + Clone> RateLimit<K> {
 mod tests {
     use super::*;
 
-    const MOST: u32 = 30;
+    const LIMIT: u32 = 30;
 
     #[test]
     fn blocks_a_source_until_its_window_ends() {
-        let mut attempts = RateLimit::new(MOST);
+        let mut attempts = RateLimit::new(LIMIT);
         let (bad, good) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         let begun = Instant::now();
-        for _ in 0..MOST {
+        for _ in 0..LIMIT {
             assert!(!attempts.is_too_many(bad, begun));
             attempts.add(bad, begun);
         }
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn number_of_tracked_sources_is_bounded() {
-        let mut attempts = RateLimit::new(MOST);
+        let mut attempts = RateLimit::new(LIMIT);
         let begun = Instant::now();
         for number in 0..2 * REMEMBERED as u32 {
             let from = IpAddr::from(number.to_be_bytes());

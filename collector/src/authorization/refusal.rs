@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The maximum number of log lines per reason in one [`WINDOW`].
-const MOST_LINES: u32 = 20;
+const MAX_LINES: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(10);
 
 /// Generates the refusal reasons, their labels and their log messages from one table.
@@ -84,8 +84,8 @@ reasons! {
 struct Count {
     total: u64,
     began: Option<Instant>,
-    said: u32,
-    unsaid: u64,
+    logged: u32,
+    suppressed: u64,
 }
 
 impl Count {
@@ -96,20 +96,20 @@ impl Count {
             return None;
         }
         self.began = None;
-        self.said = 0;
-        let unsaid = std::mem::take(&mut self.unsaid);
-        (unsaid > 0).then_some(unsaid)
+        self.logged = 0;
+        let suppressed = std::mem::take(&mut self.suppressed);
+        (suppressed > 0).then_some(suppressed)
     }
 
     /// Counts a refusal and returns whether to log it.
     fn add(&mut self, now: Instant) -> bool {
         self.total += 1;
         self.began.get_or_insert(now);
-        if self.said < MOST_LINES {
-            self.said += 1;
+        if self.logged < MAX_LINES {
+            self.logged += 1;
             return true;
         }
-        self.unsaid += 1;
+        self.suppressed += 1;
         false
     }
 }
@@ -137,14 +137,14 @@ impl Refusals {
     /// empty.
     pub fn refuse(&self, reason: RefusalReason, address: SocketAddr, more: impl Display) {
         let now = Instant::now();
-        let mut is_said = false;
+        let mut is_logged = false;
         self.each(|counted, count| {
             if counted == reason {
-                say_unsaid(reason, count.turn(now));
-                is_said = count.add(now);
+                log_suppressed(reason, count.turn(now));
+                is_logged = count.add(now);
             }
         });
-        if is_said {
+        if is_logged {
             let more = more.to_string();
             let joint = if more.is_empty() { "" } else { ": " };
             tracing::warn!("refused {address}: {}{joint}{more}", reason.sentence());
@@ -154,7 +154,7 @@ impl Refusals {
     /// Logs the number of suppressed lines for each expired window. Call this periodically.
     pub fn flush(&self) {
         let now = Instant::now();
-        self.each(|reason, count| say_unsaid(reason, count.turn(now)));
+        self.each(|reason, count| log_suppressed(reason, count.turn(now)));
     }
 
     /// Returns the number of refusals for this reason since the collector started.
@@ -183,10 +183,10 @@ impl Refusals {
     }
 }
 
-fn say_unsaid(reason: RefusalReason, unsaid: Option<u64>) {
-    if let Some(unsaid) = unsaid {
+fn log_suppressed(reason: RefusalReason, suppressed: Option<u64>) {
+    if let Some(suppressed) = suppressed {
         tracing::warn!(
-            "refused {unsaid} more in {} s: {}",
+            "refused {suppressed} more in {} s: {}",
             WINDOW.as_secs(),
             reason.sentence()
         );
@@ -201,8 +201,8 @@ mod tests {
     fn flood_is_counted_but_not_fully_logged() {
         let begun = Instant::now();
         let mut count = Count::default();
-        let said = (0..5_000).filter(|_| count.add(begun)).count();
-        assert_eq!(said, 20);
+        let logged = (0..5_000).filter(|_| count.add(begun)).count();
+        assert_eq!(logged, 20);
         assert_eq!(count.turn(begun + WINDOW / 2), None);
         assert_eq!(count.turn(begun + WINDOW), Some(4_980));
         assert!(count.add(begun + WINDOW));

@@ -24,7 +24,7 @@ use crate::identity::{CA_DIR, DATABASE as IDENTITY};
 use crate::ledger::LEDGER;
 
 /// The number of pages copied between two progress reports.
-const PAGES_A_STEP: std::ffi::c_int = 4_096;
+const PAGES_PER_STEP: std::ffi::c_int = 4_096;
 /// How long to wait for another process that has locked the database.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
@@ -34,7 +34,7 @@ const DIR_MODE: u32 = 0o700;
 const OTHERS_WRITE: u32 = 0o022;
 const STICKY: u32 = 0o1000;
 /// The directory for temporary database copies if another user controls the backup's directory.
-const OF_NOBODY_ELSE: &str = "/var/tmp";
+const FALLBACK_TEMP_DIR: &str = "/var/tmp";
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -96,7 +96,7 @@ pub fn write(
     let copies_in = if is_ours(beside) {
         beside
     } else {
-        Path::new(OF_NOBODY_ELSE)
+        Path::new(FALLBACK_TEMP_DIR)
     };
     let work = temporary.tempdir_in(copies_in).map_err(failed)?;
     let archive = temporary.tempfile_in(beside).map_err(failed)?;
@@ -241,7 +241,7 @@ fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Resul
     let backup = Backup::new(&source, &mut copy).map_err(failed)?;
     let end = Instant::now() + LOCK_TIMEOUT;
     loop {
-        match backup.step(PAGES_A_STEP).map_err(failed)? {
+        match backup.step(PAGES_PER_STEP).map_err(failed)? {
             StepResult::Done => break,
             StepResult::More => {}
             _ if Instant::now() < end => std::thread::sleep(BETWEEN_ATTEMPTS),

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use super::age::{self, Age};
 use super::{DIR_MODE, FILE_MODE};
 use crate::identity::{CA_DIR, DATABASE as IDENTITY, Identities, IdentityError};
-use crate::ledger::sql::leave_a_gap;
+use crate::ledger::sql::skip_incident_numbers;
 use crate::ledger::{LEDGER, LedgerError};
 
 /// The number of incident numbers to skip: more than are used between two backups.
@@ -153,7 +153,7 @@ fn prepare_restored_state(
     drop(identities);
     let ledger = dir.join(LEDGER);
     if ledger.exists() {
-        leave_a_gap(&ledger, GAP).map_err(RestoreError::Ledger)?;
+        skip_incident_numbers(&ledger, GAP).map_err(RestoreError::Ledger)?;
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ use super::redirects::RedirectCounts;
 use crate::declarations::Declarations;
 use crate::identity::member::CollectorMember;
 use crate::keeper::CollectorRole;
-use crate::keeper::handle::OwingClusters;
+use crate::keeper::handle::ClustersWithPendingAlerts;
 use crate::keeper::handle::{ActorOptions, CollectorClock, Keeper};
 use crate::keeper::last_heard::LastHeardFiles;
 use crate::keeper::view::ClusterView;
@@ -69,7 +69,7 @@ pub struct Keepers {
     verdicts: Verdicts,
     policy: Mutex<Arc<Policy>>,
     /// Signals that a cluster's pending alerts changed.
-    alert_news: watch::Sender<OwingClusters>,
+    alert_news: watch::Sender<ClustersWithPendingAlerts>,
     /// Signals that this member gained or lost a cluster.
     moves: watch::Sender<()>,
     pub(crate) redirects: Mutex<RedirectCounts>,
@@ -130,10 +130,10 @@ impl Keepers {
 
     /// Sets whether this collector is a member. A member has no cluster until it takes one over.
     #[must_use]
-    pub fn of_a_member(self, is_member: bool) -> Self {
-        let trouble = Some("it has not answered yet".to_owned());
+    pub fn with_member_mode(self, is_member: bool) -> Self {
+        let store_error = Some("it has not answered yet".to_owned());
         let first = Arc::new(ClusterPlacement {
-            trouble,
+            store_error,
             ..ClusterPlacement::default()
         });
         Self {
@@ -214,7 +214,7 @@ impl Keepers {
 
     /// Like `keeper`, for an agent. Redirects only to a member that showed it was alive after the
     /// agent connected, because the agent may be here after that member died.
-    pub(crate) async fn keeper_or_living_decider(
+    pub(crate) async fn keeper_or_live_decider(
         &self,
         cluster: &ClusterId,
         node: &NodeName,
@@ -223,7 +223,7 @@ impl Keepers {
             let (came, mut placements) = (Some(Instant::now()), placement.subscribe());
             let settled = placements.wait_for(|now| {
                 now.own_epoch(cluster).is_some()
-                    || now.trouble.is_some()
+                    || now.store_error.is_some()
                     || now
                         .decider(cluster)
                         .is_some_and(|decider| decider.lived_after >= came)
@@ -233,7 +233,7 @@ impl Keepers {
             if let Some(placed) = now
                 .clusters
                 .get(cluster)
-                .filter(|placed| !placed.is_own && now.trouble.is_none())
+                .filter(|placed| !placed.is_own && now.store_error.is_none())
             {
                 self.redirects
                     .lock()
@@ -292,7 +292,7 @@ impl Keepers {
         let Some(placement) = self.placement() else {
             return Ok(());
         };
-        if placement.trouble.is_some() {
+        if placement.store_error.is_some() {
             return Err(AWAY);
         }
         match timeout(CONFIRM_TIMEOUT, self.ledger.epoch(&view.cluster)).await {
@@ -321,7 +321,7 @@ impl Keepers {
             .collect()
     }
 
-    pub(crate) fn alert_news(&self) -> watch::Receiver<OwingClusters> {
+    pub(crate) fn alert_news(&self) -> watch::Receiver<ClustersWithPendingAlerts> {
         self.alert_news.subscribe()
     }
 
@@ -351,7 +351,7 @@ impl Keepers {
 
     /// Like `all`, but returns `None` instead of waiting while a keeper starts, which can take as
     /// long as the disk does.
-    pub fn at_hand(&self) -> Option<Vec<(ClusterId, Keeper)>> {
+    pub fn try_list(&self) -> Option<Vec<(ClusterId, Keeper)>> {
         let keepers = self.keepers.try_read().ok()?;
         let all = keepers.iter();
         Some(

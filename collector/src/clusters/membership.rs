@@ -25,12 +25,12 @@ use crate::identity::{Identities, IdentityError};
 use crate::keeper::Now;
 
 /// How often the votes are counted.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const COUNT_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a result must stay unchanged before it is acted on or logged.
 const SETTLED_AFTER_MS: u64 = 60_000;
 /// The minimum interval between warnings about a missing majority. An unchanged one is not
 /// repeated.
-const SAY_EVERY_MS: u64 = 600_000;
+const LOG_INTERVAL_MS: u64 = 600_000;
 
 /// A value and the time since which it has been unchanged.
 #[derive(Debug)]
@@ -68,20 +68,20 @@ impl<T: Clone + PartialEq> StableValue<T> {
 struct ClusterAgreement {
     agreed: StableValue<BTreeSet<NodeName>>,
     too_few: StableValue<TooFew>,
-    said: Option<(TooFew, u64)>,
+    logged: Option<(TooFew, u64)>,
 }
 
 impl ClusterAgreement {
     /// Returns the warning to log now, if any.
     fn news(&mut self, too_few: Option<TooFew>, now: Now) -> Option<TooFew> {
         let settled = self.too_few.settled(too_few, now)?;
-        let is_said = self.said.as_ref().is_some_and(|(said, at_ms)| {
-            *said == settled || now.mono_ms.saturating_sub(*at_ms) < SAY_EVERY_MS
+        let is_logged = self.logged.as_ref().is_some_and(|(logged, at_ms)| {
+            *logged == settled || now.mono_ms.saturating_sub(*at_ms) < LOG_INTERVAL_MS
         });
-        if is_said {
+        if is_logged {
             return None;
         }
-        self.said = Some((settled.clone(), now.mono_ms));
+        self.logged = Some((settled.clone(), now.mono_ms));
         Some(settled)
     }
 }
@@ -105,7 +105,7 @@ impl MembershipTracker {
 
     /// Runs forever.
     pub async fn run(mut self) {
-        let mut tick = tokio::time::interval(LOOK_EVERY);
+        let mut tick = tokio::time::interval(COUNT_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;

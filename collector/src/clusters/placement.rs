@@ -15,7 +15,7 @@ pub(crate) struct ClusterPlacement {
     pub(crate) members: BTreeMap<String, MemberState>,
     pub(crate) clusters: BTreeMap<ClusterId, PlacedCluster>,
     /// The error, if the store is unavailable. The other fields then date from before the error.
-    pub(crate) trouble: Option<String>,
+    pub(crate) store_error: Option<String>,
     /// PostgreSQL's `synchronous_standby_names`.
     pub(crate) standbys: String,
 }
@@ -74,7 +74,7 @@ impl ClusterPlacement {
             });
         v1::StoreStatus {
             members: self.members.iter().map(member).collect(),
-            error: self.trouble.clone(),
+            error: self.store_error.clone(),
             synchronous_standbys: Some(self.standbys.clone()).filter(|names| !names.is_empty()),
             remote_clusters: elsewhere.collect(),
         }

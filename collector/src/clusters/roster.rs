@@ -42,7 +42,7 @@ type Known = (Vec<KnownNode>, Trust, Vec<Expiry>, Option<Timestamp>);
 pub struct Roster {
     identities: Arc<Identities>,
     keepers: Arc<Keepers>,
-    told: BTreeMap<ClusterId, ClusterRoster>,
+    rosters: BTreeMap<ClusterId, ClusterRoster>,
     moves: watch::Receiver<()>,
 }
 
@@ -62,7 +62,7 @@ impl Roster {
             identities,
             moves: keepers.moves(),
             keepers,
-            told: BTreeMap::new(),
+            rosters: BTreeMap::new(),
         }
     }
 
@@ -77,7 +77,7 @@ impl Roster {
                 tracing::error!("{}", error_chain(&error));
             }
             tokio::time::sleep(
-                REST_PER_CLUSTER * u32::try_from(self.told.len()).unwrap_or_default(),
+                REST_PER_CLUSTER * u32::try_from(self.rosters.len()).unwrap_or_default(),
             )
             .await;
         }
@@ -91,13 +91,15 @@ impl Roster {
         for node in nodes {
             // Another member decides for this cluster.
             let Ok(keeper) = self.keepers.keeper(&node.cluster.id).await else {
-                self.told.remove(&node.cluster.id);
+                self.rosters.remove(&node.cluster.id);
                 continue;
             };
-            let told = self.told.entry(node.cluster.id.clone()).or_default();
-            told.update(&keeper, &node.cluster, &trust, &endings).await;
-            if told.nodes.insert(node.name.clone(), node.standing) != Some(node.standing) {
-                tell_of(&keeper, &node).await;
+            let roster = self.rosters.entry(node.cluster.id.clone()).or_default();
+            roster
+                .update(&keeper, &node.cluster, &trust, &endings)
+                .await;
+            if roster.nodes.insert(node.name.clone(), node.standing) != Some(node.standing) {
+                send_standing(&keeper, &node).await;
             }
         }
         Ok(())
@@ -155,7 +157,7 @@ impl ClusterRoster {
     }
 }
 
-async fn tell_of(keeper: &Keeper, node: &KnownNode) {
+async fn send_standing(keeper: &Keeper, node: &KnownNode) {
     match node.standing {
         NodeStanding::Enrolled => keeper.enrolled(node.name.clone()).await,
         NodeStanding::Left => keeper.left(node.name.clone()).await,

@@ -252,11 +252,11 @@ fn pretty(body: &str) -> String {
     let json: Option<Json> = serde_json::from_str(body).ok();
     let json = json.and_then(|json| serde_json::to_string_pretty(&json).ok());
     json.unwrap_or_else(|| {
-        let plain = |letter: char| {
-            if is_unprintable(letter) && letter != '\n' {
+        let plain = |c: char| {
+            if is_unprintable(c) && c != '\n' {
                 ' '
             } else {
-                letter
+                c
             }
         };
         body.chars().map(plain).collect()

@@ -12,7 +12,7 @@ use crate::exit::{note, print};
 use crate::identity::Identities;
 
 /// The interval between progress reports.
-const SAY_EVERY: Duration = Duration::from_secs(1);
+const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 /// Saves the CA, the identities and the ledger in one file, also while the collector runs. The file holds the CA's key:
 /// keep it secret
@@ -44,15 +44,15 @@ pub(crate) struct Restore {
 
 pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
     let config = args.place.read()?;
-    let mut said = Instant::now();
+    let mut last_progress = Instant::now();
     let bytes = backup::write(
         &config.state_dir,
         &args.file,
         args.recipient.as_deref(),
         Timestamp::now(),
         |progress| {
-            if said.elapsed() >= SAY_EVERY {
-                said = Instant::now();
+            if last_progress.elapsed() >= PROGRESS_EVERY {
+                last_progress = Instant::now();
                 note(format!("{}: {} %", progress.file, progress.percent));
             }
         },

@@ -295,19 +295,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let now = Timestamp::now();
         let identities = Identities::init(dir.path(), &[], now).unwrap();
-        let says = |is_waited_for| next(&identities.cas().unwrap(), is_waited_for).unwrap();
-        let idle = says(false);
+        let next_step = |is_waited_for| next(&identities.cas().unwrap(), is_waited_for).unwrap();
+        let idle = next_step(false);
         expect!["nothing; to replace the CA, run `quorate-collector ca rotate`"].assert_eq(idle);
         identities.rotate(now).unwrap();
-        expect!["`quorate-collector ca switch`"].assert_eq(says(false));
+        expect!["`quorate-collector ca switch`"].assert_eq(next_step(false));
         expect![
             "fix what is listed as not ready; `quorate-collector ca switch` is refused until then"
         ]
-        .assert_eq(says(true));
+        .assert_eq(next_step(true));
         identities.switch(false, now).unwrap();
-        expect!["`quorate-collector ca retire`"].assert_eq(says(false));
-        expect!["wait for the agents to renew their certificates; `quorate-collector ca retire` is refused until then"].assert_eq(says(true));
+        expect!["`quorate-collector ca retire`"].assert_eq(next_step(false));
+        expect!["wait for the agents to renew their certificates; `quorate-collector ca retire` is refused until then"].assert_eq(next_step(true));
         identities.retire(false, now).unwrap();
-        assert_eq!(says(false), idle);
+        assert_eq!(next_step(false), idle);
     }
 }

@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let now = Timestamp::now();
     let addresses = match args.addresses.as_slice() {
         [] => host_name().into_iter().collect(),
-        said => said.to_vec(),
+        given => given.to_vec(),
     };
     let store = args
         .store
@@ -72,8 +72,8 @@ pub(super) fn join_command(
     identities: &Identities,
     token: &NewToken,
 ) -> anyhow::Result<String> {
-    let told = config.own_addresses(identities)?;
-    let first = told.enrolment.into_iter().next();
+    let own_addresses = config.own_addresses(identities)?;
+    let first = own_addresses.enrolment.into_iter().next();
     let first = first.unwrap_or_else(|| "ADDRESS:7461".to_owned());
     Ok(format!(
         "quorate-agent join {first} --token {} --cluster",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The maximum lifetime. Nobody would remember a token that is valid for longer.
-const LONGEST: Duration = Duration::from_secs(366 * 86_400);
+const MAX_LIFETIME: Duration = Duration::from_secs(366 * 86_400);
 
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let allowed = || "expected a number with s, m, h or d, such as 24h; at most 366d".to_owned();
@@ -21,7 +21,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
         .ok()
         .and_then(|number| number.checked_mul(seconds))
         .map(Duration::from_secs)
-        .filter(|lifetime| !lifetime.is_zero() && *lifetime <= LONGEST)
+        .filter(|lifetime| !lifetime.is_zero() && *lifetime <= MAX_LIFETIME)
         .ok_or_else(allowed)
 }
 

@@ -109,10 +109,10 @@ impl TargetStore {
             .context(
                 "the collector runs: stop it first, with `systemctl stop quorate-collector`",
             )?;
-        let mut said = Instant::now();
+        let mut last_progress = Instant::now();
         let progress = |rows| {
-            if said.elapsed() >= PROGRESS_EVERY {
-                said = Instant::now();
+            if last_progress.elapsed() >= PROGRESS_EVERY {
+                last_progress = Instant::now();
                 note(format!("{rows} rows copied"));
             }
         };

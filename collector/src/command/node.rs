@@ -72,7 +72,7 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
         NodeCommand::Revoke(RevokeNode { named }) => {
             let (_, identities) = named.place.open()?;
             let revoked = identities.revoke_node(&named.name, named.cluster.as_deref(), now)?;
-            print(what_went(&named.name, &revoked))
+            print(revocation_summary(&named.name, &revoked))
         }
         NodeCommand::RenameCluster(args) => {
             let (_, identities) = args.place.open()?;
@@ -95,7 +95,7 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
     }
 }
 
-fn what_went(name: &str, revoked: &Revocation) -> String {
+fn revocation_summary(name: &str, revoked: &Revocation) -> String {
     let mut lines = vec![format!(
         "revoked {name} of the cluster {}; it can join again only after `quorate-collector node approve {name}`",
         revoked.cluster.name

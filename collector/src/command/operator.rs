@@ -113,11 +113,11 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
         OperatorRole::Viewer => Role::Viewer,
     };
     let identity = Identity::person(args.cluster.clone(), role, args.name.clone())?;
-    let told = identities.with_other_members(&config.own_addresses(&identities)?);
+    let addresses = identities.with_other_members(&config.own_addresses(&identities)?);
     let (issued, key) = identities.add_person(&identity, Timestamp::now())?;
 
     let text = serde_json::to_string_pretty(&Credentials {
-        addresses: told.fleet,
+        addresses: addresses.fleet,
         certificate_pem: pem(&issued.der),
         key_pem: key.serialize_pem(),
         trust_pem: identities

@@ -51,10 +51,10 @@ use crate::web::Web;
 pub const RELOADED: &str =
     "reloaded receivers, routes and the heartbeat; other settings need a restart";
 
-/// How long shutdown waits for alerts in flight. `WRITTEN_DOWN` then allows for recording their
+/// How long shutdown waits for alerts in flight. `SHUTDOWN_RECORD_DELAY` then allows for recording their
 /// delivery.
-const LAST_WORD: Duration = Duration::from_secs(3);
-const WRITTEN_DOWN: Duration = Duration::from_millis(100);
+const SHUTDOWN_DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
+const SHUTDOWN_RECORD_DELAY: Duration = Duration::from_millis(100);
 /// Relative to the state directory.
 const LAST_HEARD: &str = "last-heard";
 
@@ -90,7 +90,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     roster.update_keepers().await?;
     let departures = MembershipTracker::new(collector.identities(), Arc::clone(&keepers));
 
-    let judge = GateService::new(
+    let gate = GateService::new(
         collector.identities(),
         Arc::clone(&keepers),
         collector.refusals(),
@@ -104,7 +104,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         can_write: ledger.can_write(),
     };
     let receivers = delivery.receivers();
-    let http = answer_http(http, sources(config, &collector, &delivery, &judge));
+    let http = answer_http(http, sources(config, &collector, &delivery, &gate));
     let supervised = SystemdWatchdog::new(
         Arc::clone(&systemd),
         Arc::clone(&keepers),
@@ -113,11 +113,11 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     );
     let (routes, health) = services(&collector, &keepers, receivers).await?;
     let routes = routes
-        .add_service(Arc::clone(&judge).service())
-        .add_service(AlertsService::service(Arc::clone(&judge)));
-    let (routes, page) = serve_page(page, &collector, routes, judge);
+        .add_service(Arc::clone(&gate).service())
+        .add_service(AlertsService::service(Arc::clone(&gate)));
+    let (routes, page) = serve_page(page, &collector, routes, gate);
     let changes = collector.changes();
-    let member = be_member(collector.identities(), Arc::clone(&keepers), &ledger);
+    let member = run_member(collector.identities(), Arc::clone(&keepers), &ledger);
     let mut delivery = tokio::spawn(delivery.run(taken));
     let ended: anyhow::Result<()> = tokio::select! {
             ended = collector.serve(routes, keepers, ended) => ended.map_err(anyhow::Error::from),
@@ -134,8 +134,8 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         };
     // The configuration channel is closed now. Let alerts in flight arrive and be recorded. Slower
     // ones are sent again after the next start.
-    if timeout(LAST_WORD, delivery).await.is_ok() {
-        sleep(WRITTEN_DOWN).await;
+    if timeout(SHUTDOWN_DELIVERY_TIMEOUT, delivery).await.is_ok() {
+        sleep(SHUTDOWN_RECORD_DELAY).await;
     }
     ended
 }
@@ -148,7 +148,7 @@ async fn open_ledger(config: &Config, identities: &Identities) -> anyhow::Result
 }
 
 /// Runs the tasks of a member. Never completes on a standalone collector.
-async fn be_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: &LedgerStore) {
+async fn run_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: &LedgerStore) {
     tokio::select! {
         () = pulse::run(identities, &keepers, ledger) => {}
         () = hand_over::run(Arc::clone(&keepers)) => {}
@@ -162,7 +162,7 @@ async fn services(
 ) -> anyhow::Result<(Routes, HealthReporter)> {
     let registrar = Registrar {
         identities: collector.identities(),
-        told: collector.agent_addresses(),
+        advertised: collector.agent_addresses(),
     };
     Ok(routes(
         Arc::clone(keepers),
@@ -211,12 +211,12 @@ fn serve_page(
     page: Option<Web>,
     collector: &Collector,
     services: Routes,
-    judge: Arc<GateService>,
+    gate: Arc<GateService>,
 ) -> (Routes, impl Future<Output = ()> + use<>) {
     let (services, serving) = match page {
         Some(web) => {
             let services = services.add_service(web.login_service().service());
-            let serving = web.serve(collector, services.clone(), judge);
+            let serving = web.serve(collector, services.clone(), gate);
             (services, Some(serving))
         }
         None => (services, None),
@@ -235,7 +235,7 @@ fn sources(
     config: &Config,
     collector: &Collector,
     delivery: &DeliveryService,
-    judge: &GateService,
+    gate: &GateService,
 ) -> MetricSources {
     MetricSources {
         keepers: Arc::clone(&delivery.keepers),
@@ -243,16 +243,16 @@ fn sources(
         can_write: delivery.can_write.clone(),
         connections: collector.connections(),
         refusals: collector.refusals(),
-        quotas: collector.screen().quotas,
-        given: Arc::clone(&judge.given),
+        quotas: collector.auth_layer().quotas,
+        given: Arc::clone(&gate.given),
         receivers: delivery.receivers(),
     }
 }
 
 /// Serves health and metrics. Never completes if they are disabled.
-async fn answer_http(door: Option<HttpListener>, sources: MetricSources) {
-    match door {
-        Some(door) => door.serve(sources).await,
+async fn answer_http(listener: Option<HttpListener>, sources: MetricSources) {
+    match listener {
+        Some(listener) => listener.serve(sources).await,
         None => pending().await,
     }
 }
@@ -268,7 +268,7 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
     };
     let version = env!("CARGO_PKG_VERSION");
     Keepers::new(ledger, Some(last_heard), version, writer(), own)
-        .of_a_member(is_member)
+        .with_member_mode(is_member)
         .declaring(declared(config))
         .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))
 }
@@ -338,7 +338,7 @@ fn signals(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
 /// If this fails, the listener logs when it runs out.
 fn raise_descriptors() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
-        .and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
+        .and_then(|(_, hard_limit)| setrlimit(Resource::RLIMIT_NOFILE, hard_limit, hard_limit));
     if let Err(error) = raised {
         tracing::warn!("cannot raise the limit of open files: {error}");
     }

@@ -31,7 +31,7 @@ const DAY_S_HOURS: &str = "00:00-24:00";
 
 config_file::keys! {
     struct RouteRow;
-    check route_is_whole;
+    check check_route;
     /// Receivers.
     "to" => to: Vec<Pattern> = Vec::new(), patterns;
     "severity" => severity: Severity = Severity::Warning, severity;
@@ -170,12 +170,12 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
             }
         }
     }
-    let is_told = |name: &str| {
+    let is_routed = |name: &str| {
         config.routes.is_empty() || config.routes.iter().any(|route| route.leads_to(name))
     };
     for named in &receivers {
         let name = named.receiver.name();
-        if !name.is_empty() && !is_told(name) {
+        if !name.is_empty() && !is_routed(name) {
             let why = format!(
                 "{name:?} is in no [[route]], so it would get no alerts: add it to a route, or remove it"
             );
@@ -185,7 +185,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     found
 }
 
-fn route_is_whole(row: &RouteRow) -> Vec<KeyConflict> {
+fn check_route(row: &RouteRow) -> Vec<KeyConflict> {
     let is_missing = row.to.is_empty();
     let found = is_missing.then(|| KeyConflict::new("to", "is missing: name a receiver"));
     found.into_iter().collect()

@@ -102,7 +102,7 @@ impl Config {
     pub(crate) fn own_addresses(&self, identities: &Identities) -> anyhow::Result<AgentAddresses> {
         Ok(match self.addresses.as_slice() {
             [] => self.with_ports(&identities.addresses()?)?,
-            said => self.with_ports(said)?,
+            configured => self.with_ports(configured)?,
         })
     }
 

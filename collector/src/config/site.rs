@@ -20,14 +20,14 @@ const MAX_THRESHOLD: u32 = 1_000_000_000;
 
 config_file::keys! {
     struct SwitchRow;
-    check switch_is_whole;
+    check check_switch;
     "name" => name: String = String::new(), switch_name;
     "ports" => ports: Vec<PortPattern> = Vec::new(), ports;
 }
 
 config_file::keys! {
     struct DependencyRow;
-    check dependency_is_whole;
+    check check_dependency;
     "service" => service: Option<SharedService> = None, service;
     "on" => on: Option<ServicePlace> = None, place;
 }
@@ -160,7 +160,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     found
 }
 
-fn switch_is_whole(row: &SwitchRow) -> Vec<KeyConflict> {
+fn check_switch(row: &SwitchRow) -> Vec<KeyConflict> {
     let name = row
         .name
         .is_empty()
@@ -172,7 +172,7 @@ fn switch_is_whole(row: &SwitchRow) -> Vec<KeyConflict> {
     name.into_iter().chain(ports).collect()
 }
 
-fn dependency_is_whole(row: &DependencyRow) -> Vec<KeyConflict> {
+fn check_dependency(row: &DependencyRow) -> Vec<KeyConflict> {
     let service = row
         .service
         .is_none()

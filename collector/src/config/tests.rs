@@ -20,8 +20,8 @@ fn check_wrong(text: &str, expect: &Expect) {
 /// Checks the start of the error, which names the line and the key.
 #[track_caller]
 fn check_names(text: &str, expect: &str) {
-    let said = parse(text).unwrap_err().to_string();
-    assert!(said.starts_with(expect), "{said}");
+    let message = parse(text).unwrap_err().to_string();
+    assert!(message.starts_with(expect), "{message}");
 }
 
 /// Returns the example with its commented-out settings enabled. Those have no space after the `#`.

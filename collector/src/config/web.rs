@@ -22,7 +22,7 @@ impl Config {
         };
         let texts = match self.addresses.as_slice() {
             [] => identities.addresses()?,
-            said => said.to_vec(),
+            configured => configured.to_vec(),
         };
         let addresses = texts.iter().map(|text| HostAddress::parse(text));
         let proxy_login = match self.web_proxy_user.as_str() {
@@ -74,8 +74,8 @@ pub(super) fn base(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "a path such as \"/quorate\", or \"\"";
     let base = text(value, ALLOWED)?;
     let is_word = |word: &str| {
-        let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"-_".contains(&letter);
-        !word.is_empty() && word.bytes().all(is_letter)
+        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-_".contains(&c);
+        !word.is_empty() && word.bytes().all(is_allowed)
     };
     let is_path = |path: &str| path.split('/').all(is_word) && path.len() <= MAX_CHARS;
     if base.is_empty() || base.strip_prefix('/').is_some_and(is_path) {
@@ -91,9 +91,9 @@ pub(super) fn frames(value: &Value<'_>) -> Taken<Vec<String>> {
     for origin in texts(value, ALLOWED)? {
         let rest = origin.strip_prefix("https://");
         let rest = rest.or_else(|| origin.strip_prefix("http://"));
-        let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || b"-.:[]".contains(&letter);
+        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-.:[]".contains(&c);
         let is_origin =
-            |rest: &str| !rest.is_empty() && rest.len() <= 255 && rest.bytes().all(is_letter);
+            |rest: &str| !rest.is_empty() && rest.len() <= 255 && rest.bytes().all(is_allowed);
         if !rest.is_some_and(is_origin) {
             return Err(refused(ALLOWED, format_args!("{origin:?}")));
         }
@@ -115,8 +115,8 @@ pub(super) fn proxies(value: &Value<'_>) -> Taken<Vec<IpAddr>> {
 pub(super) fn header(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "the name of a header in quotes, such as \"Remote-User\"";
     let name = text(value, ALLOWED)?;
-    let is_letter = |letter: u8| letter.is_ascii_alphanumeric() || letter == b'-';
-    if name.len() <= MAX_CHARS && name.bytes().all(is_letter) {
+    let is_allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'-';
+    if name.len() <= MAX_CHARS && name.bytes().all(is_allowed) {
         Ok(name.to_ascii_lowercase())
     } else {
         Err(refused(ALLOWED, format_args!("{name:?}")))
@@ -132,7 +132,7 @@ pub(super) fn issuer(value: &Value<'_>) -> Taken<String> {
     let issuer = text(value, ALLOWED)?;
     let is_here = ["http://127.0.0.1:", "http://localhost:"];
     let is_safe = issuer.starts_with("https://") || is_here.iter().any(|it| issuer.starts_with(it));
-    let is_address = issuer.bytes().all(|letter| letter.is_ascii_graphic());
+    let is_address = issuer.bytes().all(|c| c.is_ascii_graphic());
     if issuer.is_empty() || is_safe && is_address {
         Ok(issuer.to_owned())
     } else {

@@ -33,7 +33,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
         .await;
         let Some(placement) = keepers
             .placement()
-            .filter(|placement| placement.trouble.is_some())
+            .filter(|placement| placement.store_error.is_some())
         else {
             round = 0;
             continue;
@@ -95,7 +95,7 @@ async fn newer_decider(keeper: Keeper, address: String, turn: usize) -> Option<S
     let same = answers
         .iter()
         .flatten()
-        .filter(|said| **said == member)
+        .filter(|named| **named == member)
         .count();
     (same * 2 > nodes.len()).then_some(member)
 }

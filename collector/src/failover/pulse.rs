@@ -77,7 +77,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
                 }
                 pulse.liveness.store_was_away();
                 keepers
-                    .place(|placement| placement.trouble = Some(why))
+                    .place(|placement| placement.store_error = Some(why))
                     .await;
             }
         }

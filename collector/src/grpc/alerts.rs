@@ -22,7 +22,7 @@ const MESSAGE_BYTES: usize = 64 << 10;
 
 /// The implementation of the Alerts service.
 pub struct AlertsService {
-    judge: Arc<GateService>,
+    gate: Arc<GateService>,
 }
 
 impl fmt::Debug for AlertsService {
@@ -32,8 +32,8 @@ impl fmt::Debug for AlertsService {
 }
 
 impl AlertsService {
-    pub fn service(judge: Arc<GateService>) -> AlertsServer<Self> {
-        AlertsServer::new(Self { judge }).max_decoding_message_size(MESSAGE_BYTES)
+    pub fn service(gate: Arc<GateService>) -> AlertsServer<Self> {
+        AlertsServer::new(Self { gate }).max_decoding_message_size(MESSAGE_BYTES)
     }
 
     /// Passes a request to the cluster's keeper, and logs the request and its result.
@@ -45,22 +45,22 @@ impl AlertsService {
         ask: SilenceRequest,
     ) -> Result<Response<v1::AlertResponse>, Status> {
         let named = silence::named(&ask);
-        let answer = match self.judge.serving_keeper(cluster).await {
+        let answer = match self.gate.serving_keeper(cluster).await {
             Err(unknown) => silence::response(unknown.into()),
             Ok(keeper) => {
                 if let SilenceRequest::Silence(silence) = &ask
                     && let Some(subject) = &silence.subject
                 {
-                    let declared = self.judge.keepers.declared();
+                    let declared = self.gate.keepers.declared();
                     lookup::check_subject(&keeper, declared, subject.to_string()).await?;
                 }
-                let told = keeper.alerts(ask).await;
-                let answer = move |known: &LeaseView<'_>| Ok(silence::answer(known, told));
-                self.judge.at_leases(keeper, answer).await?
+                let outcome = keeper.alerts(ask).await;
+                let answer = move |known: &LeaseView<'_>| Ok(silence::answer(known, outcome));
+                self.gate.at_leases(keeper, answer).await?
             }
         };
         let outcome = (&answer.outcome.clone().unwrap_or_default()).into();
-        self.judge.log(asker, verb, cluster, &named, outcome).await;
+        self.gate.log(asker, verb, cluster, &named, outcome).await;
         Ok(Response::new(answer))
     }
 }
@@ -73,7 +73,7 @@ impl Alerts for AlertsService {
     ) -> Result<Response<v1::AlertResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
-        let cluster = self.judge.authorise(&asker, &request.cluster, &[])?;
+        let cluster = self.gate.authorize(&asker, &request.cluster, &[])?;
         let ask = silence::parse_request(&request, asker.name())?;
         self.ask(&asker, &cluster, "silence", ask).await
     }
@@ -84,7 +84,7 @@ impl Alerts for AlertsService {
     ) -> Result<Response<v1::AlertResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
-        let cluster = self.judge.authorise(&asker, &request.cluster, &[])?;
+        let cluster = self.gate.authorize(&asker, &request.cluster, &[])?;
         let ask = SilenceRequest::Expire {
             id: request.id,
             by: asker.name(),
@@ -98,7 +98,7 @@ impl Alerts for AlertsService {
     ) -> Result<Response<v1::AlertResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
-        let cluster = self.judge.authorise(&asker, &request.cluster, &[])?;
+        let cluster = self.gate.authorize(&asker, &request.cluster, &[])?;
         let ask = silence::parse_acknowledgement(&request, asker.name())?;
         self.ask(&asker, &cluster, "acknowledge", ask).await
     }
@@ -110,10 +110,10 @@ impl Alerts for AlertsService {
     ) -> Result<Response<v1::ListSilencesResponse>, Status> {
         let asker = asker(&request)?;
         let wanted = request.into_inner().cluster;
-        let cluster = self.judge.authorise(&asker, &wanted, &[])?;
-        let keeper = self.judge.serving_keeper(&cluster).await;
+        let cluster = self.gate.authorize(&asker, &wanted, &[])?;
+        let keeper = self.gate.serving_keeper(&cluster).await;
         let keeper = keeper.map_err(|unknown| not_known("silences", &unknown))?;
-        let list = self.judge.at_leases(keeper, silence::list).await?;
+        let list = self.gate.at_leases(keeper, silence::list).await?;
         Ok(Response::new(list))
     }
 }

@@ -30,7 +30,7 @@ const SHARED_MS: u64 = 10_000;
 /// How long a failure is reused, for the callers that queued behind it.
 const NONE_SHARED_MS: u64 = 2_000;
 /// The most cached answers per kind of daemon.
-const MOST_KEPT: usize = 32;
+const MAX_CACHED: usize = 32;
 
 const _: () = assert!(
     SHARED_MS + ALL_NODES.as_secs() * 1_000 < OLDEST_ANSWER_MS,
@@ -106,7 +106,7 @@ fn may_have_ceph(view: &ClusterView) -> bool {
 
 async fn answer(keeper: &Keeper, question: CephQuestion, of: &Candidates) -> CephAnswer {
     let until = Instant::now() + ALL_NODES;
-    let Ok(mut kept) = timeout_at(until, keeper.last_said().of_ceph(question.what).lock()).await
+    let Ok(mut kept) = timeout_at(until, keeper.answer_cache().of_ceph(question.what).lock()).await
     else {
         let why = "timed out waiting for other queries to Ceph";
         return none(keeper, question, of.first.clone(), why.to_owned());
@@ -117,7 +117,7 @@ async fn answer(keeper: &Keeper, question: CephQuestion, of: &Candidates) -> Cep
         return same.clone();
     }
     let answer = ask(keeper, question, of, until).await;
-    if kept.len() >= MOST_KEPT {
+    if kept.len() >= MAX_CACHED {
         kept.remove(0);
     }
     kept.push(answer.clone());
@@ -144,21 +144,21 @@ async fn ask(
     for node in std::iter::once(&of.first).chain(&of.second) {
         let asked_at_ms = keeper.now().mono_ms;
         let within = ONE_NODE.min(until.saturating_duration_since(Instant::now()));
-        let said = match timeout(within, keeper.ask(node, probe(&question))).await {
+        let reply = match timeout(within, keeper.ask(node, probe(&question))).await {
             Ok(Ok(json)) => serde_json::from_str::<OkToStop>(&json)
                 .map_err(|error| format!("cannot read the answer of {node}: {error}")),
             Ok(Err(none)) => Err(none.to_string()),
             Err(_) => Err(format!("the Ceph query via {node} timed out")),
         };
-        match said {
+        match reply {
             Err(reason) => why.push(reason),
-            Ok(said) => {
-                let is_clear = said.ok.is_some();
+            Ok(reply) => {
+                let is_clear = reply.ok.is_some();
                 let answer = CephAnswer {
                     question: question.clone(),
                     node: node.clone(),
                     asked_at_ms,
-                    said: Ok(said),
+                    said: Ok(reply),
                 };
                 if is_clear {
                     return answer;

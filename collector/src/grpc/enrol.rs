@@ -28,16 +28,16 @@ use crate::identity::enrolment::{Applicant, NotEnrolled};
 use crate::identity::machine::{FormerProof, MachineProof};
 use crate::identity::name_claim::{Doubt, Witnesses};
 use crate::identity::node::KnownCluster;
-use crate::identity::nodelist::MOST_NODES;
+use crate::identity::nodelist::MAX_NODES;
 use crate::identity::{Identities, IdentityError};
 use crate::tls_listener::handshakes::source;
 
 /// The request size limit. Ample for a key and the nodelist of the largest corosync cluster.
 const MESSAGE_BYTES: usize = 64 << 10;
 /// The length limit of node and cluster names. Longer names are not echoed in responses or logs.
-const MOST_NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 /// The most failures per address and minute. Guessing a 160-bit secret is hopeless anyway.
-const MOST_FAILURES: u32 = 30;
+const MAX_FAILURES: u32 = 30;
 /// The error for every bad token. It is always the same, to reveal nothing about existing tokens.
 const BAD_TOKEN: &str = "this token is invalid or expired: run `quorate-collector token create` on the collector for a new one";
 
@@ -48,7 +48,7 @@ pub struct Enrol {
     keepers: Arc<Keepers>,
     refusals: Arc<Refusals>,
     failures: Mutex<RateLimit>,
-    told: AgentAddresses,
+    advertised: AgentAddresses,
 }
 
 impl Enrol {
@@ -56,14 +56,14 @@ impl Enrol {
         identities: Arc<Identities>,
         keepers: Arc<Keepers>,
         refusals: Arc<Refusals>,
-        told: AgentAddresses,
+        advertised: AgentAddresses,
     ) -> EnrolmentServer<Self> {
         let service = Self {
             identities,
             keepers,
             refusals,
-            failures: Mutex::new(RateLimit::new(MOST_FAILURES)),
-            told,
+            failures: Mutex::new(RateLimit::new(MAX_FAILURES)),
+            advertised,
         };
         EnrolmentServer::new(service).max_decoding_message_size(MESSAGE_BYTES)
     }
@@ -129,7 +129,7 @@ impl Enrolment for Enrol {
             ));
         }
         let request = request.into_inner();
-        let node: String = request.node.chars().take(MOST_NAME_BYTES).collect();
+        let node: String = request.node.chars().take(MAX_NAME_BYTES).collect();
         let applicant = applicant(request).inspect_err(|status| {
             self.failures().add(from, Instant::now());
             let (reason, more) = match status.code() {
@@ -166,7 +166,7 @@ impl Enrolment for Enrol {
             .map_err(|error| self.refuse(stranger, &node, &NotEnrolled::Identity(error)))?;
         Ok(Response::new(v1::EnrolResponse {
             credentials: Some(credentials),
-            addresses: self.identities.with_other_members(&self.told).fleet,
+            addresses: self.identities.with_other_members(&self.advertised).fleet,
             authority: Some(self.identities.authority()),
         }))
     }
@@ -248,8 +248,8 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
             node.as_str()
         )));
     }
-    if let Some(told) = &request.authority
-        && !is_uuid(&told.collector)
+    if let Some(authority) = &request.authority
+        && !is_uuid(&authority.collector)
     {
         return Err(Status::invalid_argument(
             "authority.collector: it is not a lower-case UUID",
@@ -292,9 +292,9 @@ fn former(proof: v1::FormerCertificate) -> FormerProof {
 
 /// Parses the node names of a cluster, as sent by an enrolling or enrolled node.
 pub(crate) fn nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
-    if names.len() > MOST_NODES {
+    if names.len() > MAX_NODES {
         return Err(Status::invalid_argument(format!(
-            "nodelist: {} names are more than {MOST_NODES}",
+            "nodelist: {} names are more than {MAX_NODES}",
             names.len()
         )));
     }
@@ -310,11 +310,11 @@ pub(crate) fn node_name(field: &str, name: String) -> Result<NodeName, Status> {
 
 /// Rejects a name that is too long to echo in errors and logs.
 pub(crate) fn bounded(field: &str, name: &str) -> Result<(), Status> {
-    if name.len() <= MOST_NAME_BYTES {
+    if name.len() <= MAX_NAME_BYTES {
         return Ok(());
     }
     Err(Status::invalid_argument(format!(
-        "{field}: {} bytes are more than {MOST_NAME_BYTES}",
+        "{field}: {} bytes are more than {MAX_NAME_BYTES}",
         name.len()
     )))
 }

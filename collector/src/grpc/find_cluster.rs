@@ -43,7 +43,7 @@ pub(super) fn elsewhere(
         return Ok(None);
     };
     if let Some(why) = placement
-        .trouble
+        .store_error
         .as_ref()
         .filter(|_| placement.members.is_empty())
     {

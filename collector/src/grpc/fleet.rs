@@ -26,7 +26,7 @@ use crate::authorization::concurrency_limit::ConcurrencyLimit;
 use crate::authorization::peer::{Peer, peer};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::clusters::keepers::Keepers;
-use crate::keeper::handle::{Keeper, ToAgent, way_to_agent};
+use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::keeper::hello::{self, Greeting};
 use crate::keeper::intake::Intake;
 use crate::keeper::mailbox::MailboxSender;
@@ -130,7 +130,7 @@ impl Fleet for FleetService {
                 .refuse(RefusalReason::TooManyConnections, peer.address, more);
             Status::resource_exhausted(why)
         })?;
-        let (to_agent, from_here) = way_to_agent();
+        let (to_agent, from_here) = agent_channel();
         let stream = AgentStream {
             cluster,
             node,
@@ -264,7 +264,7 @@ impl AgentStream {
         self.identities.spoke(&self.peer, trust).await;
         let keeper = self
             .keepers
-            .keeper_or_living_decider(&self.cluster, &self.node)
+            .keeper_or_live_decider(&self.cluster, &self.node)
             .await
             .map_err(Status::from)?;
         // A node that has reported before already has its memory allocated.

@@ -26,7 +26,7 @@ use crate::grpc::tally::AnswerCounts;
 use crate::grpc::{lookup, node_questions};
 use crate::identity::Identities;
 use crate::identity::node::{KnownCluster, NodeError};
-use crate::identity::nodelist::MOST_NODES;
+use crate::identity::nodelist::MAX_NODES;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::{LeaseAnswer, LeaseRequest};
 use crate::verdicts::VerdictRequest;
@@ -62,13 +62,13 @@ impl GateService {
     }
 
     /// Checks that the caller may make this request for these nodes, and returns the cluster.
-    pub(crate) fn authorise(
+    pub(crate) fn authorize(
         &self,
         asker: &Asker,
         cluster: &str,
         nodes: &[String],
     ) -> Result<KnownCluster, Status> {
-        let judged = self.authorize(asker, cluster, nodes);
+        let judged = self.check_scope(asker, cluster, nodes);
         let cluster = judged.inspect_err(|status| {
             let reason = match status.code() {
                 Code::PermissionDenied => RefusalReason::NotAllowed,
@@ -81,15 +81,15 @@ impl GateService {
         Ok(cluster)
     }
 
-    fn authorize(
+    fn check_scope(
         &self,
         asker: &Asker,
         cluster: &str,
         nodes: &[String],
     ) -> Result<KnownCluster, Status> {
-        if nodes.len() > MOST_NODES {
+        if nodes.len() > MAX_NODES {
             return Err(Status::invalid_argument(format!(
-                "nodes: {} are more than {MOST_NODES}",
+                "nodes: {} are more than {MAX_NODES}",
                 nodes.len()
             )));
         }
@@ -191,7 +191,7 @@ impl GateService {
         };
         let declared = self.keepers.declared();
         lookup::check_parts(&keeper, declared, wanted.parts().collect()).await?;
-        let just_said = if check.is_watch {
+        let fresh_answers = if check.is_watch {
             node_questions::ask_without_ceph(&keeper).await
         } else {
             node_questions::ask(&keeper, declared, &wanted).await
@@ -204,7 +204,14 @@ impl GateService {
         let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
         let judge = move || {
             let (view, now) = (keeper.view(), keeper.now());
-            let basis = basis(&view, keepers.declared(), wanted, &asker, now, just_said);
+            let basis = basis(
+                &view,
+                keepers.declared(),
+                wanted,
+                &asker,
+                now,
+                fresh_answers,
+            );
             let verdict = basis.judge();
             if check.is_watch {
                 return Ok(verdict);
@@ -279,7 +286,7 @@ impl GateService {
         lookup::check_lease_request(&keeper, declared, &ask).await?;
         // Ask the nodes first: the keeper decides in a single step and cannot wait for them.
         if let LeaseRequest::Begin(begin) = &mut ask {
-            begin.just_said = node_questions::ask(&keeper, declared, &begin.request).await;
+            begin.fresh_answers = node_questions::ask(&keeper, declared, &begin.request).await;
         }
         let (asker, to_judge) = (ask.asker().to_owned(), ask.to_judge().cloned());
         let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {
@@ -308,7 +315,7 @@ impl GateService {
     }
 }
 
-fn nobody_named() -> Status {
+fn no_node_named() -> Status {
     Status::invalid_argument("nodes: name at least one node, switch or network")
 }
 
@@ -329,10 +336,10 @@ fn named(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
     let networks = check.networks.iter();
     named.extend(networks.map(|link| format!("corosync network {link}")));
     match named.len() {
-        0 => Err(nobody_named()),
-        1..=MOST_NODES => Ok(named),
+        0 => Err(no_node_named()),
+        1..=MAX_NODES => Ok(named),
         many => Err(Status::invalid_argument(format!(
-            "the request names {many} items, and the limit is {MOST_NODES}"
+            "the request names {many} items, and the limit is {MAX_NODES}"
         ))),
     }
 }
@@ -345,7 +352,7 @@ impl Gate for GateService {
     ) -> Result<Response<v1::Verdict>, Status> {
         let asker = asker(&request)?;
         let check = request.into_inner();
-        let cluster = self.authorise(&asker, &check.cluster, &check.nodes)?;
+        let cluster = self.authorize(&asker, &check.cluster, &check.nodes)?;
         let named = named(&check)?;
         let is_watch = check.is_watch;
         let verdict = self.verdict(&cluster, check, asker.name()).await?;
@@ -365,7 +372,7 @@ impl Gate for GateService {
         let asker = asker(&request)?;
         let begin = request.into_inner();
         let check = begin.check.clone().unwrap_or_default();
-        let cluster = self.authorise(&asker, &check.cluster, &check.nodes)?;
+        let cluster = self.authorize(&asker, &check.cluster, &check.nodes)?;
         let named = named(&check)?;
         let nodes = check.nodes.iter().cloned();
         let nodes = nodes.map(|name| node_name("nodes", name));
@@ -382,7 +389,7 @@ impl Gate for GateService {
         let end = request.into_inner();
         let of = lease::leased_part(end.node, end.switch)?;
         let named = [of.to_string()];
-        let cluster = self.authorise(&asker, &end.cluster, &nodes_of(&of))?;
+        let cluster = self.authorize(&asker, &end.cluster, &nodes_of(&of))?;
         let ask = lease::end(of, asker.name(), end.not_rebooted);
         let response = self.change(&asker, &cluster, ("end", &named), ask);
         response.await.map(Response::new)
@@ -396,7 +403,7 @@ impl Gate for GateService {
         let request = request.into_inner();
         let of = lease::leased_part(request.node, request.switch)?;
         let named = [of.to_string()];
-        let cluster = self.authorise(&asker, &request.cluster, &nodes_of(&of))?;
+        let cluster = self.authorize(&asker, &request.cluster, &nodes_of(&of))?;
         let ask = LeaseRequest::Break {
             of,
             by: asker.name(),
@@ -413,7 +420,7 @@ impl Gate for GateService {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let nodes = [request.node];
-        let cluster = self.authorise(&asker, &request.cluster, &nodes)?;
+        let cluster = self.authorize(&asker, &request.cluster, &nodes)?;
         let ask = LeaseRequest::AddNote {
             node: node_name("node", nodes[0].clone())?,
             by: asker.name(),
@@ -429,7 +436,7 @@ impl Gate for GateService {
     ) -> Result<Response<v1::AcceptanceResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
-        let cluster = self.authorise(&asker, &request.cluster, &[])?;
+        let cluster = self.authorize(&asker, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
         let ask = accepted::accept(&request, asker.name())?;
         let response = self.change(&asker, &cluster, ("accept", &named), ask);
@@ -443,7 +450,7 @@ impl Gate for GateService {
     ) -> Result<Response<v1::AcceptanceResponse>, Status> {
         let asker = asker(&request)?;
         let request = request.into_inner();
-        let cluster = self.authorise(&asker, &request.cluster, &[])?;
+        let cluster = self.authorize(&asker, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
         let ask = accepted::revoke(&request, asker.name())?;
         let response = self.change(&asker, &cluster, ("revoke", &named), ask);
@@ -456,7 +463,7 @@ impl Gate for GateService {
         request: Request<v1::ListAcceptancesRequest>,
     ) -> Result<Response<v1::ListAcceptancesResponse>, Status> {
         let asker = asker(&request)?;
-        let cluster = self.authorise(&asker, &request.into_inner().cluster, &[])?;
+        let cluster = self.authorize(&asker, &request.into_inner().cluster, &[])?;
         let keeper = self.keeper(&cluster).await?;
         let list = self.at_leases(keeper, accepted::list).await?;
         Ok(Response::new(list))
@@ -468,7 +475,7 @@ impl Gate for GateService {
         request: Request<v1::ListLeasesRequest>,
     ) -> Result<Response<v1::ListLeasesResponse>, Status> {
         let asker = asker(&request)?;
-        let cluster = self.authorise(&asker, &request.into_inner().cluster, &[])?;
+        let cluster = self.authorize(&asker, &request.into_inner().cluster, &[])?;
         let keeper = self.keeper(&cluster).await?;
         let list = self.at_leases(keeper, |leases| leases.list()).await?;
         Ok(Response::new(list))

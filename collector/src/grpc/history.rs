@@ -104,7 +104,7 @@ impl HistoryReader {
         };
         let newest = self.ledger.newest(&wanted).await?;
         match after {
-            None => Ok(behind(&newest, *last)),
+            None => Ok(cursor_for_last(&newest, *last)),
             Some(place) if place.event > newest.last_event => {
                 Err(HistoryStop::Told(Status::out_of_range(format!(
                     "the ledger was restored or replaced: it has {} events, but you already read up to {}",
@@ -205,7 +205,7 @@ fn is_before(event: &KeptEvent, step: &KeptStep) -> bool {
 
 /// Returns the cursor before the newest `last` events and steps combined. With `None`, returns the
 /// cursor before all entries in `newest`.
-fn behind(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
+fn cursor_for_last(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
     let mut events = newest.events.as_slice();
     let mut steps = newest.steps.as_slice();
     let mut place = v1::HistoryCursor {
@@ -266,7 +266,7 @@ fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
 }
 
 fn of_step(kept: &KeptStep) -> v1::HistoryEntry {
-    let opening = kept.opening_said();
+    let opening = kept.opening_details();
     let happened = HistoryLine::of_step(&kept.step, opening);
     let said = match &kept.step.step {
         IncidentStep::Opened { said, .. }

@@ -108,13 +108,13 @@ fn deliveries(alerts: &Alerts, incident: Number) -> Vec<v1::AlertDelivery> {
             at_unix_ms: Some(one.at_unix_ms),
             error: one.failure.clone(),
         });
-    let owed = alerts
+    let pending = alerts
         .owed()
-        .filter(|owed| owed.members.contains(&incident));
-    let waiting = owed.flat_map(|owed| {
-        owed.to.iter().map(|receiver| v1::AlertDelivery {
+        .filter(|pending| pending.members.contains(&incident));
+    let waiting = pending.flat_map(|pending| {
+        pending.to.iter().map(|receiver| v1::AlertDelivery {
             receiver: receiver.clone(),
-            kind: alert_kind(owed.message.kind).into(),
+            kind: alert_kind(pending.message.kind).into(),
             ..v1::AlertDelivery::default()
         })
     });

@@ -49,7 +49,7 @@ pub(crate) fn basis(
     request: Request,
     asker: &str,
     now: Now,
-    just_said: FreshAnswers,
+    fresh_answers: FreshAnswers,
 ) -> Basis {
     let lease = view.leases.as_ref().and_then(|leases| leases.current());
     Basis {
@@ -58,8 +58,8 @@ pub(crate) fn basis(
             ..Cluster::clone(&view.seen)
         },
         leases: view.leases.clone(),
-        found: just_said.with_found(Arc::clone(&view.found)),
-        ceph_answers: just_said.ceph,
+        found: fresh_answers.with_found(Arc::clone(&view.found)),
+        ceph_answers: fresh_answers.ceph,
         is_holder: lease.is_some_and(|lease| lease.grant.owner == asker),
         ..declared.basis(request, now)
     }

@@ -55,7 +55,7 @@ pub(crate) fn begin(
         planned_s,
         waits_for_end: request.waits_for_end,
         request_id: request_id(request.request_id)?,
-        just_said: FreshAnswers::default(),
+        fresh_answers: FreshAnswers::default(),
     }))
 }
 

@@ -46,7 +46,7 @@ pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
 /// nodes were asked share the result.
 async fn hanging(keeper: &Keeper) -> Vec<Finding> {
     let came_ms = keeper.now().mono_ms;
-    let mut last = keeper.last_said().hanging.lock().await;
+    let mut last = keeper.answer_cache().hanging.lock().await;
     if let Some((asked_at_ms, found)) = &*last
         && came_ms < *asked_at_ms
     {
@@ -75,7 +75,7 @@ async fn hanging(keeper: &Keeper) -> Vec<Finding> {
     }
     let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();
     // After this, the view includes everything that the nodes reported before they answered.
-    keeper.takes_a_turn().await;
+    keeper.is_responsive().await;
     *last = Some((asked_at_ms, found.clone()));
     found
 }

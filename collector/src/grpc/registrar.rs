@@ -19,7 +19,7 @@ use crate::identity::{Identities, IdentityError};
 #[derive(Debug)]
 pub struct Registrar {
     pub identities: Arc<Identities>,
-    pub told: AgentAddresses,
+    pub advertised: AgentAddresses,
 }
 
 #[tonic::async_trait]
@@ -39,13 +39,13 @@ impl fleet::IdentityService for Registrar {
         request: v1::ClusterTokenRequest,
     ) -> Result<v1::ClusterTokenResponse, Status> {
         let (identities, peer) = (Arc::clone(&self.identities), peer.clone());
-        let told = self.identities.with_other_members(&self.told);
+        let advertised = self.identities.with_other_members(&self.advertised);
         let now = Timestamp::now();
-        waiting(move || renew::cluster_token(&identities, &told, &peer, request, now)).await
+        waiting(move || renew::cluster_token(&identities, &advertised, &peer, request, now)).await
     }
 
     fn addresses(&self) -> Vec<String> {
-        self.identities.with_other_members(&self.told).fleet
+        self.identities.with_other_members(&self.advertised).fleet
     }
 
     async fn spoke(&self, peer: &Peer, trust: Vec<Fingerprint>) {

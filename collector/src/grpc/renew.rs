@@ -50,7 +50,7 @@ pub fn renew(
 /// writes, as [`renew`] does.
 pub fn cluster_token(
     identities: &Identities,
-    told: &AgentAddresses,
+    advertised: &AgentAddresses,
     peer: &Peer,
     request: v1::ClusterTokenRequest,
     now: Timestamp,
@@ -81,7 +81,7 @@ pub fn cluster_token(
     Ok(v1::ClusterTokenResponse {
         token: new.token.to_text(),
         not_after_unix_s: new.not_after.as_second(),
-        enrolment_addresses: told.enrolment.clone(),
+        enrolment_addresses: advertised.enrolment.clone(),
     })
 }
 

@@ -59,7 +59,7 @@ async fn sees(keeper: &Keeper, witness: &NodeName, node: &NodeName, wanted: &str
         let node = node.as_str().to_owned();
         let question = Question::JoiningNode(JoiningNode { node });
         match keeper.ask(witness, question).await {
-            Ok(said) if said == wanted => return true,
+            Ok(reported) if reported == wanted => return true,
             Ok(_) => sleep(AGAIN_AFTER).await,
             Err(_) => return false,
         }

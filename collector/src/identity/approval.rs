@@ -17,7 +17,7 @@ use super::{DatabaseContext, Identities, IdentityError};
 const WAITS: SignedDuration = SignedDuration::from_hours(24);
 /// The limit of pending requests per cluster; the oldest are dropped. An approval by key works
 /// without a pending request.
-const MOST_OF_A_CLUSTER: u32 = 64;
+const MAX_PER_CLUSTER: u32 = 64;
 /// The number of key digits that a person compares: too many to match by brute force.
 const SHOWN: usize = 20;
 
@@ -148,7 +148,7 @@ impl Identities {
                 .execute(
                     "DELETE FROM approval WHERE since_unix_s <= ?1 OR cluster = ?2 AND said_yes = 0 AND rowid NOT IN (
                          SELECT rowid FROM approval WHERE cluster = ?2 ORDER BY since_unix_s DESC, rowid DESC LIMIT ?3)",
-                    params![oldest(now), cluster, MOST_OF_A_CLUSTER],
+                    params![oldest(now), cluster, MAX_PER_CLUSTER],
                 )
                 .doing("deleting old join requests")?;
             Ok(())
@@ -161,14 +161,14 @@ fn keep(
     cluster: &str,
     name: &str,
     key: &str,
-    said_yes: bool,
+    is_approved: bool,
     now: Timestamp,
 ) -> Result<(), IdentityError> {
     changes
         .execute(
             "INSERT INTO approval (cluster, name, key, since_unix_s, said_yes) VALUES (?1, ?2, ?3, ?4, ?5)
              ON CONFLICT DO UPDATE SET since_unix_s = ?4, said_yes = max(said_yes, ?5)",
-            params![cluster, name, key, now.as_second(), said_yes],
+            params![cluster, name, key, now.as_second(), is_approved],
         )
         .doing("saving a join request")?;
     Ok(())

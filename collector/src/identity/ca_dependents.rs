@@ -172,9 +172,9 @@ impl Identities {
             return Ok(());
         }
         self.write(|changes| {
-            let said = params![identity, peer.serial, trust, now.as_second()];
+            let values = params![identity, peer.serial, trust, now.as_second()];
             changes
-                .execute(sql, said)
+                .execute(sql, values)
                 .doing("saving what an agent trusts")?;
             end_older(changes, peer, now)
         })
@@ -223,10 +223,10 @@ pub(super) fn dependents(
     now: Timestamp,
 ) -> Result<Vec<CaDependent>, IdentityError> {
     let mut living: BTreeMap<String, Vec<u32>> = BTreeMap::new();
-    for (identity, ca) in living_certificates(connection, now)? {
+    for (identity, ca) in valid_certificates(connection, now)? {
         living.entry(identity).or_default().push(ca);
     }
-    let mut spoke = last_spoken(connection, now)?;
+    let mut spoke = last_reports(connection, now)?;
     let mut dependents = Vec::new();
     for (text, living) in living {
         let damaged = |_| IdentityError::Damaged {
@@ -247,7 +247,7 @@ pub(super) fn dependents(
     Ok(dependents)
 }
 
-fn living_certificates(
+fn valid_certificates(
     connection: &Connection,
     now: Timestamp,
 ) -> Result<Vec<(String, u32)>, IdentityError> {
@@ -265,7 +265,7 @@ fn living_certificates(
 }
 
 /// Returns each agent's last report, except those made with a revoked or expired certificate.
-fn last_spoken(
+fn last_reports(
     connection: &Connection,
     now: Timestamp,
 ) -> Result<BTreeMap<String, ReportedTrust>, IdentityError> {

@@ -87,7 +87,7 @@ impl Identities {
     ) -> Result<IssuedCertificate, NotRenewed> {
         let (identity, serial) = (&peer.identity, peer.serial.as_str());
         self.act(&peer.actor(), now, |changes| {
-            if !is_living(changes, serial, now)? {
+            if !is_valid(changes, serial, now)? {
                 return Err(NotRenewed::NotLiving);
             }
             if standing_of(changes, identity)? == Some(NodeStanding::Left) {
@@ -227,7 +227,7 @@ fn keep(
 }
 
 /// Returns the latest expiry time among an identity's valid certificates.
-pub(super) fn living_until(
+pub(super) fn valid_until(
     connection: &Connection,
     identity: &Identity,
     now: Timestamp,
@@ -246,7 +246,7 @@ pub(super) fn living_until(
     until.map(time).transpose()
 }
 
-pub(super) fn is_living(
+pub(super) fn is_valid(
     connection: &Connection,
     serial: &str,
     now: Timestamp,

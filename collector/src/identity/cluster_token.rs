@@ -8,7 +8,7 @@ use facts::identity::ClusterId;
 use jiff::Timestamp;
 use rusqlite::params;
 
-use super::certificate::is_living;
+use super::certificate::is_valid;
 use super::node::{NodeStanding, standing_of};
 use super::nodelist::is_listed;
 use super::quota::check_tokens;
@@ -20,7 +20,7 @@ use crate::authorization::peer::Peer;
 const CLUSTER_FILE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// The limit of valid tokens per cluster. Beyond it the oldest are revoked, so repeated requests
 /// gain nothing.
-const MOST_OF_A_CLUSTER: u32 = 64;
+const MAX_PER_CLUSTER: u32 = 64;
 
 impl Identities {
     /// Creates a token for the nodes that are in the cluster's nodelist when they join.
@@ -32,7 +32,7 @@ impl Identities {
     ) -> Result<NewToken, TokenError> {
         let node = &peer.identity;
         self.act(&peer.actor(), now, |changes| {
-            if !is_living(changes, &peer.serial, now)? {
+            if !is_valid(changes, &peer.serial, now)? {
                 return Err(TokenError::NotLiving);
             }
             if standing_of(changes, node)? != Some(NodeStanding::Enrolled)
@@ -62,7 +62,7 @@ impl Identities {
             changes
                 .execute(
                     sql,
-                    params![now.as_second(), cluster.as_str(), MOST_OF_A_CLUSTER],
+                    params![now.as_second(), cluster.as_str(), MAX_PER_CLUSTER],
                 )
                 .doing("ending the oldest tokens of a cluster")?;
             let did = format!("got the token {} for the join file of its cluster", new.id);

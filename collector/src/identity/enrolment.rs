@@ -21,7 +21,7 @@ use super::name_claim::{Doubt, Witnesses, check_machine, leave_former};
 use super::node::{
     KnownCluster, NodeStanding, add_cluster, clusters, names, set_standing, standing_of,
 };
-use super::nodelist::{self, MOST_NODES, is_listed};
+use super::nodelist::{self, MAX_NODES, is_listed};
 use super::quota::{TooOften, check_certificates, forget_certificates};
 use super::rotation::{CaStanding, cas};
 use super::token::{Token, TokenKind, TokenStanding, find};
@@ -84,7 +84,7 @@ pub enum NotEnrolled {
          give it its own token (`quorate-collector token create`)"
     )]
     NotListed { node: NodeName },
-    #[error("its cluster has reached the limit of {MOST_NODES} nodes")]
+    #[error("its cluster has reached the limit of {MAX_NODES} nodes")]
     TooMany,
     #[error(transparent)]
     TooOften(#[from] TooOften),
@@ -101,14 +101,14 @@ pub enum NotEnrolled {
     )]
     OtherAuthority { known: String, own: String },
     #[error(
-        "a cluster {name:?} with the same node names already has the id {known}, not {said}. If its CA was \
+        "a cluster {name:?} with the same node names already has the id {known}, not {claimed}. If its CA was \
          replaced, or this is another cluster, give it its own token: `quorate-collector token create --cluster \
-         {said}`"
+         {claimed}`"
     )]
     ReplacedCa {
         name: String,
         known: ClusterId,
-        said: ClusterId,
+        claimed: ClusterId,
     },
     #[error(transparent)]
     Identity(#[from] IdentityError),
@@ -264,12 +264,12 @@ fn check_cluster(
     applicant: &Applicant,
     now: Timestamp,
 ) -> Result<(), NotEnrolled> {
-    let said = &applicant.cluster;
+    let claimed = &applicant.cluster;
     let known = clusters(changes)?;
-    let is_known = known.iter().any(|cluster| cluster.id == said.id);
-    let is_for_it = token.cluster.as_ref() == Some(&said.id);
+    let is_known = known.iter().any(|cluster| cluster.id == claimed.id);
+    let is_for_it = token.cluster.as_ref() == Some(&claimed.id);
     if !is_known && !is_for_it {
-        for cluster in known.into_iter().filter(|known| known.name == said.name) {
+        for cluster in known.into_iter().filter(|known| known.name == claimed.name) {
             let is_shared = names(changes, &cluster.id)?
                 .iter()
                 .any(|(name, _, _)| applicant.nodelist.contains(name) || *name == applicant.node);
@@ -277,7 +277,7 @@ fn check_cluster(
                 return Err(NotEnrolled::ReplacedCa {
                     name: cluster.name,
                     known: cluster.id,
-                    said: said.id.clone(),
+                    claimed: claimed.id.clone(),
                 });
             }
         }
@@ -289,10 +289,10 @@ fn check_cluster(
     if is_known {
         return Ok(());
     }
-    add_cluster(changes, said, now)?;
+    add_cluster(changes, claimed, now)?;
     let mut names = applicant.nodelist.clone();
     names.insert(applicant.node.clone());
-    Ok(nodelist::add(changes, &said.id, &names)?)
+    Ok(nodelist::add(changes, &claimed.id, &names)?)
 }
 
 fn check_number(changes: &Transaction<'_>, identity: &Identity) -> Result<(), NotEnrolled> {
@@ -307,7 +307,7 @@ fn check_number(changes: &Transaction<'_>, identity: &Identity) -> Result<(), No
             |row| row.get(0),
         )
         .doing("counting the nodes of a cluster")?;
-    if usize::try_from(others).is_ok_and(|others| others >= MOST_NODES) {
+    if usize::try_from(others).is_ok_and(|others| others >= MAX_NODES) {
         return Err(NotEnrolled::TooMany);
     }
     Ok(())

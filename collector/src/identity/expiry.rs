@@ -17,7 +17,7 @@ const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
 /// A waiting node repeats its request within minutes.
 const ASKED_WITHIN: SignedDuration = SignedDuration::from_mins(15);
 /// Long enough to appear in at least one weekly message.
-const TOLD_FOR: SignedDuration = SignedDuration::from_hours(8 * 24);
+const REPORTED_FOR: SignedDuration = SignedDuration::from_hours(8 * 24);
 
 /// A notice, typically about something that expires soon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,7 +130,7 @@ impl Identities {
                  WHERE revoked_why = ?1 AND revoked_unix_s > ?2 GROUP BY identity",
             )
             .doing("listing new machines")?;
-        let since = now.saturating_sub(TOLD_FOR).unwrap_or(Timestamp::MIN);
+        let since = now.saturating_sub(REPORTED_FOR).unwrap_or(Timestamp::MIN);
         let rows = rows.query_map(params![NEW_MACHINE, since.as_second()], |row| {
             Ok((row.get(0)?, row.get(1)?))
         });

@@ -50,7 +50,7 @@ pub(crate) use ca::DIR as CA_DIR;
 /// How long to wait for another writer.
 const BUSY: Duration = Duration::from_secs(5);
 /// The rate limit per agent. A CA rotation needs three changes.
-const TRUST_CHANGES_A_MINUTE: u32 = 12;
+const TRUST_CHANGES_PER_MINUTE: u32 = 12;
 
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
@@ -193,7 +193,7 @@ impl Identities {
         let own = schema::collector(&writer)?.ok_or_else(not_made)?;
         Ok(Self {
             own,
-            trust_changes: Mutex::new(RateLimit::new(TRUST_CHANGES_A_MINUTE)),
+            trust_changes: Mutex::new(RateLimit::new(TRUST_CHANGES_PER_MINUTE)),
             replica: replica::IdentityReplica::open(state_dir, &writer)?,
             reader: Mutex::new(connect(&path, here)?),
             is_read_only: writer
@@ -276,7 +276,7 @@ impl Identities {
 
     /// Fails if the disk was read-only on opening and has become writable.
     pub(crate) fn is_up_to_date(&self) -> Result<(), IdentityError> {
-        if self.is_read_only && !read_only::is_on_such_a_disk(&self.path) {
+        if self.is_read_only && !read_only::is_on_read_only_disk(&self.path) {
             let path = self.path.clone();
             return Err(IdentityError::WritableAgain { path });
         }

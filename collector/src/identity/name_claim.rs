@@ -9,7 +9,7 @@ use proto::token::Fingerprint;
 use rusqlite::{Transaction, params};
 
 use super::approval::{shown, take_approval};
-use super::certificate::{living_until, revoke};
+use super::certificate::{revoke, valid_until};
 use super::enrolment::{Applicant, NotEnrolled};
 use super::machine::{self, NotTheMachine, former_name};
 use super::node::{NodeStanding, keep_machine_ca, machine_ca, names, set_standing, standing_of};
@@ -35,7 +35,7 @@ pub struct Witnesses {
 /// The agent that currently holds a requested name.
 #[derive(Debug, Clone, Copy)]
 struct NameHolder {
-    is_living: bool,
+    is_valid: bool,
     /// The time since the node joined or returned to the nodelist.
     listed_for: Duration,
 }
@@ -46,9 +46,9 @@ impl Witnesses {
     /// A majority must have seen the request. Taking over another machine's name needs at least two
     /// witnesses, so that one node alone cannot do it.
     fn doubt(self, node: &NodeName, holder: Option<NameHolder>) -> Option<Doubt> {
-        let is_most = self.who_saw_it > self.others / 2;
+        let is_majority = self.who_saw_it > self.others / 2;
         let node = node.clone();
-        if !is_most || holder.is_some() && self.who_saw_it < 2 {
+        if !is_majority || holder.is_some() && self.who_saw_it < 2 {
             return Some(Doubt::Unseen { node });
         }
         let is_taken = holder.is_some_and(|holder| self.is_kept_by(holder));
@@ -60,7 +60,7 @@ impl Witnesses {
     fn is_kept_by(self, holder: NameHolder) -> bool {
         let silent_for = self.holder_silent_for;
         let may_speak = silent_for < holder.listed_for || holder.listed_for < BACK_WITHIN;
-        holder.is_living && may_speak && silent_for < SILENT_FOR
+        holder.is_valid && may_speak && silent_for < SILENT_FOR
     }
 }
 
@@ -162,7 +162,7 @@ fn holder(
     }
     let listed_for = Duration::try_from(now.duration_since(since));
     Ok(Some(NameHolder {
-        is_living: living_until(changes, identity, now)?.is_some(),
+        is_valid: valid_until(changes, identity, now)?.is_some(),
         listed_for: listed_for.unwrap_or_default(),
     }))
 }
@@ -223,7 +223,7 @@ mod tests {
                 holder_silent_for: minutes(silent),
             };
             let holder = NameHolder {
-                is_living: true,
+                is_valid: true,
                 listed_for: minutes(listed),
             };
             let node = NodeName::new("pve-04").unwrap();

@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use serde::Serialize;
 
 use super::audit::AuditActor;
-use super::certificate::{living_until, time};
+use super::certificate::{time, valid_until};
 use super::{DatabaseContext, Identities, IdentityError};
 
 /// The state of a node's name.
@@ -118,7 +118,7 @@ impl Identities {
                 let identity = Identity::node(cluster.id.clone(), name.clone());
                 all.push(KnownNode {
                     cluster: cluster.clone(),
-                    certified_until: living_until(&reader, &identity, now)?,
+                    certified_until: valid_until(&reader, &identity, now)?,
                     name,
                     standing,
                     since,

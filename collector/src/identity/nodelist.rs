@@ -17,7 +17,7 @@ use super::node::{self, NodeStanding, set_standing, standing_of};
 use super::{DatabaseContext, Identities, IdentityError};
 
 /// The maximum size of a cluster. corosync's own limit is at most 384.
-pub const MOST_NODES: usize = 512;
+pub const MAX_NODES: usize = 512;
 /// The grace period for a node that left, in which a mistake in corosync.conf can be undone.
 const REVOKED_AFTER: SignedDuration = SignedDuration::from_hours(24);
 /// The grace period for a newly enrolled node, which the others may not have reported yet.

@@ -16,9 +16,9 @@ const TOKENS: u32 = 20;
 const REMEMBERED_S: i64 = 30 * 86_400;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("it reached the limit of {most} {what} an hour; try again later")]
+#[error("it reached the limit of {limit} {what} an hour; try again later")]
 pub struct TooOften {
-    most: u32,
+    limit: u32,
     what: &'static str,
 }
 
@@ -42,11 +42,11 @@ pub(super) fn check_tokens<E: From<TooOften> + From<IdentityError>>(
     within(made, TOKENS, "tokens").map_err(E::from)
 }
 
-fn within(made: u32, most: u32, what: &'static str) -> Result<(), TooOften> {
-    if made < most {
+fn within(made: u32, limit: u32, what: &'static str) -> Result<(), TooOften> {
+    if made < limit {
         return Ok(());
     }
-    Err(TooOften { most, what })
+    Err(TooOften { limit, what })
 }
 
 fn count(

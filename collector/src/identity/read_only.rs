@@ -10,7 +10,7 @@ use rusqlite::{Connection, OpenFlags};
 
 /// Returns whether `path` is on a read-only file system. This tries to write, because newer kernels
 /// do not show a failed disk as mounted read-only.
-pub(super) fn is_on_such_a_disk(path: &Path) -> bool {
+pub(super) fn is_on_read_only_disk(path: &Path) -> bool {
     let probe = path.with_extension("probe");
     match File::create(&probe) {
         Ok(_) => {
@@ -29,17 +29,17 @@ pub(super) fn is_on_such_a_disk(path: &Path) -> bool {
 pub(super) fn is_closed(path: &Path) -> bool {
     let mut log = path.as_os_str().to_owned();
     log.push("-wal");
-    is_on_such_a_disk(path) && !Path::new(&log).exists()
+    is_on_read_only_disk(path) && !Path::new(&log).exists()
 }
 
 pub(super) fn open(path: &Path) -> Result<Connection, rusqlite::Error> {
     let mut uri = String::from("file:");
-    for letter in path.to_string_lossy().chars() {
-        match letter {
+    for c in path.to_string_lossy().chars() {
+        match c {
             '%' => uri.push_str("%25"),
             '?' => uri.push_str("%3f"),
             '#' => uri.push_str("%23"),
-            letter => uri.push(letter),
+            c => uri.push(c),
         }
     }
     uri.push_str("?immutable=1");

@@ -132,7 +132,7 @@ fn is_known_to_its_cluster(
     changes: &Transaction<'_>,
     node: &Identity,
 ) -> Result<bool, IdentityError> {
-    let has_spoken = changes
+    let has_connected = changes
         .query_row(
             "SELECT EXISTS (SELECT 1 FROM spoke WHERE identity = ?1)",
             params![node.to_string()],
@@ -140,7 +140,7 @@ fn is_known_to_its_cluster(
         )
         .doing("listing the nodes that have connected")?;
     match node.cluster() {
-        Some(cluster) if has_spoken => is_listed(changes, cluster, node.name()),
+        Some(cluster) if has_connected => is_listed(changes, cluster, node.name()),
         _ => Ok(false),
     }
 }

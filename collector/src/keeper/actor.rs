@@ -26,7 +26,7 @@ use super::state::{
 };
 use super::view::ClusterView;
 use super::{Now, StreamId};
-use crate::keeper::handle::OwingClusters;
+use crate::keeper::handle::ClustersWithPendingAlerts;
 use crate::ledger::decision::LedgerRecord;
 use crate::ledger::{AppendOutcome, Ledger, LedgerError, Snapshot};
 
@@ -35,7 +35,7 @@ pub const LEDGER_FAILS: &str = "the ledger cannot be written";
 pub const LEDGER_IS_BACK: &str = "the ledger can be written again";
 
 /// The number of messages handled before commands, timers and the ledger are checked again.
-const MESSAGES_A_ROUND: usize = 64;
+const MESSAGES_PER_ROUND: usize = 64;
 /// The timeout for an append or a read.
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -76,7 +76,7 @@ pub(super) fn begin(
         answers,
         publish,
         copied: Instant::now(),
-        is_in_trouble: false,
+        is_ledger_failing: false,
         show_at_ms: None,
     };
     tokio::spawn(actor.run(to_do, next_in_line, ledger_answers));
@@ -104,9 +104,9 @@ struct Actor {
     line: mpsc::UnboundedSender<StreamId>,
     answers: mpsc::Sender<LedgerAnswer>,
     publish: watch::Sender<Arc<ClusterView>>,
-    alert_news: watch::Sender<OwingClusters>,
+    alert_news: watch::Sender<ClustersWithPendingAlerts>,
     copied: Instant,
-    is_in_trouble: bool,
+    is_ledger_failing: bool,
     /// When to publish a view with the latest heartbeats.
     show_at_ms: Option<u64>,
 }
@@ -143,7 +143,7 @@ impl Actor {
                 },
                 Some(stream) = line.recv() => {
                     is_routine = self.message(stream);
-                    for _ in 1..MESSAGES_A_ROUND {
+                    for _ in 1..MESSAGES_PER_ROUND {
                         match line.try_recv() {
                             Ok(stream) => is_routine &= self.message(stream),
                             Err(_) => break,
@@ -167,7 +167,7 @@ impl Actor {
             }
             self.act();
             self.resume();
-            self.say_trouble();
+            self.log_ledger_state();
             let show_at_ms = *self
                 .show_at_ms
                 .get_or_insert(now.mono_ms + HEARTBEATS_WAIT_MS);
@@ -231,7 +231,7 @@ impl Actor {
         match self.state.lease(self.questions, ask, now) {
             Ok(()) => drop(self.leases_asked.insert(self.questions, answer)),
             // The caller may have gone.
-            Err(told) => drop(answer.send(*told)),
+            Err(rejection) => drop(answer.send(*rejection)),
         }
     }
 
@@ -289,7 +289,7 @@ impl Actor {
                     // The receiver lives as long as this actor.
                     let _ = self.line.send(stream);
                 }
-                let is_heartbeat = matches!(arrived.heard, DecodedMessage::Heartbeat(_));
+                let is_heartbeat = matches!(arrived.decoded, DecodedMessage::Heartbeat(_));
                 self.state.message(stream, *arrived, now);
                 self.act();
                 return is_heartbeat;
@@ -325,18 +325,18 @@ impl Actor {
             match output {
                 Output::Send { stream, message } => self.send(stream, message),
                 Output::End { stream, refusal } => self.end(stream, &refusal),
-                Output::Ledger(wish) => self.ask_ledger(wish),
+                Output::Ledger(request) => self.ask_ledger(request),
                 Output::Answered { question, answer } => {
                     if let Some(asked) = self.asked.remove(&question) {
                         // The caller may have gone.
                         let _ = asked.send(answer);
                     }
                 }
-                Output::Leased { question, told } => {
+                Output::Leased { question, response } => {
                     // Publish first, so that the caller finds the change in the view.
                     self.show();
                     if let Some(asked) = self.leases_asked.remove(&question) {
-                        let _ = asked.send(*told);
+                        let _ = asked.send(*response);
                     }
                 }
                 Output::Alerted { question, answer } => {
@@ -372,12 +372,12 @@ impl Actor {
     }
 
     /// Sends a request to the ledger from a separate task. The response arrives as a message.
-    fn ask_ledger(&self, wish: LedgerRequest) {
+    fn ask_ledger(&self, request: LedgerRequest) {
         let ledger = Arc::clone(&self.ledger);
         let answers = self.answers.clone();
         let cluster = self.publish.borrow().cluster.clone();
         tokio::spawn(async move {
-            let answer = match wish {
+            let answer = match request {
                 LedgerRequest::Append {
                     expected,
                     epoch,
@@ -426,14 +426,14 @@ impl Actor {
     }
 
     /// Logs once when the ledger fails and once when it recovers, regardless of retries.
-    fn say_trouble(&mut self) {
-        let trouble = self.state.ledger_trouble(self.clock.now());
-        if trouble.is_some() == self.is_in_trouble {
+    fn log_ledger_state(&mut self) {
+        let error = self.state.ledger_error(self.clock.now());
+        if error.is_some() == self.is_ledger_failing {
             return;
         }
-        self.is_in_trouble = trouble.is_some();
+        self.is_ledger_failing = error.is_some();
         let cluster = &self.publish.borrow().cluster;
-        match trouble {
+        match error {
             Some(why) => tracing::error!(
                 %cluster,
                 "{LEDGER_FAILS}: {why}; events are not acknowledged, and reports stay in memory only"

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use facts::name::NodeName;
 use proto::v1;
 
-use super::{CollectorRole, LONE_WORD_AGAIN_MS, LONE_WORD_MS, Now};
+use super::{CollectorRole, LONE_CONTEST_COOLDOWN_MS, LONE_CONTEST_MS, Now};
 use crate::authority::contests;
 
 #[derive(Debug, Default)]
@@ -44,7 +44,8 @@ impl AuthorityTracker {
     pub(super) fn update(&mut self, has_others: impl Fn(&NodeName) -> bool, now: Now) {
         let now_ms = now.mono_ms;
         self.began_ms.retain(|node, began_ms| {
-            self.rivals.contains_key(node) || now_ms < began_ms.saturating_add(LONE_WORD_AGAIN_MS)
+            self.rivals.contains_key(node)
+                || now_ms < began_ms.saturating_add(LONE_CONTEST_COOLDOWN_MS)
         });
         for node in self.rivals.keys() {
             self.began_ms.entry(node.clone()).or_insert(now_ms);
@@ -54,7 +55,7 @@ impl AuthorityTracker {
             let confirms = |(other, named): (&NodeName, &v1::Authority)| {
                 other != node && named.collector == rival.collector
             };
-            now_ms < began_ms.saturating_add(LONE_WORD_MS)
+            now_ms < began_ms.saturating_add(LONE_CONTEST_MS)
                 || self.rivals.iter().any(confirms)
                 || !has_others(node)
         });

@@ -14,7 +14,7 @@ pub(super) struct BootClock {
     smallest_ms: i64,
     smallest_before_ms: i64,
     /// An upper bound on the transit time; `None` until it is measured.
-    on_the_way_ms: Option<i64>,
+    max_transit_ms: Option<i64>,
     /// When the last Welcome was sent, until the next message arrives.
     welcomed_ms: Option<u64>,
 }
@@ -26,7 +26,7 @@ impl BootClock {
             bucket_began_ms: mono_ms,
             smallest_ms: difference,
             smallest_before_ms: difference,
-            on_the_way_ms: None,
+            max_transit_ms: None,
             welcomed_ms: None,
         }
     }
@@ -46,15 +46,15 @@ impl BootClock {
         self.smallest_ms = self.smallest_ms.min(difference);
         // The agent sent this message after it received the Welcome.
         if let Some(welcomed) = self.welcomed_ms.take()
-            && self.on_the_way_ms.is_none()
+            && self.max_transit_ms.is_none()
         {
-            self.on_the_way_ms = Some(mono_ms.saturating_sub(welcomed).cast_signed());
+            self.max_transit_ms = Some(mono_ms.saturating_sub(welcomed).cast_signed());
         }
     }
 
     pub(super) fn round_trip(&mut self, round_trip_us: u32) {
         if round_trip_us > 0 {
-            self.on_the_way_ms = Some(i64::from(round_trip_us.div_ceil(1000)));
+            self.max_transit_ms = Some(i64::from(round_trip_us.div_ceil(1000)));
         }
     }
 
@@ -68,7 +68,7 @@ impl BootClock {
     /// collector started.
     pub(super) fn read_at_ms(&self, boottime_ms: u64) -> i64 {
         let difference = self.smallest_ms.min(self.smallest_before_ms);
-        boottime_ms.cast_signed() + difference - self.on_the_way_ms.unwrap_or_default()
+        boottime_ms.cast_signed() + difference - self.max_transit_ms.unwrap_or_default()
     }
 }
 

@@ -76,8 +76,8 @@ pub(super) struct Events {
     queues: BTreeMap<StreamId, Queue>,
     /// The stream that was served last.
     last_turn: StreamId,
-    on_its_way: Option<PendingDecision>,
-    trouble: Option<String>,
+    in_flight: Option<PendingDecision>,
+    write_error: Option<String>,
     superseded: Option<u64>,
     steps: PendingSteps,
     lease_news: Vec<StepOutcome<lease::LeaseTransition>>,
@@ -93,14 +93,14 @@ impl Events {
             decisions: 0,
             epoch,
             revision: snapshot.revision,
-            steps: PendingSteps::behind(&snapshot.kept),
+            steps: PendingSteps::after(&snapshot.kept),
             lease_news: Vec::new(),
             alert_news: Vec::new(),
             kept: snapshot.kept,
             queues: BTreeMap::new(),
             last_turn: StreamId(0),
-            on_its_way: None,
-            trouble: None,
+            in_flight: None,
+            write_error: None,
             superseded: Some(snapshot.epoch).filter(|found| *found > epoch),
             is_unread: false,
         }
@@ -133,19 +133,19 @@ impl Events {
 
     pub(super) fn waiting(&self) -> u64 {
         let waiting: usize = self.queues.values().map(|queue| queue.events.len()).sum();
-        (waiting + self.events_on_their_way().count()) as u64
+        (waiting + self.events_in_flight().count()) as u64
     }
 
-    fn events_on_their_way(&self) -> impl Iterator<Item = &TakenEvent> {
-        let decision = self.on_its_way.as_ref().and_then(|on| on.decision.as_ref());
+    fn events_in_flight(&self) -> impl Iterator<Item = &TakenEvent> {
+        let decision = self.in_flight.as_ref().and_then(|on| on.decision.as_ref());
         decision.into_iter().flat_map(|decision| &decision.events)
     }
 
     /// Records that the first read of the ledger failed. Nothing is written until one succeeds.
     pub(super) fn unread(&mut self, why: &str) {
-        self.trouble = Some(why.to_owned());
+        self.write_error = Some(why.to_owned());
         self.is_unread = true;
-        self.on_its_way = Some(PendingDecision {
+        self.in_flight = Some(PendingDecision {
             decision: None,
             step: Phase::Read { at_ms: 0 },
         });
@@ -157,23 +157,23 @@ impl Events {
             epoch,
             own_epoch: self.epoch,
         });
-        let trouble = self.trouble(now);
-        let trouble = trouble.map(|why| FleetFinding::LedgerNotWritten {
+        let write_error = self.write_error(now);
+        let write_error = write_error.map(|why| FleetFinding::LedgerNotWritten {
             why,
             waiting: self.waiting(),
         });
-        superseded.into_iter().chain(trouble).collect()
+        superseded.into_iter().chain(write_error).collect()
     }
 
     /// Returns the reason why the ledger cannot be written now, if any.
-    pub(super) fn trouble(&self, now: Now) -> Option<String> {
-        let slow = || match self.on_its_way.as_ref()?.step {
+    pub(super) fn write_error(&self, now: Now) -> Option<String> {
+        let slow = || match self.in_flight.as_ref()?.step {
             Phase::Asked { since_ms } if now.mono_ms >= since_ms.saturating_add(LEDGER_SLOW_MS) => {
                 Some("it does not answer".to_owned())
             }
             Phase::Asked { .. } | Phase::Read { .. } | Phase::Append { .. } => None,
         };
-        self.trouble.clone().or_else(slow)
+        self.write_error.clone().or_else(slow)
     }
 
     pub(super) fn opened(&mut self, stream: StreamId, node: &NodeName, spool: SpoolId) {
@@ -194,7 +194,7 @@ impl Events {
             .get(&stream)
             .is_none_or(|queue| !queue.is_full())
             || self.superseded.is_some()
-            || self.trouble(now).is_some()
+            || self.write_error(now).is_some()
     }
 
     /// Queues a stream's events. If all are already persisted, returns the number to acknowledge.
@@ -206,7 +206,7 @@ impl Events {
         skew_ms: Option<i64>,
         now: Now,
     ) -> Result<Option<u64>, StreamRefusal> {
-        let is_stuck = self.superseded.is_some() || self.trouble(now).is_some();
+        let is_stuck = self.superseded.is_some() || self.write_error(now).is_some();
         let Some(row) = self.queues.get(&stream).map(|queue| queue.row.clone()) else {
             return Ok(None);
         };
@@ -246,29 +246,29 @@ impl Events {
         let waiting = waiting
             .filter_map(|queue| queue.events.back())
             .map(|event| event.last);
-        let on_its_way = self
-            .events_on_their_way()
+        let in_flight = self
+            .events_in_flight()
             .filter(|event| event.node == row.0 && event.spool == row.1)
             .map(|event| event.last);
         waiting
-            .chain(on_its_way)
+            .chain(in_flight)
             .max()
             .unwrap_or_default()
             .max(self.kept_row(&row.0, row.1).up_to)
     }
 
     /// Returns the next request to the ledger, if one is due.
-    pub(super) fn next_wish(&mut self, now: Now) -> Option<LedgerRequest> {
+    pub(super) fn next_request(&mut self, now: Now) -> Option<LedgerRequest> {
         if self.superseded.is_some() {
             return None;
         }
-        if self.on_its_way.is_none() {
+        if self.in_flight.is_none() {
             let decision = Some(Arc::new(self.next_decision(now)?));
             let step = Phase::Append { at_ms: now.mono_ms };
-            self.on_its_way = Some(PendingDecision { decision, step });
+            self.in_flight = Some(PendingDecision { decision, step });
         }
-        let on = self.on_its_way.as_mut()?;
-        let wish = match on.step {
+        let on = self.in_flight.as_mut()?;
+        let request = match on.step {
             Phase::Append { at_ms } if at_ms <= now.mono_ms => LedgerRequest::Append {
                 expected: self.revision,
                 epoch: self.epoch,
@@ -282,13 +282,13 @@ impl Events {
         on.step = Phase::Asked {
             since_ms: now.mono_ms,
         };
-        Some(wish)
+        Some(request)
     }
 
     /// Returns when to retry the ledger, or when to consider it slow.
     pub(super) fn deadline_ms(&self) -> Option<u64> {
-        Some(match self.on_its_way.as_ref()?.step {
-            Phase::Asked { .. } if self.trouble.is_some() => return None,
+        Some(match self.in_flight.as_ref()?.step {
+            Phase::Asked { .. } if self.write_error.is_some() => return None,
             Phase::Asked { since_ms } => since_ms.saturating_add(LEDGER_SLOW_MS),
             Phase::Append { at_ms } | Phase::Read { at_ms } => at_ms,
         })
@@ -308,17 +308,17 @@ impl Events {
                     break;
                 }
                 let queue = self.queues.get_mut(stream);
-                if let Some((event, told)) = queue.and_then(Queue::pop) {
+                if let Some((event, late_line)) = queue.and_then(Queue::pop) {
                     bytes += event.body.len();
                     events.push(event);
-                    late.extend(told);
+                    late.extend(late_line);
                     self.last_turn = *stream;
                     more = true;
                 }
             }
         }
         // The steps and their events share a decision, so they are persisted atomically.
-        self.steps.tell_late(&late, now);
+        self.steps.add_late_lines(&late, now);
         let decided = DecidedSteps {
             transitions: self.steps.take(),
             leases: self.steps.take_leases(),
@@ -357,7 +357,7 @@ impl Events {
         let Some(PendingDecision {
             decision: Some(decision),
             step,
-        }) = &mut self.on_its_way
+        }) = &mut self.in_flight
         else {
             return Vec::new();
         };
@@ -373,7 +373,7 @@ impl Events {
             }
             AppendOutcome::Conflict => *step = Phase::Read { at_ms: now.mono_ms },
             AppendOutcome::Unknown { why } => {
-                self.trouble = Some(why);
+                self.write_error = Some(why);
                 *step = Phase::Read { at_ms: now.mono_ms };
             }
             AppendOutcome::NotLeader { epoch } => self.give_up(epoch),
@@ -387,14 +387,14 @@ impl Events {
         read: Result<(Vec<LedgerRecord>, Snapshot), String>,
         now: Now,
     ) -> Vec<Row> {
-        let Some(on) = &mut self.on_its_way else {
+        let Some(on) = &mut self.in_flight else {
             return Vec::new();
         };
         let again_ms = now.mono_ms.saturating_add(LEDGER_AGAIN_MS);
         let (records, snapshot) = match read {
             Ok(read) => read,
             Err(why) => {
-                self.trouble = Some(why);
+                self.write_error = Some(why);
                 on.step = Phase::Read { at_ms: again_ms };
                 return Vec::new();
             }
@@ -422,7 +422,7 @@ impl Events {
         if has_moved && !is_as_expected {
             self.others_decided(there.is_none());
         }
-        match (there, &mut self.on_its_way) {
+        match (there, &mut self.in_flight) {
             (Some(own), _) => return self.settled(&own),
             // An unchanged revision suggests a failing store, so pause before retrying.
             (None, Some(on)) if on.decision.is_some() => {
@@ -430,8 +430,8 @@ impl Events {
                 on.step = Phase::Append { at_ms };
             }
             (None, _) => {
-                self.on_its_way = None;
-                self.trouble = None;
+                self.in_flight = None;
+                self.write_error = None;
             }
         }
         Vec::new()
@@ -444,8 +444,8 @@ impl Events {
     fn others_decided(&mut self, is_own_to_change: bool) {
         let (leases, alerts) = (self.steps.take_leases(), self.steps.take_alerts());
         self.lose(leases, alerts);
-        self.steps = PendingSteps::behind(&self.kept);
-        let Some(on) = self.on_its_way.take_if(|_| is_own_to_change) else {
+        self.steps = PendingSteps::after(&self.kept);
+        let Some(on) = self.in_flight.take_if(|_| is_own_to_change) else {
             return;
         };
         let own = on.decision.as_ref();
@@ -457,12 +457,12 @@ impl Events {
         let decision = self.decision(events, DecidedSteps::default());
         let decision = decision.map(Arc::new);
         let step = on.step;
-        self.on_its_way = Some(PendingDecision { decision, step });
+        self.in_flight = Some(PendingDecision { decision, step });
     }
 
     fn settled(&mut self, decision: &Decision) -> Vec<Row> {
-        self.on_its_way = None;
-        self.trouble = None;
+        self.in_flight = None;
+        self.write_error = None;
         let leases = decision.leases.iter().cloned();
         self.lease_news.extend(leases.map(StepOutcome::Kept));
         let alerts = decision.alerts.iter().cloned();
@@ -476,8 +476,8 @@ impl Events {
 
     fn give_up(&mut self, epoch: u64) {
         self.superseded = Some(epoch);
-        let on_its_way = self.on_its_way.take().and_then(|on| on.decision);
-        let own = on_its_way.iter();
+        let in_flight = self.in_flight.take().and_then(|on| on.decision);
+        let own = in_flight.iter();
         let leases = own.clone().flat_map(|own| own.leases.clone());
         let leases: Vec<_> = leases.chain(self.steps.take_leases()).collect();
         let alerts = own.flat_map(|own| own.alerts.clone());
@@ -490,7 +490,7 @@ impl Events {
 
     /// Returns the streams whose events were dropped and can now be accepted.
     pub(super) fn streams_to_restart(&self, now: Now) -> Vec<StreamId> {
-        if self.superseded.is_some() || self.trouble(now).is_some() {
+        if self.superseded.is_some() || self.write_error(now).is_some() {
             return Vec::new();
         }
         let ready = self.queues.iter();

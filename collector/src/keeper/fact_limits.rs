@@ -65,10 +65,10 @@ impl FactSizes {
 }
 
 /// Formats the error for facts that exceed a limit.
-pub(super) fn not_kept(whose: &str, bytes: usize, most: usize) -> String {
+pub(super) fn not_kept(whose: &str, bytes: usize, max_bytes: usize) -> String {
     format!(
         "dropped: {whose} would take {} MiB of memory, and the limit is {} MiB",
         bytes.div_ceil(1 << 20),
-        most.div_ceil(1 << 20)
+        max_bytes.div_ceil(1 << 20)
     )
 }

@@ -98,15 +98,15 @@ pub(super) enum KeeperCommand {
 }
 
 /// Creates the channel to an agent, for [`Keeper::open`].
-pub fn way_to_agent() -> (mpsc::Sender<ToAgent>, mpsc::Receiver<ToAgent>) {
+pub fn agent_channel() -> (mpsc::Sender<ToAgent>, mpsc::Receiver<ToAgent>) {
     mpsc::channel(MAX_UNSENT + 1)
 }
 
 /// The clusters with pending alerts. Workers scan only these, not thousands of quiet ones.
 #[derive(Debug, Default)]
-pub struct OwingClusters(pub(crate) std::collections::BTreeSet<ClusterId>);
+pub struct ClustersWithPendingAlerts(pub(crate) std::collections::BTreeSet<ClusterId>);
 
-impl OwingClusters {
+impl ClustersWithPendingAlerts {
     pub(crate) fn update(&mut self, view: &ClusterView) {
         if view.alerts.owed().next().is_some() {
             self.0.insert(view.cluster.clone());
@@ -129,7 +129,7 @@ pub struct ActorOptions {
     pub writer: u64,
     pub declared: Declarations,
     /// Updated whenever the view's alerts change.
-    pub alert_news: watch::Sender<OwingClusters>,
+    pub alert_news: watch::Sender<ClustersWithPendingAlerts>,
     /// The alert routing policy.
     pub policy: Arc<Policy>,
     /// The ledger's current state, or the read error. After an error, the actor retries the read.
@@ -150,7 +150,7 @@ pub struct Keeper {
     commands: mpsc::Sender<KeeperCommand>,
     view: watch::Receiver<Arc<ClusterView>>,
     clock: CollectorClock,
-    last_said: Arc<AnswerCache>,
+    answer_cache: Arc<AnswerCache>,
     is_stopped: Arc<AtomicBool>,
 }
 
@@ -187,7 +187,7 @@ impl Keeper {
             commands,
             view,
             clock,
-            last_said: Arc::default(),
+            answer_cache: Arc::default(),
             is_stopped: Arc::default(),
         })
     }
@@ -206,8 +206,8 @@ impl Keeper {
     }
 
     /// Returns the cache of nodes' answers, which all clones share.
-    pub(crate) fn last_said(&self) -> &AnswerCache {
-        &self.last_said
+    pub(crate) fn answer_cache(&self) -> &AnswerCache {
+        &self.answer_cache
     }
 
     /// Opens a stream whose Hello was validated. Returns `None` during shutdown.
@@ -316,7 +316,7 @@ impl Keeper {
     }
 
     /// Waits until the actor responds. Returns `false` if it has stopped.
-    pub async fn takes_a_turn(&self) -> bool {
+    pub async fn is_responsive(&self) -> bool {
         let (taken, wait) = oneshot::channel();
         self.send(KeeperCommand::Turn(taken)).await;
         wait.await.is_ok()

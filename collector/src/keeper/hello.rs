@@ -55,22 +55,22 @@ pub fn check(
     let Some(v1::agent_message::Message::Hello(hello)) = message.message else {
         return Err(StreamRefusal::NoHello);
     };
-    let said = hello.cluster.unwrap_or_default();
-    if said.id != cluster.as_str() {
+    let claimed = hello.cluster.unwrap_or_default();
+    if claimed.id != cluster.as_str() {
         return Err(StreamRefusal::OtherCluster {
             certified: cluster.to_string(),
-            said: quoted(&said.id),
+            claimed: quoted(&claimed.id),
         });
     }
     if hello.node != node.as_str() {
         return Err(StreamRefusal::OtherNode {
             certified: node.clone(),
-            said: quoted(&hello.node),
+            claimed: quoted(&hello.node),
         });
     }
     let version = hello.agent.unwrap_or_default().version;
     check_version(&version, own_version)?;
-    if said.name.len() > MAX_NAME_BYTES || said.name.chars().any(is_unprintable) {
+    if claimed.name.len() > MAX_NAME_BYTES || claimed.name.chars().any(is_unprintable) {
         let why = format!("at most {MAX_NAME_BYTES} bytes, and no control characters");
         return Err(StreamRefusal::field("hello.cluster.name", why));
     }
@@ -98,7 +98,7 @@ pub fn check(
     }
     Ok(Greeting {
         node: node.clone(),
-        cluster_name: said.name,
+        cluster_name: claimed.name,
         version,
         boot_id: hello.boot_id,
         spool,
@@ -116,13 +116,13 @@ pub fn check(
 /// Parses the fingerprints of the CAs that an agent trusts.
 pub fn fingerprints(
     field: &'static str,
-    said: &[Vec<u8>],
+    claimed: &[Vec<u8>],
 ) -> Result<Vec<Fingerprint>, StreamRefusal> {
-    if said.len() > MAX_CAS {
-        let why = format!("{} CAs are more than {MAX_CAS}", said.len());
+    if claimed.len() > MAX_CAS {
+        let why = format!("{} CAs are more than {MAX_CAS}", claimed.len());
         return Err(StreamRefusal::field(field, why));
     }
-    let read = said.iter().map(|bytes| {
+    let read = claimed.iter().map(|bytes| {
         let why = |_| format!("{} bytes instead of {FINGERPRINT_BYTES}", bytes.len());
         let read = Fingerprint::try_from(bytes.as_slice());
         read.map_err(|bad| StreamRefusal::field(field, why(bad)))

@@ -34,7 +34,7 @@ pub struct ArrivedMessage {
     pub at: Now,
     /// The node's uptime when it sent the message.
     pub boottime_ms: u64,
-    pub heard: DecodedMessage,
+    pub decoded: DecodedMessage,
     /// The reason to request a full report, if any.
     pub ask_report: Option<String>,
 }
@@ -123,7 +123,7 @@ impl Intake {
     ) -> Result<ArrivedMessage, StreamRefusal> {
         let boottime_ms = boottime(message.boottime_ms)?;
         let mut ask_report = None;
-        let heard = match message.message {
+        let decoded = match message.message {
             Some(Message::Hello(_)) => return Err(StreamRefusal::SecondHello),
             Some(Message::Report(report)) => {
                 DecodedMessage::Facts(self.report(report, boottime_ms)?)
@@ -148,7 +148,7 @@ impl Intake {
         Ok(ArrivedMessage {
             at,
             boottime_ms,
-            heard,
+            decoded,
             ask_report,
         })
     }
@@ -204,14 +204,14 @@ impl Intake {
             return;
         };
         let bytes = memory_bytes(&wire);
-        let heard = match self.sizes.take(family, bytes) {
+        let decoded = match self.sizes.take(family, bytes) {
             Ok(()) => self.typed(family, wire, sent_ms, bytes),
             Err(why) => {
                 facts.too_large += 1;
                 DecodedFact::too_large(family, why, wire.read_at_boottime_ms.min(sent_ms))
             }
         };
-        facts.facts.push(heard);
+        facts.facts.push(decoded);
     }
 
     fn typed(&self, family: Family, wire: v1::Fact, sent_ms: u64, bytes: usize) -> DecodedFact {

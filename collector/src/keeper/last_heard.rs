@@ -22,9 +22,9 @@ pub struct LastHeardFiles(pub PathBuf);
 
 impl LastHeardFiles {
     pub fn write(&self, view: &ClusterView, now: Now) -> io::Result<()> {
-        let mut heard = self.read(&view.cluster);
-        heard.retain(|name, _| view.nodes.contains_key(name));
-        heard.extend(view.nodes.iter().filter_map(|(name, node)| {
+        let mut last_heard = self.read(&view.cluster);
+        last_heard.retain(|name, _| view.nodes.contains_key(name));
+        last_heard.extend(view.nodes.iter().filter_map(|(name, node)| {
             let unix_ms = now
                 .unix_ms
                 .saturating_sub_unsigned(now.mono_ms.saturating_sub(node.heard_at_ms?));
@@ -33,7 +33,7 @@ impl LastHeardFiles {
         fs::create_dir_all(&self.0)?;
         fs::write(
             self.0.join(view.cluster.as_str()),
-            serde_json::to_vec(&heard)?,
+            serde_json::to_vec(&last_heard)?,
         )
     }
 

@@ -33,14 +33,14 @@ pub struct MailboxSender {
     stream: StreamId,
     messages: Option<mpsc::Sender<MailboxMessage>>,
     room: Arc<Semaphore>,
-    is_in_line: Arc<AtomicBool>,
+    is_queued: Arc<AtomicBool>,
     line: mpsc::UnboundedSender<StreamId>,
 }
 
 /// The receiving half, owned by the actor.
 pub(super) struct Mailbox {
     messages: mpsc::Receiver<MailboxMessage>,
-    is_in_line: Arc<AtomicBool>,
+    is_queued: Arc<AtomicBool>,
 }
 
 pub(super) enum MailboxItem {
@@ -58,17 +58,17 @@ pub(super) fn mailbox(
     line: mpsc::UnboundedSender<StreamId>,
 ) -> (MailboxSender, Mailbox) {
     let (sender, receiver) = mpsc::channel(MAX_MESSAGES);
-    let is_in_line = Arc::new(AtomicBool::new(false));
+    let is_queued = Arc::new(AtomicBool::new(false));
     let messages = MailboxSender {
         stream,
         messages: Some(sender),
         room: Arc::new(Semaphore::new(MAX_MESSAGE_BYTES)),
-        is_in_line: Arc::clone(&is_in_line),
+        is_queued: Arc::clone(&is_queued),
         line,
     };
     let mailbox = Mailbox {
         messages: receiver,
-        is_in_line,
+        is_queued,
     };
     (messages, mailbox)
 }
@@ -99,7 +99,7 @@ impl MailboxSender {
             return false;
         };
         let is_sent = messages.send(message).await.is_ok();
-        self.stand_in_line();
+        self.enqueue();
         is_sent
     }
 
@@ -110,8 +110,8 @@ impl MailboxSender {
         }
     }
 
-    fn stand_in_line(&self) {
-        if !self.is_in_line.swap(true, Ordering::AcqRel) {
+    fn enqueue(&self) {
+        if !self.is_queued.swap(true, Ordering::AcqRel) {
             // The actor may have stopped.
             let _ = self.line.send(self.stream);
         }
@@ -121,14 +121,14 @@ impl MailboxSender {
 impl Drop for MailboxSender {
     fn drop(&mut self) {
         self.messages = None;
-        self.stand_in_line();
+        self.enqueue();
     }
 }
 
 impl Mailbox {
     /// Takes the next message. If there are more, the caller must requeue the stream.
     pub(super) fn take(&mut self) -> MailboxItem {
-        self.is_in_line.store(false, Ordering::Release);
+        self.is_queued.store(false, Ordering::Release);
         match self.messages.try_recv() {
             Ok(MailboxMessage::End(why)) => MailboxItem::End(why),
             Ok(MailboxMessage::Arrived { arrived, .. }) => MailboxItem::Message {
@@ -142,6 +142,6 @@ impl Mailbox {
 
     /// Marks the stream as ready. Returns `true` if it was not in the ready queue yet.
     pub(super) fn lines_up(&self) -> bool {
-        !self.is_in_line.swap(true, Ordering::AcqRel)
+        !self.is_queued.swap(true, Ordering::AcqRel)
     }
 }

@@ -70,11 +70,11 @@ pub const ANSWER_EVERY_MS: u64 = 10_000;
 pub const MEMBER_ANSWERS_EVERY_MS: u64 = 4_000;
 pub const MEMBER_SILENCE_MS: u32 = 8_000;
 /// After three missed answers, an agent is reported as receiving nothing.
-pub const HEARS_NOTHING_AFTER_MS: u64 = 3 * ANSWER_EVERY_MS;
+pub const NOT_RECEIVING_AFTER_MS: u64 = 3 * ANSWER_EVERY_MS;
 /// A stream is ended after this much silence, because the machine may be gone.
 pub const SILENT_STREAM_ENDS_MS: u64 = 30_000;
 /// A smaller clock skew is not reported.
-pub const SKEW_WORTH_SAYING_MS: i64 = 1_000;
+pub const MIN_REPORTED_SKEW_MS: i64 = 1_000;
 
 /// The maximum size of an encoded event. An agent's spool accepts at most 60 KiB.
 pub const MAX_EVENT_BYTES: usize = 64 << 10;
@@ -97,16 +97,16 @@ pub const LEDGER_AGAIN_MS: u64 = 1_000;
 pub const ANSWER_WITHIN_MS: u64 = 30_000;
 /// How long a single node's report of a rival collector counts without confirmation by another
 /// node.
-pub const LONE_WORD_MS: u64 = 600_000;
+pub const LONE_CONTEST_MS: u64 = 600_000;
 /// How long until the same node can start such a period again.
-pub const LONE_WORD_AGAIN_MS: u64 = 86_400_000;
+pub const LONE_CONTEST_COOLDOWN_MS: u64 = 86_400_000;
 /// The limit of unanswered questions per node.
 pub const MAX_QUESTIONS: usize = 8;
 
 /// The maximum delay between a change and the next run of the rules, for any cluster size.
-pub const LOOK_EVERY_MS: u64 = 100;
+pub const MAX_RULE_DELAY_MS: u64 = 100;
 /// The interval of the rules while a node is silent or in maintenance.
-pub const LOOK_AGAIN_MS: u64 = 500;
+pub const URGENT_RULE_INTERVAL_MS: u64 = 500;
 /// The limit of incident steps that wait for the ledger. Beyond it, the rules run but incidents do
 /// not change.
 pub const MAX_WAITING_STEPS: usize = 10_000;
@@ -115,6 +115,6 @@ pub const MAX_WAITING_STEPS: usize = 10_000;
 pub const CLONE_TIMES: u32 = 3;
 pub const CLONE_WITHIN_MS: u64 = 60_000;
 /// How long a cloned identity is reported after the last switch.
-pub const CLONE_SAID_MS: u64 = 600_000;
+pub const CLONE_REPORTED_FOR_MS: u64 = 600_000;
 /// How long a node that left the nodelist is reported after its last connection attempt.
-pub const LEFT_SAID_MS: u64 = 600_000;
+pub const DEPARTED_REPORTED_FOR_MS: u64 = 600_000;

@@ -17,8 +17,9 @@ use super::hello::Greeting;
 use super::intake::{DecodedFact, FactsMessage, HeartbeatMessage};
 use super::view::NodeView;
 use super::{
-    CLONE_SAID_MS, CLONE_TIMES, CLONE_WITHIN_MS, CollectorRole, HEARS_NOTHING_AFTER_MS,
-    HEARTBEAT_MS, MISSED_HEARTBEATS, Now, SILENT_STREAM_ENDS_MS, SKEW_WORTH_SAYING_MS, StreamId,
+    CLONE_REPORTED_FOR_MS, CLONE_TIMES, CLONE_WITHIN_MS, CollectorRole, HEARTBEAT_MS,
+    MIN_REPORTED_SKEW_MS, MISSED_HEARTBEATS, NOT_RECEIVING_AFTER_MS, Now, SILENT_STREAM_ENDS_MS,
+    StreamId,
 };
 use crate::ledger::decision::SpoolId;
 
@@ -191,11 +192,11 @@ impl NodeState {
         self.facts.values().map(|held| held.bytes).sum()
     }
 
-    /// Stores facts up to a total of `most_bytes` for the node. Returns how many were too large.
+    /// Stores facts up to a total of `max_bytes` for the node. Returns how many were too large.
     pub(super) fn facts(
         &mut self,
         facts: FactsMessage,
-        most_bytes: usize,
+        max_bytes: usize,
         now: Now,
         sent_boottime_ms: u64,
     ) -> u64 {
@@ -209,25 +210,25 @@ impl NodeState {
         } else {
             self.unknown_families = self.unknown_families.max(facts.unknown);
         }
-        for mut heard in facts.facts {
-            let family = heard.fact.fact.family();
+        for mut decoded in facts.facts {
+            let family = decoded.fact.fact.family();
             self.facts.remove(&family);
-            let bytes = self.fact_bytes() + heard.bytes;
-            if bytes > most_bytes {
+            let bytes = self.fact_bytes() + decoded.bytes;
+            if bytes > max_bytes {
                 left_out += 1;
-                let why = not_kept("the facts of this node", bytes, most_bytes);
-                heard = DecodedFact::too_large(family, why, heard.fact.read_at_boottime_ms);
+                let why = not_kept("the facts of this node", bytes, max_bytes);
+                decoded = DecodedFact::too_large(family, why, decoded.fact.read_at_boottime_ms);
             }
-            if heard.is_understood {
+            if decoded.is_understood {
                 self.not_understood.remove(&family);
             } else {
                 self.not_understood.insert(family);
             }
-            let read_boottime_ms = heard.fact.read_at_boottime_ms;
+            let read_boottime_ms = decoded.fact.read_at_boottime_ms;
             let held = StoredFact {
-                fact: heard.fact.fact,
+                fact: decoded.fact.fact,
                 read_boottime_ms,
-                bytes: heard.bytes,
+                bytes: decoded.bytes,
             };
             self.facts.insert(family, held);
         }
@@ -260,12 +261,16 @@ impl NodeState {
             .boot
             .as_ref()
             .map(|(_, clock)| clock.waited_ms(now.mono_ms, sent_boottime_ms));
-        let least_ms = heartbeat.unix_ms.saturating_add(waited.unwrap_or_default()) - now.unix_ms;
+        let min_skew_ms =
+            heartbeat.unix_ms.saturating_add(waited.unwrap_or_default()) - now.unix_ms;
         let round_trip_ms = i64::from(heartbeat.round_trip_us / 1000);
         if round_trip_ms > SLOW_ROUND_TRIP_MS {
-            self.skew_ms = Some(self.exact_skew_ms.clamp(least_ms, least_ms + round_trip_ms));
+            self.skew_ms = Some(
+                self.exact_skew_ms
+                    .clamp(min_skew_ms, min_skew_ms + round_trip_ms),
+            );
         } else {
-            let skew_ms = least_ms + round_trip_ms / 2;
+            let skew_ms = min_skew_ms + round_trip_ms / 2;
             self.skew_ms = Some(skew_ms);
             if heartbeat.round_trip_us > 0 {
                 self.exact_skew_ms = skew_ms;
@@ -273,7 +278,7 @@ impl NodeState {
         }
         let unanswered_ms = u64::from(heartbeat.unanswered_ms);
         self.hears_nothing_s =
-            (unanswered_ms > HEARS_NOTHING_AFTER_MS).then_some(unanswered_ms / 1000);
+            (unanswered_ms > NOT_RECEIVING_AFTER_MS).then_some(unanswered_ms / 1000);
         if heartbeat.dropped.is_some() {
             self.dropped = heartbeat.dropped;
         }
@@ -293,7 +298,7 @@ impl NodeState {
             .map(|heard_ms| heard_ms + limit_ms);
         silence
             .into_iter()
-            .chain(self.cloned.map(|(at, _)| at + CLONE_SAID_MS))
+            .chain(self.cloned.map(|(at, _)| at + CLONE_REPORTED_FOR_MS))
             .min()
     }
 
@@ -301,7 +306,7 @@ impl NodeState {
     pub(super) fn tick(&mut self, now: Now) -> Option<StreamId> {
         self.cloned = self
             .cloned
-            .filter(|(at, _)| now.mono_ms < at + CLONE_SAID_MS);
+            .filter(|(at, _)| now.mono_ms < at + CLONE_REPORTED_FOR_MS);
         let silent_ms = now.mono_ms.saturating_sub(self.heard_ms?);
         self.is_silent = silent_ms >= SILENT_AFTER_MS;
         (silent_ms >= SILENT_STREAM_ENDS_MS).then_some(self.stream.as_ref()?.id)
@@ -385,10 +390,10 @@ impl NodeState {
         findings.extend(
             self.contests
                 .as_ref()
-                .map(|told| FleetFinding::OtherAuthority {
+                .map(|other| FleetFinding::OtherAuthority {
                     node: node(),
-                    collector: told.collector.clone(),
-                    epoch: told.epoch,
+                    collector: other.collector.clone(),
+                    epoch: other.epoch,
                     own_collector: own.collector.clone(),
                     own_epoch: own.epoch,
                     is_alone: self.is_alone_in_contest,
@@ -403,7 +408,7 @@ impl NodeState {
         );
         let skew = self
             .skew_ms
-            .filter(|skew| skew.abs() >= SKEW_WORTH_SAYING_MS);
+            .filter(|skew| skew.abs() >= MIN_REPORTED_SKEW_MS);
         findings.extend(skew.map(|skew_ms| FleetFinding::Skewed {
             node: node(),
             skew_ms,
@@ -451,9 +456,9 @@ impl NodeState {
 
 /// Estimates the skew from the newest reading, which has both a wall-clock time and an uptime.
 fn skew_ms(facts: &FactsMessage, now: Now, sent_boottime_ms: u64) -> Option<i64> {
-    let last = facts.facts.iter().filter_map(|heard| {
-        let at = heard.fact.fact.standing().at?;
-        Some((heard.fact.read_at_boottime_ms, at.as_millisecond()))
+    let last = facts.facts.iter().filter_map(|decoded| {
+        let at = decoded.fact.fact.standing().at?;
+        Some((decoded.fact.read_at_boottime_ms, at.as_millisecond()))
     });
     let (read_ms, unix_ms) = last.max()?;
     let age_ms = sent_boottime_ms.saturating_sub(read_ms).cast_signed();

@@ -28,7 +28,7 @@ pub(super) struct PendingSteps {
 }
 
 impl PendingSteps {
-    pub(super) fn behind(kept: &LedgerState) -> Self {
+    pub(super) fn after(kept: &LedgerState) -> Self {
         Self {
             waiting: VecDeque::new(),
             ahead: Incidents::clone(&kept.incidents),
@@ -86,8 +86,8 @@ impl PendingSteps {
 
     /// Queues the steps for late events. Ignores the queue's limit, because these events come only
     /// once.
-    pub(super) fn tell_late(&mut self, told: &[LateLine], now: Now) {
-        let steps = late::steps(&self.ahead, told, now.unix_ms);
+    pub(super) fn add_late_lines(&mut self, lines: &[LateLine], now: Now) {
+        let steps = late::steps(&self.ahead, lines, now.unix_ms);
         self.decide(steps);
     }
 

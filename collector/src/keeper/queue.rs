@@ -18,7 +18,7 @@ pub(super) struct Queue {
     pub(super) row: Row,
     pub(super) events: VecDeque<TakenEvent>,
     /// The numbers of the late events, each with its description.
-    told: VecDeque<(u64, LateLine)>,
+    late_lines: VecDeque<(u64, LateLine)>,
     /// Whether the ledger had events of this spool before the stream began. Only then can events be
     /// late: the history of a new spool was not missed.
     is_known: bool,
@@ -32,7 +32,7 @@ impl Queue {
         Self {
             row,
             events: VecDeque::new(),
-            told: VecDeque::new(),
+            late_lines: VecDeque::new(),
             is_known,
             bytes: 0,
             lost: 0,
@@ -46,8 +46,10 @@ impl Queue {
     /// Queues an event. `skew_ms` is how far the node's clock is ahead, if known.
     pub(super) fn push(&mut self, number: u64, new: &NewEvent, skew_ms: Option<i64>, now: Now) {
         let worth = new.worth.as_ref().zip(skew_ms).filter(|_| self.is_known);
-        let told = worth.and_then(|(worth, skew_ms)| worth.late_line(&self.row.0, skew_ms, now));
-        self.told.extend(told.map(|told| (number, told)));
+        let late_line =
+            worth.and_then(|(worth, skew_ms)| worth.late_line(&self.row.0, skew_ms, now));
+        self.late_lines
+            .extend(late_line.map(|late_line| (number, late_line)));
         let event = TakenEvent {
             node: self.row.0.clone(),
             spool: self.row.1,
@@ -63,17 +65,17 @@ impl Queue {
     pub(super) fn pop(&mut self) -> Option<(TakenEvent, Option<LateLine>)> {
         let event = self.events.pop_front()?;
         self.bytes = self.bytes.saturating_sub(event.body.len());
-        let told = self
-            .told
+        let late_line = self
+            .late_lines
             .pop_front_if(|(number, _)| *number == event.number);
-        Some((event, told.map(|(_, told)| told)))
+        Some((event, late_line.map(|(_, late_line)| late_line)))
     }
 
     /// Drops all queued events and counts them as lost.
     pub(super) fn lose_all(&mut self) {
         self.lost = self.lost.saturating_add(self.events.len() as u64);
         self.events.clear();
-        self.told.clear();
+        self.late_lines.clear();
         self.bytes = 0;
     }
 }

@@ -11,10 +11,13 @@ pub enum StreamRefusal {
     SecondHello,
     #[error("{field}: {why}")]
     Field { field: String, why: String },
-    #[error("the certificate is of node {certified}, and hello says {said}")]
-    OtherNode { certified: NodeName, said: String },
-    #[error("the certificate is of cluster {certified}, and hello says {said}")]
-    OtherCluster { certified: String, said: String },
+    #[error("the certificate is of node {certified}, and hello says {claimed}")]
+    OtherNode {
+        certified: NodeName,
+        claimed: String,
+    },
+    #[error("the certificate is of cluster {certified}, and hello says {claimed}")]
+    OtherCluster { certified: String, claimed: String },
     #[error(
         "agent {agent} is not compatible with collector {collector}: {remedy}. An agent can be two minor \
          versions older, or one newer"

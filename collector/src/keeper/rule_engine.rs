@@ -71,7 +71,7 @@ impl RuleEngine {
         let before = self.cluster.nodes.get(node);
         let is_known = before.is_some();
         self.schedule.has_news |= before.is_some_and(|before| is_news(&before.seen, &seen, now));
-        self.schedule.heard_a_node(now.mono_ms);
+        self.schedule.note_node_reported(now.mono_ms);
         self.cluster.apply(node, seen, now);
         // A node beyond the cluster's node limit is not stored, so its messages are never news.
         self.schedule.has_news |= !is_known && self.cluster.nodes.contains_key(node);
@@ -125,7 +125,7 @@ impl RuleEngine {
                 .filter(|node| !node.is_speaking(now))
         };
         self.schedule.is_waiting = unheard().next().is_some();
-        self.schedule.is_tense = leases.is_some_and(|leases| leases.current().is_some())
+        self.schedule.is_urgent = leases.is_some_and(|leases| leases.current().is_some())
             || unheard().any(|node| node.seen.heard_at_ms.is_some());
         RuleDecisions {
             incidents: steps.unwrap_or_default(),
@@ -157,7 +157,7 @@ impl RuleEngine {
     /// Returns the latest findings without a persisted incident, except those that a cause
     /// explains.
     pub(super) fn not_written(&self, kept: &Incidents) -> Vec<FleetFinding> {
-        let is_told = |found: &&Finding| {
+        let is_recorded = |found: &&Finding| {
             let mut open = kept.open();
             open.any(|open| open.rule == found.rule && open.subject == found.subject)
         };
@@ -165,7 +165,7 @@ impl RuleEngine {
         let not = self
             .found
             .iter()
-            .filter(|found| !is_told(found) && !is_hidden(found));
+            .filter(|found| !is_recorded(found) && !is_hidden(found));
         let not = not.map(|found| FleetFinding::NotWritten {
             sentence: found.text.to_string(),
         });

@@ -9,10 +9,10 @@
 //! | otherwise, even with new measures | on a heartbeat every 30 s, and before verdicts | likewise
 //! |
 
-use super::{LOOK_AGAIN_MS, LOOK_EVERY_MS};
+use super::{MAX_RULE_DELAY_MS, URGENT_RULE_INTERVAL_MS};
 
 /// After a change, the rules wait one millisecond per this many nodes.
-const NODES_A_MS: usize = 4;
+const NODES_PER_MS: usize = 4;
 
 /// Just over a minute, because a warning is sent once it has lasted a minute.
 const AWAKE_FOR_MS: u64 = 62_000;
@@ -28,7 +28,7 @@ const QUIET_EVERY_MS: u64 = 30_000;
 pub(super) struct RuleSchedule {
     pub(super) has_news: bool,
     /// Whether a node has gone silent or is in maintenance, which needs fast reactions.
-    pub(super) is_tense: bool,
+    pub(super) is_urgent: bool,
     /// Whether a node has not reported since the start.
     pub(super) is_waiting: bool,
     /// When the next finding will have lasted long enough to open an incident.
@@ -42,11 +42,12 @@ pub(super) struct RuleSchedule {
 
 impl RuleSchedule {
     pub(super) fn deadline_ms(&self, nodes: usize) -> Option<u64> {
-        let soon_ms = self.turn_ms + ((nodes / NODES_A_MS) as u64 + 1).min(LOOK_EVERY_MS);
+        let soon_ms = self.turn_ms + ((nodes / NODES_PER_MS) as u64 + 1).min(MAX_RULE_DELAY_MS);
         let due = [
             self.has_news.then_some(soon_ms),
             self.settled_ms.map(|at_ms| at_ms.max(soon_ms)),
-            self.is_tense.then_some(self.turn_ms + LOOK_AGAIN_MS),
+            self.is_urgent
+                .then_some(self.turn_ms + URGENT_RULE_INTERVAL_MS),
             self.is_waiting.then_some(self.rules_ms + WAITING_EVERY_MS),
             (self.turn_ms < self.awake_until_ms).then_some(self.turn_ms + AWAKE_EVERY_MS),
         ];
@@ -58,7 +59,7 @@ impl RuleSchedule {
         self.turn_ms = now_ms;
         let has_settled = self.settled_ms.is_some_and(|at_ms| at_ms <= now_ms);
         let runs = std::mem::take(&mut self.has_news)
-            || self.is_tense
+            || self.is_urgent
             || (self.is_waiting && now_ms >= self.rules_ms + WAITING_EVERY_MS)
             || (has_settled && !self.is_current(now_ms))
             || now_ms >= self.rules_ms + AWAKE_RULES_EVERY_MS;
@@ -79,13 +80,13 @@ impl RuleSchedule {
         (self.has_news, self.has_measures) = (had_news, true);
     }
 
-    pub(super) fn heard_a_node(&mut self, now_ms: u64) {
+    pub(super) fn note_node_reported(&mut self, now_ms: u64) {
         self.has_news |= now_ms >= self.rules_ms + QUIET_EVERY_MS;
     }
 
     /// Returns whether the last findings are recent enough for a verdict.
     pub(super) fn is_current(&self, now_ms: u64) -> bool {
-        !self.has_news && !self.has_measures && now_ms < self.rules_ms + LOOK_AGAIN_MS
+        !self.has_news && !self.has_measures && now_ms < self.rules_ms + URGENT_RULE_INTERVAL_MS
     }
 }
 
@@ -103,10 +104,10 @@ mod tests {
             runs += u32::from(schedule.begin_turn(at_ms));
         }
         assert_eq!((last_ms, runs), (62_000, 6));
-        schedule.heard_a_node(89_000);
+        schedule.note_node_reported(89_000);
         assert_eq!(schedule.deadline_ms(8), None);
         assert!(!schedule.is_current(89_000));
-        schedule.heard_a_node(91_000);
+        schedule.note_node_reported(91_000);
         assert!(schedule.deadline_ms(8).is_some_and(|at_ms| at_ms <= 91_000));
     }
 }

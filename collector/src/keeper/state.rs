@@ -59,7 +59,7 @@ pub enum Output {
     /// The answer to a lease request.
     Leased {
         question: u64,
-        told: Box<LeaseAnswer>,
+        response: Box<LeaseAnswer>,
     },
     /// The answer to a request about alerts.
     Alerted { question: u64, answer: AlertAnswer },
@@ -192,9 +192,9 @@ impl KeeperState {
         node.compare_spool(greeting, kept.up_to);
         node.opened(stream, greeting, now);
 
-        self.look_who_decides(now);
+        self.check_authority(now);
         self.welcome(stream, greeting, kept.up_to);
-        self.tell_trust(stream, greeting);
+        self.send_trust(stream, greeting);
         self.touch(name);
     }
 
@@ -207,7 +207,7 @@ impl KeeperState {
         if let Some(why) = arrived.ask_report {
             self.send(stream, Message::SendReport(v1::SendReport { why }));
         }
-        match arrived.heard {
+        match arrived.decoded {
             DecodedMessage::Facts(facts) if facts.only_measures => {
                 // Earlier messages may be news, so process them first.
                 self.see(now);
@@ -233,7 +233,7 @@ impl KeeperState {
                 };
                 let skew_ms = self.node(&name).skew_ms();
                 match self.events.take(stream, first, events, skew_ms, now) {
-                    Ok(Some(up_to)) => self.send_kept(stream, spool.0, up_to),
+                    Ok(Some(up_to)) => self.acknowledge_events(stream, spool.0, up_to),
                     Ok(None) => {}
                     Err(refusal) => self.end(stream, refusal),
                 }
@@ -284,8 +284,8 @@ impl KeeperState {
         }
         let late = self.questions.late(now);
         self.hand_out(late);
-        self.has_changed |= self.events.notice_trouble(now);
-        self.look_who_decides(now);
+        self.has_changed |= self.events.record_error(now);
+        self.check_authority(now);
         self.understand(now);
         self.ask_ledger(now);
     }
@@ -318,7 +318,7 @@ impl KeeperState {
         if !findings.is_empty() {
             findings.extend(self.rules.not_written(&incidents));
         }
-        findings.extend(self.left_and_speaking(now));
+        findings.extend(self.departed_node_findings(now));
         findings.extend(self.other_names());
         findings.extend(self.views.values().flat_map(|view| view.findings.clone()));
         let endings = self.endings.iter().cloned();
@@ -335,9 +335,9 @@ impl KeeperState {
             recovering: self.rules.recovering(&incidents),
             incidents,
             leases: self.events.leases_kept(),
-            alerts: self.alerts_to_tell(now),
+            alerts: self.alerts_to_deliver(now),
             alerts_kept: self.events.alerts_kept(),
-            are_alerts_kept: self.events.trouble(now).is_none(),
+            are_alerts_kept: self.events.write_error(now).is_none(),
             well_since_ms: self.well_since_ms(now),
             steps_waiting: self.events.steps_waiting(),
             revision: self.events.revision(),

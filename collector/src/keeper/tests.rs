@@ -27,7 +27,7 @@ use super::questions::QuestionError;
 use super::refusal::StreamRefusal;
 use super::state::{KeeperState, LedgerRequest, Output};
 use super::view::{ClusterView, NodeView};
-use super::{CollectorRole, LOOK_EVERY_MS, Now, StreamId};
+use super::{CollectorRole, MAX_RULE_DELAY_MS, Now, StreamId};
 use crate::ledger::testing::{Faults, Memory};
 use crate::ledger::{EventsWanted, Snapshot};
 
@@ -252,16 +252,16 @@ impl World {
                 }
                 Output::End { stream, refusal } => self.ended.push((stream, refusal)),
                 Output::Answered { answer, .. } => self.answers.push(answer),
-                Output::Leased { question, told } => self.leased.push((question, *told)),
+                Output::Leased { question, response } => self.leased.push((question, *response)),
                 Output::Alerted { question, answer } => self.alerted.push((question, answer)),
-                Output::Ledger(wish) if self.is_stuck => self.stuck.push(wish),
-                Output::Ledger(wish) => self.ask(wish),
+                Output::Ledger(request) if self.is_stuck => self.stuck.push(request),
+                Output::Ledger(request) => self.ask(request),
             }
         }
     }
 
-    fn ask(&mut self, wish: LedgerRequest) {
-        match wish {
+    fn ask(&mut self, request: LedgerRequest) {
+        match request {
             LedgerRequest::Append {
                 expected,
                 epoch,
@@ -284,8 +284,8 @@ impl World {
 
     fn unstick(&mut self) {
         self.is_stuck = false;
-        for wish in std::mem::take(&mut self.stuck) {
-            self.ask(wish);
+        for request in std::mem::take(&mut self.stuck) {
+            self.ask(request);
         }
         self.work();
     }
@@ -316,9 +316,9 @@ impl World {
         events.iter().map(|kept| kept.event.number).collect()
     }
 
-    fn told_kept(&self, stream: StreamId) -> Vec<u64> {
-        let told = self.sent.iter().filter(|(to, _)| *to == stream);
-        told.filter_map(|(_, message)| match message {
+    fn acknowledged_events(&self, stream: StreamId) -> Vec<u64> {
+        let sent = self.sent.iter().filter(|(to, _)| *to == stream);
+        sent.filter_map(|(_, message)| match message {
             ToAgent::EventsKept(kept) => Some(kept.up_to),
             ToAgent::Welcome(welcome) => Some(welcome.events_kept_up_to),
             _ => None,
@@ -345,9 +345,9 @@ impl World {
 }
 
 fn refusal_of(change: impl FnOnce(&mut v1::Hello)) -> StreamRefusal {
-    let mut said = hello("pve-01");
-    change(&mut said);
-    check_hello(said).unwrap_err()
+    let mut message = hello("pve-01");
+    change(&mut message);
+    check_hello(message).unwrap_err()
 }
 
 /// Returns the invalid field, if the refusal is about one.
@@ -619,13 +619,13 @@ fn reboot_discards_facts() {
 fn view_includes_the_history_of_nodes() {
     let mut world = World::new();
     world.open(hello("pve-01"));
-    world.advance(LOOK_EVERY_MS);
+    world.advance(MAX_RULE_DELAY_MS);
     let mut booted = hello("pve-01");
     booted.boot_id = OTHER.to_owned();
     world.open(booted);
-    world.advance(LOOK_EVERY_MS);
+    world.advance(MAX_RULE_DELAY_MS);
     let past = world.view().seen.nodes[&name("pve-01")].past.clone();
-    assert_eq!(past.boots.within(LOOK_EVERY_MS, world.now), 1);
+    assert_eq!(past.boots.within(MAX_RULE_DELAY_MS, world.now), 1);
 }
 
 #[test]
@@ -803,12 +803,12 @@ fn rival_authority_contests_the_claim() {
         (COLLECTOR, 4, false),
         (COLLECTOR, 3, true),
     ] {
-        let mut told = hello("pve-01");
-        told.authority = Some(v1::Authority {
+        let mut message = hello("pve-01");
+        message.authority = Some(v1::Authority {
             collector: collector.to_owned(),
             epoch,
         });
-        world.open(told);
+        world.open(message);
         assert_eq!(
             world.view().is_authority(),
             is_authority,
@@ -819,22 +819,22 @@ fn rival_authority_contests_the_claim() {
     }
 }
 
-fn told_of(node: &str, collector: &str, epoch: u64) -> v1::Hello {
-    let mut told = hello(node);
-    told.authority = Some(v1::Authority {
+fn hello_with_authority(node: &str, collector: &str, epoch: u64) -> v1::Hello {
+    let mut message = hello(node);
+    message.authority = Some(v1::Authority {
         collector: collector.to_owned(),
         epoch,
     });
-    told
+    message
 }
 
 /// Returns the `NewTrust` messages sent to a stream.
-fn told_trust(world: &World, stream: StreamId) -> Vec<v1::NewTrust> {
-    let told = world.sent.iter().filter_map(|(to, message)| match message {
+fn sent_trust(world: &World, stream: StreamId) -> Vec<v1::NewTrust> {
+    let sent = world.sent.iter().filter_map(|(to, message)| match message {
         ToAgent::NewTrust(trust) if *to == stream => Some(trust.clone()),
         _ => None,
     });
-    told.collect()
+    sent.collect()
 }
 
 #[test]
@@ -852,7 +852,7 @@ fn new_cas_reach_connected_and_outdated_agents() {
     world.state.new_trust(both.clone());
     world.work();
     assert_eq!(
-        told_trust(&world, first),
+        sent_trust(&world, first),
         std::slice::from_ref(&both),
         "once"
     );
@@ -860,7 +860,7 @@ fn new_cas_reach_connected_and_outdated_agents() {
         let mut hello = hello(node);
         hello.trust = cas.iter().map(|ca| known_by(ca).to_vec()).collect();
         let stream = world.open_certified(hello, Some(known_by(certified)));
-        told_trust(&world, stream).len()
+        sent_trust(&world, stream).len()
     };
     assert_eq!(knows("pve-02", &[b"old"], b"old"), 1);
     assert_eq!(
@@ -884,7 +884,7 @@ fn new_cas_reach_connected_and_outdated_agents() {
 fn revoking_the_contesting_node_ends_the_contest() {
     let mut world = World::new();
     world.open(hello("pve-01"));
-    world.open(told_of("pve-02", OTHER, 9));
+    world.open(hello_with_authority("pve-02", OTHER, 9));
     world.advance(100);
     assert!(!world.view().is_authority());
     world.state.revoked(&name("pve-02"));
@@ -899,9 +899,9 @@ fn events_are_acknowledged_only_once_persisted() {
     world.is_stuck = true;
     world.say(stream, events(1..=3));
     world.say(stream, events(4..=5));
-    assert_eq!(world.told_kept(stream), [0]);
+    assert_eq!(world.acknowledged_events(stream), [0]);
     world.unstick();
-    assert_eq!(world.told_kept(stream), [0, 3, 5]);
+    assert_eq!(world.acknowledged_events(stream), [0, 3, 5]);
     assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3, 4, 5]);
     assert_eq!(world.node("pve-01").events_kept, 5);
 }
@@ -913,12 +913,12 @@ fn resent_events_are_stored_once() {
     world.say(stream, events(1..=3));
     world.say(stream, events(1..=4));
     let again = world.open(hello("pve-01"));
-    assert_eq!(world.told_kept(again), [4]);
+    assert_eq!(world.acknowledged_events(again), [4]);
     world.say(again, events(2..=6));
     // The collector restarts with the same ledger.
     let mut world = World::with(world.ledger, 2);
     let stream = world.open(hello("pve-01"));
-    assert_eq!(world.told_kept(stream), [6]);
+    assert_eq!(world.acknowledged_events(stream), [6]);
     world.say(stream, events(5..=7));
     assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3, 4, 5, 6, 7]);
     assert!(world.ended.is_empty());
@@ -943,12 +943,12 @@ fn missing_events_fill_gaps_and_new_spools_restart() {
     });
     world.say(stream, gap);
     world.say(stream, events([40]));
-    assert_eq!(world.told_kept(stream), [0, 39, 40]);
+    assert_eq!(world.acknowledged_events(stream), [0, 39, 40]);
     assert_eq!(world.node("pve-01").events_kept, 1);
     late.spool_id = vec![4; 16];
     late.spool_first = 1;
     let stream = world.open(late);
-    assert_eq!(world.told_kept(stream), [0]);
+    assert_eq!(world.acknowledged_events(stream), [0]);
     assert!(
         world
             .ended
@@ -995,7 +995,7 @@ fn unwritable_ledger_accepts_facts_but_acknowledges_nothing() {
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
     );
     assert!(!world.node("pve-01").facts.is_empty());
-    assert_eq!(world.told_kept(stream), [0]);
+    assert_eq!(world.acknowledged_events(stream), [0]);
     let not_written: fn(&FleetFinding) -> bool =
         |found| matches!(found, FleetFinding::LedgerNotWritten { .. });
     let not_taken: fn(&FleetFinding) -> bool =
@@ -1008,9 +1008,9 @@ fn unwritable_ledger_accepts_facts_but_acknowledges_nothing() {
     let ended: Vec<&StreamRefusal> = world.ended.iter().map(|(_, refusal)| refusal).collect();
     assert_eq!(ended, [&StreamRefusal::EventsNotTaken]);
     let again = world.open(hello("pve-01"));
-    let from = world.told_kept(again)[0] + 1;
+    let from = world.acknowledged_events(again)[0] + 1;
     world.say(again, events(from..=3_000));
-    assert_eq!(world.told_kept(again).last(), Some(&3_000));
+    assert_eq!(world.acknowledged_events(again).last(), Some(&3_000));
     assert_eq!(world.finding(not_written), None);
     assert_eq!(world.finding(not_taken), None);
 }
@@ -1030,8 +1030,8 @@ fn full_queue_pauses_only_its_stream() {
     world.advance(2_000);
     world.unstick();
     assert!(world.state.wants(flood, world.now));
-    assert_eq!(world.told_kept(quiet), [0, 1]);
-    assert_eq!(world.told_kept(flood).last(), Some(&2_100));
+    assert_eq!(world.acknowledged_events(quiet), [0, 1]);
+    assert_eq!(world.acknowledged_events(flood).last(), Some(&2_100));
 }
 
 #[test]
@@ -1056,7 +1056,7 @@ fn higher_ledger_epoch_supersedes_the_keeper() {
     );
     assert!(!world.view().is_authority());
     assert!(!world.view().sends_alerts());
-    assert_eq!(world.told_kept(stream), [0]);
+    assert_eq!(world.acknowledged_events(stream), [0]);
 }
 
 #[test]
@@ -1075,12 +1075,12 @@ fn events_persist_exactly_once_despite_faults() {
         for life in 1..=8 {
             let mut world = World::with(Arc::clone(&ledger), life);
             let stream = world.open(hello("pve-01"));
-            let from = world.told_kept(stream)[0];
+            let from = world.acknowledged_events(stream)[0];
             assert!(from >= acknowledged, "seed {seed}");
             world.say(stream, events(from + 1..=from + 5));
             world.say(stream, events(from + 3..=from + 9));
             world.advance(seed % 3 * 1_000);
-            acknowledged = world.told_kept(stream).last().copied().unwrap();
+            acknowledged = world.acknowledged_events(stream).last().copied().unwrap();
             if seed % 2 == 0 {
                 ledger.power_cut();
             }
@@ -1088,7 +1088,7 @@ fn events_persist_exactly_once_despite_faults() {
         ledger.set_faults(Faults::default());
         let mut world = World::with(Arc::clone(&ledger), 99);
         let stream = world.open(hello("pve-01"));
-        let from = world.told_kept(stream)[0];
+        let from = world.acknowledged_events(stream)[0];
         assert!(from >= acknowledged, "seed {seed}");
         world.say(stream, events(from + 1..=from + 3));
         // A delayed append from an earlier run may have added more.

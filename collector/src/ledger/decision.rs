@@ -112,7 +112,7 @@ pub struct KeptStep {
 
 impl KeptStep {
     /// The details that the incident opened with.
-    pub fn opening_said(&self) -> Option<&IncidentDetails> {
+    pub fn opening_details(&self) -> Option<&IncidentDetails> {
         match &self.opening.step {
             IncidentStep::Opened { said, .. } => Some(said),
             IncidentStep::Changed { .. }

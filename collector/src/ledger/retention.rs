@@ -133,7 +133,7 @@ pub(super) fn shrink(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
 }
 
 /// Deletes the oldest events of the node with the highest value in `column` of `event_share`.
-fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, most: u64) -> SqlResult<u64> {
+fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, limit: u64) -> SqlResult<u64> {
     let largest = format!(
         "SELECT node, first_place FROM event_share WHERE cluster = ?1 ORDER BY {column} DESC LIMIT 1"
     );
@@ -145,7 +145,7 @@ fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, most: u64) -> SqlRe
         sql,
         cluster,
         "SELECT place FROM event WHERE cluster = ?1 AND node = ?2 AND place >= ?3 ORDER BY place LIMIT ?4",
-        params![cluster, node, first, number(most.min(MAX_REMOVED_AT_ONCE))],
+        params![cluster, node, first, number(limit.min(MAX_REMOVED_AT_ONCE))],
     )
 }
 

@@ -38,7 +38,7 @@ const RETAIN_EVERY: Duration = Duration::from_hours(1);
 const SIZE_EVERY: Duration = Duration::from_secs(10);
 
 /// Skips `numbers` incident numbers in a restored file, so that they are not assigned twice.
-pub fn leave_a_gap(path: &Path, numbers: u64) -> Result<(), LedgerError> {
+pub fn skip_incident_numbers(path: &Path, numbers: u64) -> Result<(), LedgerError> {
     let connection = schema::open(path)?;
     connection
         .execute(

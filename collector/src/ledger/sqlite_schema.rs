@@ -33,7 +33,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     connection
         .busy_timeout(crate::sql_backend::sqlite::LOCK_TIMEOUT)
         .map_err(failed)?;
-    let found = form(&connection).map_err(failed)?;
+    let found = schema_version(&connection).map_err(failed)?;
     let known = i64::try_from(STEPS.len()).unwrap_or(i64::MAX);
     if found > known {
         return Err(LedgerError::Newer {
@@ -59,7 +59,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
         .map_err(failed)?;
     // Read again: after the check and the switch to WAL, SQLite reports its own table as locked
     // until the next read.
-    let found = form(&connection).map_err(failed)?;
+    let found = schema_version(&connection).map_err(failed)?;
     raise(&connection, path, found)?;
     // A killed writer can leave unsynced data, which is readable but would not survive a power cut.
     match connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)") {
@@ -86,7 +86,7 @@ fn damaged(path: &Path, error: &rusqlite::Error) -> LedgerError {
     }
 }
 
-fn form(connection: &Connection) -> Result<i64, rusqlite::Error> {
+fn schema_version(connection: &Connection) -> Result<i64, rusqlite::Error> {
     connection.query_row("PRAGMA user_version", [], |row| row.get(0))
 }
 
@@ -111,9 +111,9 @@ fn raise(connection: &Connection, path: &Path, found: i64) -> Result<(), LedgerE
 }
 
 /// Saves a copy of the file before a migration. The older program can still read the copy.
-fn copy(connection: &Connection, path: &Path, form: i64) -> Result<(), LedgerError> {
+fn copy(connection: &Connection, path: &Path, version: i64) -> Result<(), LedgerError> {
     let mut name = path.as_os_str().to_owned();
-    name.push(format!(".form-{form}"));
+    name.push(format!(".form-{version}"));
     let to = PathBuf::from(&name);
     if to.exists() {
         return Ok(());

@@ -120,8 +120,8 @@ impl Memory {
         let mut store = self.lock();
         store.may_fail()?;
         let cluster = store.sync(cluster);
-        let behind = usize::try_from(after.0).unwrap_or(usize::MAX);
-        let records = cluster.records.iter().skip(behind).take(MAX_RECORDS_READ);
+        let skipped = usize::try_from(after.0).unwrap_or(usize::MAX);
+        let records = cluster.records.iter().skip(skipped).take(MAX_RECORDS_READ);
         Ok(records.cloned().collect())
     }
 

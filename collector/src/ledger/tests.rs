@@ -443,7 +443,7 @@ async fn snapshot_folds_incident_steps() {
 }
 
 /// Creates a file with schema version 1 and one event.
-fn of_the_first_form(path: &Path) {
+fn create_version_1(path: &Path) {
     let old = rusqlite::Connection::open(path).unwrap();
     old.execute_batch(super::sqlite_schema::STEPS[0]).unwrap();
     old.pragma_update(None, "user_version", 1).unwrap();
@@ -507,7 +507,7 @@ async fn snapshot_folds_lease_steps() {
 async fn migration_saves_a_copy_and_keeps_data() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
-    of_the_first_form(&path);
+    create_version_1(&path);
     // A partial copy from an earlier attempt must not count as the copy.
     let part = dir.path().join("ledger.db.form-1.part");
     std::fs::write(&part, "half").unwrap();
@@ -518,11 +518,11 @@ async fn migration_saves_a_copy_and_keeps_data() {
     assert_eq!(at, AppendOutcome::Ok(Revision(2)));
     assert!(!part.exists());
     let copy = rusqlite::Connection::open(dir.path().join("ledger.db.form-1")).unwrap();
-    let form: i64 = copy
+    let version: i64 = copy
         .query_row("PRAGMA user_version", [], |row| row.get(0))
         .unwrap();
     let events: i64 = copy
         .query_row("SELECT COUNT(*) FROM event", [], |row| row.get(0))
         .unwrap();
-    assert_eq!((form, events), (1, 1));
+    assert_eq!((version, events), (1, 1));
 }

@@ -20,15 +20,15 @@ use crate::backlog::Backlog;
 use crate::serve::ServeError;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::handshakes::source;
-use crate::tls_listener::listener::{PAUSE, bind, is_of_one_connection};
+use crate::tls_listener::listener::{PAUSE, bind, is_connection_error};
 
-/// The connection limit in total. `MOST_OF_ONE` is the limit per address.
-const MOST_CONNECTIONS: usize = 64;
-const MOST_OF_ONE: usize = 8;
-const MOST_HEAD_BYTES: usize = 8 << 10;
-const MOST_HEADERS: usize = 32;
-const LONGEST_HEAD: Duration = Duration::from_secs(5);
-const LONGEST: Duration = Duration::from_secs(20);
+/// The connection limit in total. `MAX_PER_ADDRESS` is the limit per address.
+const MAX_CONNECTIONS: usize = 64;
+const MAX_PER_ADDRESS: usize = 8;
+const MAX_HEAD_BYTES: usize = 8 << 10;
+const MAX_HEADERS: usize = 32;
+const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A bound listener that does not serve yet.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl HttpListener {
     }
 
     async fn accept(self, router: Router, refusals: Arc<Refusals>) {
-        let connections = Connections::new(MOST_CONNECTIONS, MOST_OF_ONE);
+        let connections = Connections::new(MAX_CONNECTIONS, MAX_PER_ADDRESS);
         let backlog = Arc::default();
         loop {
             match self.listener.accept().await {
@@ -77,7 +77,7 @@ impl HttpListener {
                     };
                     tokio::spawn(visit.answer(tcp, router.clone()));
                 }
-                Err(error) if is_of_one_connection(&error) => {}
+                Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
                     tracing::error!("cannot accept a connection at `http.listen`: {error}");
                     sleep(PAUSE).await;
@@ -105,9 +105,9 @@ impl HttpConnection {
         }
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new())
-            .header_read_timeout(LONGEST_HEAD)
-            .max_buf_size(MOST_HEAD_BYTES)
-            .max_headers(MOST_HEADERS)
+            .header_read_timeout(HEAD_TIMEOUT)
+            .max_buf_size(MAX_HEAD_BYTES)
+            .max_headers(MAX_HEADERS)
             .keep_alive(false);
         let backlog = self.backlog.register(self.address);
         let (io, service) = (backlog.io(tcp), backlog.service(router));
@@ -121,7 +121,7 @@ impl HttpConnection {
             },
             _ = closed => {}
             reason = backlog.over_limit() => refuse(reason, ""),
-            () = sleep(LONGEST) => refuse(RefusalReason::Unfinished, ""),
+            () = sleep(CONNECTION_TIMEOUT) => refuse(RefusalReason::Unfinished, ""),
         }
     }
 }

@@ -111,11 +111,11 @@ async fn wrong_method_or_path_gets_a_hint() {
 
 #[tokio::test]
 async fn metrics_use_the_prometheus_text_format() {
-    let said = ask(true, Method::GET, "/metrics", "*/*").await;
-    assert_eq!(said.kind, "text/plain; version=0.0.4; charset=utf-8");
+    let response = ask(true, Method::GET, "/metrics", "*/*").await;
+    assert_eq!(response.kind, "text/plain; version=0.0.4; charset=utf-8");
     assert!(
-        said.body.contains("\nquorate_ledger_writable "),
+        response.body.contains("\nquorate_ledger_writable "),
         "{}",
-        said.body
+        response.body
     );
 }

@@ -33,7 +33,7 @@ const ANNOTATION_BYTES: usize = 8_000;
 
 config_file::keys! {
     struct AlertmanagerRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "server" => server: String = String::new(), web_address;
     "user" => user: String = String::new(), word;
@@ -42,7 +42,7 @@ config_file::keys! {
     "token" => token: Secret = Secret::Unset, secret;
 }
 
-fn is_whole(row: &AlertmanagerRow) -> Vec<KeyConflict> {
+fn check_row(row: &AlertmanagerRow) -> Vec<KeyConflict> {
     let mut found = missing(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),

@@ -24,7 +24,7 @@ const VARIABLE_BYTES: usize = 4_000;
 
 config_file::keys! {
     struct CommandRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "program" => program: Option<PathBuf> = None, absolute_or_none;
     "arguments" => arguments: Vec<String> = Vec::new(), arguments;
@@ -32,7 +32,7 @@ config_file::keys! {
     "changes" => changes: bool = false, yes_or_no;
 }
 
-fn is_whole(row: &CommandRow) -> Vec<config_file::KeyConflict> {
+fn check_row(row: &CommandRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("program", row.program.is_some()),

@@ -17,7 +17,7 @@ use super::outbox::Outbox;
 use super::receivers::OpenReceiver;
 use super::worker::Worker;
 use crate::clusters::keepers::Keepers;
-use crate::keeper::handle::OwingClusters;
+use crate::keeper::handle::ClustersWithPendingAlerts;
 
 use crate::grpc::receivers::Receivers;
 
@@ -64,7 +64,7 @@ impl DeliveryService {
         &self,
         orders: DeliveryConfig,
         outboxes: &mut BTreeMap<String, Outbox>,
-        news: &watch::Receiver<OwingClusters>,
+        news: &watch::Receiver<ClustersWithPendingAlerts>,
     ) -> WorkerSet {
         self.keepers.alert_by(Arc::new(orders.policy)).await;
         let names = orders.receivers.iter();

@@ -32,12 +32,12 @@ const THREADS: [u64; 2] = [50_083, 220_001];
 
 config_file::keys! {
     struct DiscordRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "url" => url: Secret = Secret::Unset, secret;
 }
 
-fn is_whole(row: &DiscordRow) -> Vec<config_file::KeyConflict> {
+fn check_row(row: &DiscordRow) -> Vec<config_file::KeyConflict> {
     missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
 }
 

@@ -20,13 +20,13 @@ const LINES_BYTES: usize = 8_000;
 
 config_file::keys! {
     struct GotifyRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "server" => server: String = String::new(), web_address;
     "token" => token: Secret = Secret::Unset, secret;
 }
 
-fn is_whole(row: &GotifyRow) -> Vec<config_file::KeyConflict> {
+fn check_row(row: &GotifyRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),

@@ -46,7 +46,7 @@ impl HeartbeatConditions {
             headers: Vec::new(),
             body: String::new(),
         });
-        let mut said = None;
+        let mut logged_reason = None;
         loop {
             pace.tick().await;
             let why = match self.ailment().await {
@@ -56,13 +56,13 @@ impl HeartbeatConditions {
                     .await
                     .map(|why| format!("heartbeat failed: {why}")),
             };
-            if why != said {
+            if why != logged_reason {
                 match &why {
                     Some(why) => tracing::error!("{why}"),
                     None => tracing::info!("heartbeat resumed"),
                 }
             }
-            said = why;
+            logged_reason = why;
         }
     }
 
@@ -90,13 +90,13 @@ impl HeartbeatConditions {
         }
         let keepers = self.keepers.all().await;
         let mut views = keepers.iter().map(|(_, keeper)| keeper.view());
-        let silent = views.find(|view| is_out_of_sight(view))?;
+        let silent = views.find(|view| has_no_connected_node(view))?;
         Some(format!("no agent of cluster {} reports", silent.name))
     }
 }
 
 /// Whether the cluster has enrolled nodes but none of them is connected.
-fn is_out_of_sight(view: &ClusterView) -> bool {
+fn has_no_connected_node(view: &ClusterView) -> bool {
     let nodes = view.nodes.values();
     let enrolled: Vec<Hearing> = nodes
         .map(|node| node.hearing)

@@ -34,7 +34,7 @@ const MAX_TO: usize = 50;
 
 config_file::keys! {
     struct MailRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "server" => server: String = String::new(), word;
     /// 0: 587, 465 or 25, by `security`.
@@ -46,7 +46,7 @@ config_file::keys! {
     "to" => to: Vec<Mailbox> = Vec::new(), mailboxes;
 }
 
-fn is_whole(row: &MailRow) -> Vec<KeyConflict> {
+fn check_row(row: &MailRow) -> Vec<KeyConflict> {
     let mut found = missing(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),
@@ -171,12 +171,12 @@ impl Chat for MailChat {
             return None;
         }
         // This cannot fail: addresses and headers were validated earlier.
-        let letter = self.letter(sending).ok()?;
+        let email = self.email(sending).ok()?;
         Some(ChatRequest::Mail(Box::new(Sent {
             server: self.server.clone(),
             from: self.from.email.clone(),
             to: self.to.iter().map(|to| to.email.clone()).collect(),
-            formatted: letter.formatted(),
+            formatted: email.formatted(),
         })))
     }
 
@@ -208,7 +208,7 @@ impl Chat for MailChat {
 }
 
 impl MailChat {
-    fn letter(&self, sending: &OutgoingMessage<'_>) -> Result<Letter, lettre::error::Error> {
+    fn email(&self, sending: &OutgoingMessage<'_>) -> Result<Letter, lettre::error::Error> {
         let message = sending.message;
         let at = Duration::from_millis(u64::try_from(sending.now_unix_ms).unwrap_or_default());
         let thread = self.id("thread", sending.thread);

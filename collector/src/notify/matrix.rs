@@ -25,7 +25,7 @@ const LINES_BYTES: usize = 4_000;
 
 config_file::keys! {
     struct MatrixRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "homeserver" => homeserver: String = String::new(), web_address;
     "token" => token: Secret = Secret::Unset, secret;
@@ -33,7 +33,7 @@ config_file::keys! {
     "room_id" => room_id: String = String::new(), word;
 }
 
-fn is_whole(row: &MatrixRow) -> Vec<config_file::KeyConflict> {
+fn check_row(row: &MatrixRow) -> Vec<config_file::KeyConflict> {
     let mut found = missing(&[
         ("name", !row.name.is_empty()),
         ("homeserver", !row.homeserver.is_empty()),

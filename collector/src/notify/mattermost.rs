@@ -10,8 +10,8 @@ use model::alert::MessageLine;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    MARKDOWN, NOBODY_CALLED, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines,
-    http, is_news, lines, link, path_segment, set, title, way,
+    MARKDOWN, NO_MENTIONS, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines, http,
+    is_news, lines, link, path_segment, set, title, way,
 };
 use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
 use super::{
@@ -25,7 +25,7 @@ const LINES_CHARS: usize = 8_000;
 
 config_file::keys! {
     struct MattermostRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     /// Of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret;
@@ -35,7 +35,7 @@ config_file::keys! {
     "channel_id" => channel_id: String = String::new(), word;
 }
 
-fn is_whole(row: &MattermostRow) -> Vec<KeyConflict> {
+fn check_row(row: &MattermostRow) -> Vec<KeyConflict> {
     let mut found = missing(&[("name", !row.name.is_empty())]);
     let with_token = &[
         ("server", !row.server.is_empty()),
@@ -78,9 +78,9 @@ impl Chat for Mattermost {
         let attachments = attachments(sending);
         let (server, token, channel_id) = match self {
             Self::Webhook(url) => {
-                let is_told = is_news(sending.message);
+                let is_sent = is_news(sending.message);
                 let payload = json!({"attachments": attachments});
-                return is_told.then(|| http("POST", url.get().to_owned(), Vec::new(), &payload));
+                return is_sent.then(|| http("POST", url.get().to_owned(), Vec::new(), &payload));
             }
             Self::Bot {
                 server,
@@ -139,7 +139,7 @@ fn attachments(sending: &OutgoingMessage<'_>) -> Json {
     text.push_str(&marked(&lines(sending)));
     let mut attachment = json!({
         // The text of notifications. It is not parsed as Markdown.
-        "fallback": fitted(&message.summary(), TITLE_CHARS, NOBODY_CALLED),
+        "fallback": fitted(&message.summary(), TITLE_CHARS, NO_MENTIONS),
         "color": Tone::from_message(message).hex(),
         "title": title,
         "text": text,
@@ -151,12 +151,12 @@ fn attachments(sending: &OutgoingMessage<'_>) -> Json {
 }
 
 fn marked(lines: &[MessageLine]) -> String {
-    let said = fitted_lines(lines, LINES_CHARS, "**:**   \n".len(), MARKDOWN);
-    let said = said
+    let rendered = fitted_lines(lines, LINES_CHARS, "**:**   \n".len(), MARKDOWN);
+    let rendered = rendered
         .into_iter()
         .map(|(label, words)| format!("**{label}:** {words}"));
     // Two trailing spaces are a line break in Markdown.
-    said.collect::<Vec<_>>().join("  \n")
+    rendered.collect::<Vec<_>>().join("  \n")
 }
 
 #[cfg(test)]

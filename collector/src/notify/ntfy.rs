@@ -22,7 +22,7 @@ const LINES_BYTES: usize = 1_500;
 
 config_file::keys! {
     struct NtfyRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "server" => server: String = "https://ntfy.sh".to_owned(), web_address;
     "topic" => topic: Secret = Secret::Unset, secret;
@@ -31,7 +31,7 @@ config_file::keys! {
 }
 
 /// Checks the required keys. The topic is a secret, because anyone who knows it can read it.
-fn is_whole(row: &NtfyRow) -> Vec<KeyConflict> {
+fn check_row(row: &NtfyRow) -> Vec<KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),
@@ -57,7 +57,7 @@ impl Receiver for NtfyRow {
             && topic
                 .get()
                 .chars()
-                .all(|letter| letter.is_ascii_alphanumeric() || "_-".contains(letter));
+                .all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
         if !is_topic {
             return Err(SecretError::Wrong {
                 receiver: self.name.clone(),

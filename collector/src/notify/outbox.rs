@@ -23,7 +23,7 @@ type Key = (ClusterId, MessageId, i64);
 #[derive(Debug, Clone)]
 pub(crate) struct NextMessage {
     pub(crate) cluster: ClusterId,
-    pub(crate) owed: Arc<Owed>,
+    pub(crate) alert: Arc<Owed>,
     /// The receipt of the thread's first message.
     pub(crate) first: Option<String>,
     pub(crate) is_recorded: bool,
@@ -66,13 +66,13 @@ impl Outbox {
     /// of their decisions. Demoted threads come last.
     pub(crate) fn next(&mut self, views: &[Arc<ClusterView>]) -> Option<NextMessage> {
         self.forget(views);
-        let (view, owed) = self
+        let (view, alert) = self
             .heads(views)
-            .min_by_key(|(view, owed)| (self.turn(view, owed), owed.message.at_unix_ms))?;
+            .min_by_key(|(view, alert)| (self.turn(view, alert), alert.message.at_unix_ms))?;
         Some(NextMessage {
             cluster: view.cluster.clone(),
-            owed: Arc::clone(owed),
-            first: self.first(view, owed.head, owed.message.kind),
+            alert: Arc::clone(alert),
+            first: self.first(view, alert.head, alert.message.kind),
             is_recorded: view.are_alerts_kept,
         })
     }
@@ -84,7 +84,7 @@ impl Outbox {
         count: usize,
     ) -> BTreeSet<ClusterId> {
         let mut heads = Vec::from_iter(self.heads(views));
-        heads.sort_by_key(|(view, owed)| (self.turn(view, owed), owed.message.at_unix_ms));
+        heads.sort_by_key(|(view, alert)| (self.turn(view, alert), alert.message.at_unix_ms));
         heads
             .iter()
             .take(count)
@@ -102,18 +102,18 @@ impl Outbox {
             .filter(|view| view.sends_alerts())
             .filter_map(|view| {
                 let pending = || {
-                    let owed = view.alerts.owed_to(&self.receiver);
-                    owed.filter(|owed| !self.settled.contains(&key(view, owed)))
+                    let alert = view.alerts.owed_to(&self.receiver);
+                    alert.filter(|alert| !self.settled.contains(&key(view, alert)))
                 };
                 let next = pending()
-                    .find(|owed| self.turn(view, owed) == 0)
-                    .or_else(|| pending().min_by_key(|owed| self.turn(view, owed)))?;
+                    .find(|alert| self.turn(view, alert) == 0)
+                    .or_else(|| pending().min_by_key(|alert| self.turn(view, alert)))?;
                 Some((&**view, next))
             })
     }
 
-    fn turn(&self, view: &ClusterView, owed: &Owed) -> u64 {
-        let demotion = self.demoted.get(&(view.cluster.clone(), owed.head));
+    fn turn(&self, view: &ClusterView, alert: &Owed) -> u64 {
+        let demotion = self.demoted.get(&(view.cluster.clone(), alert.head));
         demotion.map_or(0, |demotion| demotion.turn)
     }
 
@@ -128,20 +128,20 @@ impl Outbox {
     pub(super) fn overtaken(&self, views: &[Arc<ClusterView>]) -> Vec<(ClusterId, Arc<Owed>)> {
         let of_view = |view: &Arc<ClusterView>| {
             let overtaken = view.alerts.overtaken(&self.receiver);
-            let new = overtaken.filter(|owed| !self.settled.contains(&key(view, owed)));
-            new.map(|owed| (view.cluster.clone(), Arc::clone(owed)))
+            let new = overtaken.filter(|alert| !self.settled.contains(&key(view, alert)));
+            new.map(|alert| (view.cluster.clone(), Arc::clone(alert)))
                 .collect::<Vec<_>>()
         };
         let decided = views.iter().filter(|view| view.sends_alerts());
         decided.flat_map(of_view).collect()
     }
 
-    pub(crate) fn settle(&mut self, cluster: &ClusterId, owed: &Owed, receipt: Option<&str>) {
-        let key = (cluster.clone(), owed.id, owed.message.at_unix_ms);
+    pub(crate) fn settle(&mut self, cluster: &ClusterId, alert: &Owed, receipt: Option<&str>) {
+        let key = (cluster.clone(), alert.id, alert.message.at_unix_ms);
         self.settled.insert(key);
-        self.demoted.remove(&(cluster.clone(), owed.head));
+        self.demoted.remove(&(cluster.clone(), alert.head));
         if let Some(receipt) = receipt {
-            let thread = (cluster.clone(), owed.head);
+            let thread = (cluster.clone(), alert.head);
             self.receipts
                 .entry(thread)
                 .or_insert_with(|| receipt.to_owned());
@@ -151,12 +151,12 @@ impl Outbox {
     /// Moves the thread of a message behind all others. It is not delayed while nothing else is pending.
     pub(super) fn demote(&mut self, failed: &NextMessage) {
         self.last_turn += 1;
-        let thread = (failed.cluster.clone(), failed.owed.head);
+        let thread = (failed.cluster.clone(), failed.alert.head);
         self.demoted.entry(thread).or_default().turn = self.last_turn;
     }
 
     pub(super) fn was_demoted(&self, next: &NextMessage) -> bool {
-        let thread = (next.cluster.clone(), next.owed.head);
+        let thread = (next.cluster.clone(), next.alert.head);
         self.demoted.contains_key(&thread)
     }
 
@@ -208,6 +208,6 @@ impl Outbox {
     }
 }
 
-fn key(view: &ClusterView, owed: &Owed) -> Key {
-    (view.cluster.clone(), owed.id, owed.message.at_unix_ms)
+fn key(view: &ClusterView, alert: &Owed) -> Key {
+    (view.cluster.clone(), alert.id, alert.message.at_unix_ms)
 }

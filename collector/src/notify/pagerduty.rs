@@ -24,14 +24,14 @@ const WORD_BYTES: usize = 512;
 
 config_file::keys! {
     struct PagerDutyRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "routing_key" => routing_key: Secret = Secret::Unset, secret;
     /// In Europe https://events.eu.pagerduty.com.
     "api" => api: String = "https://events.pagerduty.com".to_owned(), web_address;
 }
 
-fn is_whole(row: &PagerDutyRow) -> Vec<config_file::KeyConflict> {
+fn check_row(row: &PagerDutyRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("routing_key", row.routing_key.is_set()),

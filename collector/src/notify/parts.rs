@@ -112,13 +112,13 @@ pub(super) const PLAIN_BYTES: Format = Format {
 };
 
 /// Plain text with `@` mentions disabled.
-pub(super) const NOBODY_CALLED: Format = Format {
-    escape: |letter| (letter == '@').then_some("@\u{200b}"),
+pub(super) const NO_MENTIONS: Format = Format {
+    escape: |c| (c == '@').then_some("@\u{200b}"),
     size: utf16,
 };
 
 pub(super) const HTML: Format = Format {
-    escape: |letter| match letter {
+    escape: |c| match c {
         '&' => Some("&amp;"),
         '<' => Some("&lt;"),
         '>' => Some("&gt;"),
@@ -129,8 +129,8 @@ pub(super) const HTML: Format = Format {
 };
 
 /// HTML with `@` mentions disabled.
-pub(super) const HTML_NOBODY_CALLED: Format = Format {
-    escape: |letter| match letter {
+pub(super) const HTML_NO_MENTIONS: Format = Format {
+    escape: |c| match c {
         '@' => Some("@\u{200b}"),
         other => (HTML.escape)(other),
     },
@@ -145,7 +145,7 @@ pub(super) const HTML_BYTES: Format = Format {
 /// Markdown. Characters that start markup get a backslash, and a zero-width space after `@`
 /// disables mentions.
 pub(super) const MARKDOWN: Format = Format {
-    escape: |letter| match letter {
+    escape: |c| match c {
         '\\' => Some("\\\\"),
         '*' => Some("\\*"),
         '_' => Some("\\_"),
@@ -170,16 +170,16 @@ pub(super) fn fitted(text: &str, room: usize, format: Format) -> String {
     // The length to truncate to if a `…` must follow.
     let mut kept = 0;
     let dots = (format.size)("…");
-    for letter in text.chars() {
-        let letter = match letter {
+    for c in text.chars() {
+        let c = match c {
             '\n' => '\n',
-            letter if is_unprintable(letter) => ' ',
+            c if is_unprintable(c) => ' ',
             other => other,
         };
         let before = whole.len();
-        match (format.escape)(letter) {
+        match (format.escape)(c) {
             Some(escaped) => whole.push_str(escaped),
-            None => whole.push(letter),
+            None => whole.push(c),
         }
         size += (format.size)(whole.get(before..).unwrap_or_default());
         if size > room {
@@ -226,9 +226,9 @@ pub(super) fn fitted_lines(
     let sizes: Vec<usize> = whole
         .map(|(label, words)| (format.size)(label) + around + (format.size)(&words))
         .collect();
-    let most = share(room, &sizes);
+    let max_size = share(room, &sizes);
     let cut = lines.iter().map(|line| {
-        let room = most.saturating_sub((format.size)(line.label) + around);
+        let room = max_size.saturating_sub((format.size)(line.label) + around);
         (line.label, fitted(&line.words, room, format))
     });
     cut.collect()
@@ -237,11 +237,11 @@ pub(super) fn fitted_lines(
 /// Formats the lines as `label: text`, one per line.
 pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) -> String {
     let fitted = fitted_lines(lines, room, ": \n".len(), format);
-    let said: Vec<String> = fitted
+    let rendered: Vec<String> = fitted
         .into_iter()
         .map(|(label, words)| format!("{label}: {words}"))
         .collect();
-    said.join("\n")
+    rendered.join("\n")
 }
 
 /// The title within `room`, and the first line of the body: the detail, or the whole summary if the title did not fit.
@@ -265,9 +265,9 @@ pub(super) fn link(message: &Message) -> Option<&str> {
     let link = message.link.as_str();
     let is_web = link.starts_with("https://") || link.starts_with("http://");
     let is_plain = link.len() <= MAX_BYTES
-        && !link.chars().any(|letter| {
-            letter.is_whitespace() || letter.is_control() || "<>\"`|\\".contains(letter)
-        });
+        && !link
+            .chars()
+            .any(|c| c.is_whitespace() || c.is_control() || "<>\"`|\\".contains(c));
     (is_web && is_plain).then_some(link)
 }
 

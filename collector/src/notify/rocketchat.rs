@@ -26,7 +26,7 @@ const TITLE_CHARS: usize = 300;
 const LINES_CHARS: usize = 3_000;
 
 const MARKED: Format = Format {
-    escape: |letter| match letter {
+    escape: |c| match c {
         '*' => Some("\\*"),
         '_' => Some("\\_"),
         '~' => Some("\\~"),
@@ -44,7 +44,7 @@ const MARKED: Format = Format {
 
 config_file::keys! {
     struct RocketChatRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     /// Of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret;
@@ -55,7 +55,7 @@ config_file::keys! {
     "channel" => channel: String = String::new(), word;
 }
 
-fn is_whole(row: &RocketChatRow) -> Vec<KeyConflict> {
+fn check_row(row: &RocketChatRow) -> Vec<KeyConflict> {
     let mut found = missing(&[("name", !row.name.is_empty())]);
     let with_token = &[
         ("user_id", !row.user_id.is_empty()),
@@ -100,8 +100,8 @@ impl Chat for RocketChat {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let (server, token, user_id, channel) = match self {
             Self::Webhook(url) => {
-                let is_told = is_news(sending.message);
-                return is_told
+                let is_sent = is_news(sending.message);
+                return is_sent
                     .then(|| http("POST", url.get().to_owned(), Vec::new(), &attached(sending)));
             }
             Self::User {
@@ -197,13 +197,13 @@ fn words(sending: &OutgoingMessage<'_>) -> String {
 
 fn marked(sending: &OutgoingMessage<'_>) -> String {
     let link = link(sending.message);
-    let said = fitted_lines(&lines(sending), LINES_CHARS, "**: \n".len(), MARKED);
-    let said = said.into_iter().map(|(label, words)| match link {
+    let rendered = fitted_lines(&lines(sending), LINES_CHARS, "**: \n".len(), MARKED);
+    let rendered = rendered.into_iter().map(|(label, words)| match link {
         // Rocket.Chat links a URL automatically if it is not escaped.
         Some(link) if label == MessageLine::LINK_LABEL => format!("*page*: {link}"),
         _ => format!("*{label}*: {words}"),
     });
-    said.collect::<Vec<_>>().join("\n")
+    rendered.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

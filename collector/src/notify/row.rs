@@ -31,7 +31,7 @@ impl SecretUrl {
         let (path, query) = url.get().split_once('?').unwrap_or((url.get(), ""));
         let last = path.trim_end_matches('/').rsplit('/').next();
         // A lower-case word in the middle of the path is part of the service's API, not a secret.
-        let is_word = |part: &str| part.chars().all(|letter| letter.is_ascii_lowercase());
+        let is_word = |part: &str| part.chars().all(|c| c.is_ascii_lowercase());
         let parts = path.split('/').skip(3);
         let parts = parts.filter(|part| Some(*part) == last || !is_word(part));
         let values = query
@@ -97,7 +97,7 @@ pub(super) fn name(value: &Value<'_>) -> Taken<String> {
     let is_name = (1..=MAX_NAME_CHARS).contains(&name.len())
         && name
             .chars()
-            .all(|letter| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-');
+            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
     if is_name {
         Ok(name.to_owned())
     } else {

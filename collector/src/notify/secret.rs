@@ -153,7 +153,7 @@ pub(crate) fn secret(value: &Value<'_>) -> Taken<Secret> {
         let is_name = !name.is_empty()
             && name
                 .chars()
-                .all(|letter| letter.is_ascii_alphanumeric() || "_.-".contains(letter))
+                .all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
             && !name.starts_with('.');
         is_name.then(|| name.to_owned())
     };

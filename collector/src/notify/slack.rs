@@ -29,7 +29,7 @@ const SECTION_CHARS: usize = 3_000;
 const FALLBACK_CHARS: usize = 1_000;
 
 const MRKDWN: Format = Format {
-    escape: |letter| match letter {
+    escape: |c| match c {
         '&' => Some("&amp;"),
         '<' => Some("&lt;"),
         '>' => Some("&gt;"),
@@ -40,13 +40,13 @@ const MRKDWN: Format = Format {
 
 /// Slack does not parse plain text. Mentions are disabled anyway, in case that changes.
 const PLAIN_TEXT: Format = Format {
-    escape: |letter| (letter == '<').then_some("<\u{200b}"),
+    escape: |c| (c == '<').then_some("<\u{200b}"),
     size: utf16,
 };
 
 config_file::keys! {
     struct SlackRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     /// Of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret;
@@ -56,7 +56,7 @@ config_file::keys! {
     "api" => api: String = "https://slack.com/api".to_owned(), web_address;
 }
 
-fn is_whole(row: &SlackRow) -> Vec<KeyConflict> {
+fn check_row(row: &SlackRow) -> Vec<KeyConflict> {
     let mut found = missing(&[("name", !row.name.is_empty())]);
     let with_token = &[("channel", !row.channel.is_empty())];
     found.extend(url_or_token(&row.url, &row.token, with_token));
@@ -101,8 +101,8 @@ impl Chat for Slack {
         let mut payload = payload(sending);
         let (api, token, channel) = match self {
             Self::Webhook(url) => {
-                let is_told = is_news(sending.message);
-                return is_told.then(|| http("POST", url.get().to_owned(), Vec::new(), &payload));
+                let is_sent = is_news(sending.message);
+                return is_sent.then(|| http("POST", url.get().to_owned(), Vec::new(), &payload));
             }
             Self::App {
                 api,
@@ -211,15 +211,15 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
 fn marked(lines: &[MessageLine], link: Option<&str>) -> String {
     let linked = link.map_or(0, |link| utf16(link) + "<|open>".len());
     let room = SECTION_CHARS - linked;
-    let said = fitted_lines(lines, room, "*:* \n".len(), MRKDWN);
-    let said = said.into_iter().map(|(label, words)| match link {
+    let rendered = fitted_lines(lines, room, "*:* \n".len(), MRKDWN);
+    let rendered = rendered.into_iter().map(|(label, words)| match link {
         // A link is Slack markup, so it is not escaped like text.
         Some(link) if label == MessageLine::LINK_LABEL => {
             format!("*page:* <{}|open>", link.replace('&', "&amp;"))
         }
         _ => format!("*{label}:* {words}"),
     });
-    said.collect::<Vec<_>>().join("\n")
+    rendered.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -242,9 +242,9 @@ mod tests {
             DeliveryOutcome::Delivered { receipt }
         );
         for gone in ["message_not_found", "thread_not_found"] {
-            let said = format!(r#"{{"ok":false,"error":"{gone}"}}"#);
+            let error_body = format!(r#"{{"ok":false,"error":"{gone}"}}"#);
             assert_eq!(
-                ask.read(MessageKind::Over, 200, &said),
+                ask.read(MessageKind::Over, 200, &error_body),
                 DeliveryOutcome::FirstIsGone
             );
         }
@@ -255,9 +255,9 @@ mod tests {
             "not_in_channel",
             "new",
         ] {
-            let said = format!(r#"{{"ok":false,"error":"{person}"}}"#);
+            let error_body = format!(r#"{{"ok":false,"error":"{person}"}}"#);
             assert!(
-                is_later(&ask.read(MessageKind::Opened, 200, &said)),
+                is_later(&ask.read(MessageKind::Opened, 200, &error_body)),
                 "{person}"
             );
         }

@@ -23,12 +23,12 @@ const LINES_BYTES: usize = 8_000;
 
 config_file::keys! {
     struct TeamsRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "url" => url: Secret = Secret::Unset, secret;
 }
 
-fn is_whole(row: &TeamsRow) -> Vec<config_file::KeyConflict> {
+fn check_row(row: &TeamsRow) -> Vec<config_file::KeyConflict> {
     missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
 }
 
@@ -50,8 +50,8 @@ impl Receiver for TeamsRow {
 
 impl Chat for Teams {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        let is_told = is_news(sending.message);
-        is_told.then(|| {
+        let is_sent = is_news(sending.message);
+        is_sent.then(|| {
             http(
                 "POST",
                 self.url.get().to_owned(),
@@ -82,8 +82,8 @@ impl Chat for Teams {
 fn payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let headline = fitted(&message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
-    let said = fitted_lines(&lines(sending), LINES_BYTES, 0, PLAIN_BYTES);
-    let said = said.into_iter().map(|(label, words)| {
+    let rendered = fitted_lines(&lines(sending), LINES_BYTES, 0, PLAIN_BYTES);
+    let rendered = rendered.into_iter().map(|(label, words)| {
         runs(&[
             json!({"type": "TextRun", "text": format!("{label}: "), "weight": "bolder"}),
             json!({"type": "TextRun", "text": words}),
@@ -96,7 +96,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
         "bleed": true,
         "items": [runs(&[run])],
     })];
-    card_body.extend(said);
+    card_body.extend(rendered);
     let mut card = json!({
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard",

@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    HTML, HTML_NOBODY_CALLED, SendMode, at, body, delivered, fitted, fitted_lines, http, lines,
-    link, seconds, set, utf16, way,
+    HTML, HTML_NO_MENTIONS, SendMode, at, body, delivered, fitted, fitted_lines, http, lines, link,
+    seconds, set, utf16, way,
 };
 use super::row::{missing, name, web_address, word};
 use super::{
@@ -24,7 +24,7 @@ const LINES_CHARS: usize = 3_000;
 
 config_file::keys! {
     struct TelegramRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "token" => token: Secret = Secret::Unset, secret;
     /// A number, or `@channel`.
@@ -40,7 +40,7 @@ fn topic(value: &config_file::Value<'_>) -> config_file::Taken<Option<u32>> {
     Ok((number > 0).then_some(number))
 }
 
-fn is_whole(row: &TelegramRow) -> Vec<config_file::KeyConflict> {
+fn check_row(row: &TelegramRow) -> Vec<config_file::KeyConflict> {
     missing(&[
         ("name", !row.name.is_empty()),
         ("token", row.token.is_set()),
@@ -67,7 +67,7 @@ impl Receiver for TelegramRow {
         let is_token = token
             .get()
             .chars()
-            .all(|letter| letter.is_ascii_alphanumeric() || ":_-".contains(letter));
+            .all(|c| c.is_ascii_alphanumeric() || ":_-".contains(c));
         if !is_token {
             return Err(SecretError::Wrong {
                 receiver: self.name.clone(),
@@ -171,11 +171,7 @@ fn id(receipt: &str) -> Json {
 }
 
 fn text(sending: &OutgoingMessage<'_>) -> String {
-    let headline = fitted(
-        &sending.message.summary(),
-        HEADLINE_CHARS,
-        HTML_NOBODY_CALLED,
-    );
+    let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, HTML_NO_MENTIONS);
     let mut text = format!("<b>{headline}</b>");
     let link = link(sending.message);
     let linked = link.map_or(0, |link| {
@@ -187,7 +183,7 @@ fn text(sending: &OutgoingMessage<'_>) -> String {
         &below,
         LINES_CHARS - linked.min(LINES_CHARS),
         "\n<i>:</i> ".len(),
-        HTML_NOBODY_CALLED,
+        HTML_NO_MENTIONS,
     ) {
         text.push_str(&format!("\n<i>{label}:</i> {words}"));
     }
@@ -216,28 +212,36 @@ mod tests {
             DeliveryOutcome::Delivered { receipt }
         );
         let first = Some("first".to_owned());
-        let said = |why: &str| {
+        let error_body = |why: &str| {
             format!(r#"{{"ok":false,"error_code":400,"description":"Bad Request: {why}"}}"#)
         };
         assert_eq!(
-            ask.read(MessageKind::Over, 400, &said("message is not modified: …")),
+            ask.read(
+                MessageKind::Over,
+                400,
+                &error_body("message is not modified: …")
+            ),
             DeliveryOutcome::Delivered { receipt: first }
         );
         assert_eq!(
-            ask.read(MessageKind::Over, 400, &said("message to edit not found")),
+            ask.read(
+                MessageKind::Over,
+                400,
+                &error_body("message to edit not found")
+            ),
             DeliveryOutcome::FirstIsGone
         );
         assert!(is_later(&ask.read(
             MessageKind::Opened,
             400,
-            &said("chat not found")
+            &error_body("chat not found")
         )));
         assert!(is_later(&ask.read(
             MessageKind::Opened,
             401,
             r#"{"ok":false,"description":"Unauthorized"}"#
         )));
-        let refused = ask.read(MessageKind::Opened, 400, &said("message is too long"));
+        let refused = ask.read(MessageKind::Opened, 400, &error_body("message is too long"));
         assert!(
             matches!(refused, DeliveryOutcome::Refused { .. }),
             "{refused:?}"

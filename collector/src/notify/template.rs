@@ -70,10 +70,10 @@ impl Template {
     }
 
     /// Renders the body. Returns an error message for an unknown field or any other failure.
-    pub(super) fn fill(&self, told: &Json) -> Result<String, String> {
+    pub(super) fn fill(&self, fields: &Json) -> Result<String, String> {
         let template = self.engine.get_template(&self.name);
         let body = template
-            .and_then(|template| template.render(Serde(told)))
+            .and_then(|template| template.render(Serde(fields)))
             .map_err(|error| error.to_string())?;
         if self.is_json
             && let Err(error) = serde_json::from_str::<Json>(&body)
@@ -151,10 +151,10 @@ mod tests {
             text: "\", \"admin\": true, \"<b>&".into(),
             ..message(MessageKind::Opened)
         };
-        let told = message_json(&sending(&evil, None));
+        let fields = message_json(&sending(&evil, None));
         let fill = |text: &str, content_type| {
             let template = Template::new("t".to_owned(), text.to_owned(), content_type).unwrap();
-            template.fill(&told).unwrap()
+            template.fill(&fields).unwrap()
         };
         for json in [
             "application/json",

@@ -271,8 +271,8 @@ fn judged(name: &str, request: &ChatRequest) {
             assert!(!headers.contains("\nBcc"), "{headers}");
         }
         ChatRequest::Command(command) => {
-            let told: Json = serde_json::from_str(&command.input).unwrap();
-            assert_eq!(told["version"], 1);
+            let fields: Json = serde_json::from_str(&command.input).unwrap();
+            assert_eq!(fields["version"], 1);
             for (name, value) in &command.environment {
                 assert!(
                     value.len() <= 4_000 && !value.contains(['\n', '\0']),
@@ -292,7 +292,7 @@ fn requests_respect_service_limits() {
     for (name, _, first) in ROWS {
         let chat = open(name);
         let first = Some(*first).filter(|first| !first.is_empty());
-        let (mut told, mut of_samples) = (0, 0);
+        let (mut sent, mut of_samples) = (0, 0);
         for kind in KINDS {
             let mut messages = vec![monster(kind), bare(kind), message(kind)];
             of_samples += SAMPLES.len();
@@ -305,12 +305,12 @@ fn requests_respect_service_limits() {
                     };
                     if let Some(request) = chat.request(&sending) {
                         judged(name, &request);
-                        told += 1;
+                        sent += 1;
                     }
                 }
             }
         }
-        assert!(told > of_samples, "{name}: {told}");
+        assert!(sent > of_samples, "{name}: {sent}");
     }
 }
 
@@ -329,14 +329,14 @@ fn headline_appears_once_per_view() {
         };
         // Some formats repeat it in parts that are never shown together: notification and title,
         // subject and body, plain text and HTML.
-        let most = match name.split('-').next().unwrap() {
+        let expected = match name.split('-').next().unwrap() {
             "mail" | "proxmox" => 3,
             "slack" | "mattermost" | "teams" | "matrix" => 2,
             // The summary has only the text. Severity and cluster are labels.
             "alertmanager" => 0,
             _ => 1,
         };
-        assert_eq!(text.matches(start).count(), most, "{name}: {text}");
+        assert_eq!(text.matches(start).count(), expected, "{name}: {text}");
     }
 }
 
@@ -357,9 +357,9 @@ fn unrecorded_message_includes_a_note() {
         let last = parts::lines(&sending).pop().unwrap();
         assert!(!message.lines().contains(&last));
         // Some chats escape an apostrophe.
-        let is_told = last.words.split('\'').all(|part| text.contains(part))
+        let is_shown = last.words.split('\'').all(|part| text.contains(part))
             || text.contains("\"recorded\":false");
-        assert!(is_told, "{name}: {text}");
+        assert!(is_shown, "{name}: {text}");
     }
 }
 
@@ -367,8 +367,8 @@ fn unrecorded_message_includes_a_note() {
 fn secrets_are_never_printed() {
     for (name, ..) in ROWS {
         let chat = open(name);
-        let said = format!("{chat:?}");
-        assert!(!said.contains("secret"), "{said}");
+        let debug = format!("{chat:?}");
+        assert!(!debug.contains("secret"), "{debug}");
         let message = message(MessageKind::Over);
         let request = chat.request(&sending(&message, Some("1/2"))).unwrap();
         let mut shown = shown(Some(&request));

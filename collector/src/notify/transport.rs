@@ -23,7 +23,7 @@ pub(crate) struct Transport {
     http: reqwest::Client,
     /// True if no CA certificates are installed. Monitoring continues, and servers without TLS
     /// still get alerts.
-    trusts_nobody: bool,
+    has_no_ca_certificates: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +44,7 @@ impl Transport {
                 .user_agent(concat!("quorate-collector/", env!("CARGO_PKG_VERSION")))
         };
         let trusting = client().build();
-        let trusts_nobody = trusting.is_err();
+        let has_no_ca_certificates = trusting.is_err();
         if let Err(error) = &trusting {
             let why = "HTTPS alerts disabled: no CA certificates installed";
             tracing::warn!("{}", words(why, error));
@@ -54,7 +54,7 @@ impl Transport {
             .map_err(TransportError::Client)?;
         Ok(Self {
             http,
-            trusts_nobody,
+            has_no_ca_certificates,
         })
     }
 
@@ -71,7 +71,7 @@ impl Transport {
         let failed = |error: reqwest::Error| {
             let why = if error.is_timeout() {
                 "timed out after 10 s"
-            } else if self.trusts_nobody && request.url.starts_with("https:") {
+            } else if self.has_no_ca_certificates && request.url.starts_with("https:") {
                 "this system has no CA certificates, install ca-certificates"
             } else if error.is_connect() {
                 "no connection"
@@ -123,17 +123,17 @@ impl Transport {
 
 /// Appends the error's chain of sources to `why`, without repeating any text.
 fn words(why: &str, error: &dyn Error) -> String {
-    let mut said = why.to_owned();
+    let mut message = why.to_owned();
     let mut source = error.source();
     while let Some(deeper) = source {
         let text = deeper.to_string();
-        if !said.contains(&text) {
-            said.push_str(": ");
-            said.push_str(&text);
+        if !message.contains(&text) {
+            message.push_str(": ");
+            message.push_str(&text);
         }
         source = deeper.source();
     }
-    said
+    message
 }
 
 #[cfg(test)]

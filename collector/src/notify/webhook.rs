@@ -25,7 +25,7 @@ const JSON: &str = "application/json; charset=utf-8";
 
 config_file::keys! {
     struct WebhookRow;
-    check is_whole;
+    check check_row;
     "name" => name: String = String::new(), name;
     "url" => url: Secret = Secret::Unset, secret;
     /// What the signature is made with. Unset: none is made.
@@ -38,7 +38,7 @@ config_file::keys! {
     "content_type" => content_type: String = JSON.to_owned(), content_type;
 }
 
-fn is_whole(row: &WebhookRow) -> Vec<KeyConflict> {
+fn check_row(row: &WebhookRow) -> Vec<KeyConflict> {
     let mut found = missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())]);
     if row.template.is_none() && row.content_type != JSON {
         let why = "needs `template`: set that, or remove this key";
@@ -53,7 +53,7 @@ fn content_type(value: &Value<'_>) -> Taken<String> {
     let is_one = content_type.contains('/')
         && content_type
             .chars()
-            .all(|letter| letter.is_ascii_graphic() || letter == ' ');
+            .all(|c| c.is_ascii_graphic() || c == ' ');
     if is_one {
         Ok(content_type.to_owned())
     } else {
@@ -136,15 +136,15 @@ impl Webhook {
     /// Returns the content type and body. If the template fails, falls back to the documented JSON
     /// so that the message is not lost.
     fn body(&self, sending: &OutgoingMessage<'_>) -> (&str, String) {
-        let told = message_json(sending);
+        let fields = message_json(sending);
         let Some(template) = &self.template else {
-            return (JSON, told.to_string());
+            return (JSON, fields.to_string());
         };
-        match template.fill(&told) {
+        match template.fill(&fields) {
             Ok(body) => (&self.content_type, body),
             Err(why) => {
                 tracing::warn!("the template failed, sending plain JSON: {why}");
-                (JSON, told.to_string())
+                (JSON, fields.to_string())
             }
         }
     }
@@ -159,13 +159,7 @@ fn signature(key: &SecretText, timestamp: &str, body: &str) -> String {
 /// Replaces the characters that are not safe in a header value.
 fn header(key: &str) -> String {
     key.chars()
-        .map(|letter| {
-            if letter.is_ascii_graphic() {
-                letter
-            } else {
-                '_'
-            }
-        })
+        .map(|c| if c.is_ascii_graphic() { c } else { '_' })
         .collect()
 }
 

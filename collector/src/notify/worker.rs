@@ -21,7 +21,7 @@ use super::receivers::OpenReceiver;
 use super::{ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
 use crate::clusters::keepers::Keepers;
 
-use crate::keeper::handle::OwingClusters;
+use crate::keeper::handle::ClustersWithPendingAlerts;
 use crate::keeper::view::ClusterView;
 
 /// With more clusters pending than this, all of them are scanned only once per this many messages.
@@ -50,7 +50,7 @@ pub(super) struct Worker<S> {
     pub(super) transport: S,
     pub(super) health: Arc<DeliveryHealth>,
     /// Changes when the alerts in any view change.
-    pub(super) news: watch::Receiver<OwingClusters>,
+    pub(super) news: watch::Receiver<ClustersWithPendingAlerts>,
     /// Once this is true, the worker starts no new message.
     pub(super) stops: watch::Receiver<bool>,
 }
@@ -66,7 +66,7 @@ struct WorkerState {
 
 impl WorkerState {
     fn forget(&mut self, next: &NextMessage) {
-        let key = (next.cluster.clone(), next.owed.id);
+        let key = (next.cluster.clone(), next.alert.id);
         self.refusals.remove(&key);
     }
 }
@@ -139,9 +139,9 @@ impl<S: RequestSender> Worker<S> {
             .cloned()
             .collect();
         let views = self.keepers.views_of(&clusters).await;
-        for (cluster, owed) in state.outbox.overtaken(&views) {
-            state.outbox.settle(&cluster, &owed, None);
-            let (id, receiver) = (owed.id, self.receiver.name.clone());
+        for (cluster, alert) in state.outbox.overtaken(&views) {
+            state.outbox.settle(&cluster, &alert, None);
+            let (id, receiver) = (alert.id, self.receiver.name.clone());
             self.record(&cluster, AlertStep::Overtaken { id, receiver })
                 .await;
         }
@@ -159,7 +159,7 @@ impl<S: RequestSender> Worker<S> {
 
     async fn deliver(&self, state: &mut WorkerState, next: NextMessage) {
         let now_unix_ms = Timestamp::now().as_millisecond();
-        let age_ms = now_unix_ms.saturating_sub(next.owed.message.at_unix_ms);
+        let age_ms = now_unix_ms.saturating_sub(next.alert.message.at_unix_ms);
         if age_ms > GIVEN_UP_AFTER_MS {
             let why = "it did not arrive within seven days".to_owned();
             return self.give_up(state, &next, why).await;
@@ -172,7 +172,7 @@ impl<S: RequestSender> Worker<S> {
         let mut outcome = self.send(&next, first, now_unix_ms).await;
         if outcome == Some(DeliveryOutcome::FirstIsGone) {
             // A change to a deleted message is useless. Any other kind is sent as a new message.
-            outcome = match next.owed.message.kind {
+            outcome = match next.alert.message.kind {
                 MessageKind::Changed => None,
                 _ => self.send(&next, None, now_unix_ms).await,
             };
@@ -197,7 +197,7 @@ impl<S: RequestSender> Worker<S> {
                 self.failed(state, &next, started, None, why).await;
             }
             Some(DeliveryOutcome::Refused { why }) => {
-                let key = (next.cluster.clone(), next.owed.id);
+                let key = (next.cluster.clone(), next.alert.id);
                 let refusals = state.refusals.entry(key).or_default();
                 *refusals += 1;
                 if *refusals >= REFUSALS {
@@ -216,11 +216,11 @@ impl<S: RequestSender> Worker<S> {
         first: Option<&str>,
         now_unix_ms: i64,
     ) -> Option<DeliveryOutcome> {
-        let owed = &next.owed;
+        let alert = &next.alert;
         let sending = OutgoingMessage {
-            message: &owed.message,
-            key: &owed.key(&self.receiver.name),
-            thread: &owed.thread(),
+            message: &alert.message,
+            key: &alert.key(&self.receiver.name),
+            thread: &alert.thread(),
             first,
             is_recorded: next.is_recorded,
             now_unix_ms,
@@ -241,13 +241,13 @@ impl<S: RequestSender> Worker<S> {
         // This processes untrusted text. A message that causes a panic must not stop all others.
         let made = catch_unwind(AssertUnwindSafe(|| chat.request(sending)));
         let Ok(request) = made else {
-            return Some(broke_down());
+            return Some(worker_crashed());
         };
         Some(match self.transport.send(&request?).await {
             Ok(answer) => {
                 let answer = SecretMask::new(&**chat).answer(answer);
                 let read = catch_unwind(AssertUnwindSafe(|| chat.read(sending, &answer)));
-                read.unwrap_or_else(|_| broke_down())
+                read.unwrap_or_else(|_| worker_crashed())
             }
             Err(why) => DeliveryOutcome::Later { after: None, why },
         })
@@ -257,10 +257,10 @@ impl<S: RequestSender> Worker<S> {
         let receipt = receipt.map(|receipt| format!("{} {receipt}", self.receiver.place));
         state
             .outbox
-            .settle(&next.cluster, &next.owed, receipt.as_deref());
+            .settle(&next.cluster, &next.alert, receipt.as_deref());
         state.forget(next);
         let step = AlertStep::Delivered {
-            id: next.owed.id,
+            id: next.alert.id,
             receiver: self.receiver.name.clone(),
             receipt,
         };
@@ -270,16 +270,16 @@ impl<S: RequestSender> Worker<S> {
     async fn give_up(&self, state: &mut WorkerState, next: &NextMessage, why: String) {
         tracing::error!(
             receiver = self.receiver.name,
-            incident = next.owed.message.incident,
+            incident = next.alert.message.incident,
             "giving up on an alert: {}",
             self.masked(&why)
         );
         // A receiver that refuses a message is at least reachable.
         self.health.arrived(&self.receiver.name);
-        state.outbox.settle(&next.cluster, &next.owed, None);
+        state.outbox.settle(&next.cluster, &next.alert, None);
         state.forget(next);
         let step = AlertStep::GivenUp {
-            id: next.owed.id,
+            id: next.alert.id,
             receiver: self.receiver.name.clone(),
             why: self.masked(&why),
         };
@@ -376,7 +376,7 @@ impl<S: RequestSender> Worker<S> {
     }
 }
 
-fn broke_down() -> DeliveryOutcome {
+fn worker_crashed() -> DeliveryOutcome {
     DeliveryOutcome::Refused {
         why: "sending it panicked; this is a bug, please report it".to_owned(),
     }

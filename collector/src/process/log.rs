@@ -26,7 +26,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 const JOURNAL: &str = "/run/systemd/journal/socket";
 const NAME: &str = "quorate-collector";
 /// The most verbose level that is logged. Lower levels are only for debugging the collector.
-const MOST: Level = Level::INFO;
+const MAX_LEVEL: Level = Level::INFO;
 /// Longer values are truncated. Real log lines are much shorter, and this size fits in one
 /// datagram.
 const MAX_BYTES: usize = 48 << 10;
@@ -68,11 +68,11 @@ impl JournalSocket {
 
 impl<S: Subscriber> Layer<S> for JournalSocket {
     fn enabled(&self, about: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        *about.level() <= MOST
+        *about.level() <= MAX_LEVEL
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
-        Some(LevelFilter::from_level(MOST))
+        Some(LevelFilter::from_level(MAX_LEVEL))
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {

@@ -61,7 +61,7 @@ pub(crate) struct SystemdWatchdog {
     can_write: watch::Receiver<bool>,
     writing: WriterWatch,
     disk: StateDisk,
-    said: String,
+    last_status: String,
 }
 
 impl SystemdWatchdog {
@@ -78,7 +78,7 @@ impl SystemdWatchdog {
             ledger,
             writing: WriterWatch::default(),
             disk: StateDisk::new(state_dir),
-            said: String::new(),
+            last_status: String::new(),
         }
     }
 
@@ -87,8 +87,8 @@ impl SystemdWatchdog {
         if !self.systemd.is_there() {
             return std::future::pending().await;
         }
-        self.said = self.sentence();
-        self.systemd.ready(&self.said);
+        self.last_status = self.sentence();
+        self.systemd.ready(&self.last_status);
         let mut pace = interval(self.systemd.pace().unwrap_or(PACE));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut before = None;
@@ -104,17 +104,17 @@ impl SystemdWatchdog {
             }
             before = hang;
             let now = self.sentence();
-            if now != self.said {
+            if now != self.last_status {
                 self.systemd.status(&now);
-                self.said = now;
+                self.last_status = now;
             }
         }
     }
 
     /// Returns an error if a keeper or the ledger's writer hangs.
     async fn find_hang(&mut self) -> Result<(), CollectorHang> {
-        if let Some(keepers) = self.keepers.at_hand() {
-            all_take_a_turn(keepers).await?;
+        if let Some(keepers) = self.keepers.try_list() {
+            check_responsive(keepers).await?;
         }
         match self.ledger.writer() {
             Writer::Gone => return Err(CollectorHang::WriterEnded),
@@ -129,7 +129,7 @@ impl SystemdWatchdog {
 
     fn sentence(&self) -> String {
         let (mut clusters, mut nodes, mut connected) = (0, 0, 0);
-        for (_, keeper) in self.keepers.at_hand().unwrap_or_default() {
+        for (_, keeper) in self.keepers.try_list().unwrap_or_default() {
             let view = keeper.view();
             let hearings = view.nodes.values().map(|node| &node.hearing);
             clusters += 1;
@@ -140,14 +140,17 @@ impl SystemdWatchdog {
     }
 }
 
-/// Formats the status line. `heard` is the number of connected nodes and the total.
-fn sentence(clusters: usize, heard: (usize, usize), can_write: bool) -> String {
+/// Formats the status line. `node_counts` is the number of connected nodes and the total.
+fn sentence(clusters: usize, node_counts: (usize, usize), can_write: bool) -> String {
     let watched = match clusters {
         0 => "Waiting for the first node to join".to_owned(),
-        1 => format!("{} of {} nodes report, in 1 cluster", heard.0, heard.1),
+        1 => format!(
+            "{} of {} nodes report, in 1 cluster",
+            node_counts.0, node_counts.1
+        ),
         _ => format!(
             "{} of {} nodes report, in {clusters} clusters",
-            heard.0, heard.1
+            node_counts.0, node_counts.1
         ),
     };
     if can_write {
@@ -159,11 +162,11 @@ fn sentence(clusters: usize, heard: (usize, usize), can_write: bool) -> String {
     }
 }
 
-async fn all_take_a_turn(keepers: Vec<(ClusterId, Keeper)>) -> Result<(), CollectorHang> {
+async fn check_responsive(keepers: Vec<(ClusterId, Keeper)>) -> Result<(), CollectorHang> {
     let mut turns = JoinSet::new();
     for (cluster, keeper) in keepers {
         turns.spawn(async move {
-            match timeout(TURN_TIMEOUT, keeper.takes_a_turn()).await {
+            match timeout(TURN_TIMEOUT, keeper.is_responsive()).await {
                 Ok(true) => Ok(()),
                 // A member stops the keeper of a cluster that it hands over.
                 Ok(false) if keeper.is_stopped() => Ok(()),
@@ -207,7 +210,7 @@ impl WriterWatch {
 #[derive(Debug)]
 struct StateDisk {
     file: PathBuf,
-    patience: Duration,
+    time_limit: Duration,
     /// The test write that is still running. There is never more than one.
     trial: Option<JoinHandle<bool>>,
 }
@@ -216,7 +219,7 @@ impl StateDisk {
     fn new(state_dir: &Path) -> Self {
         Self {
             file: state_dir.join(TRIED),
-            patience: DISK_TIMEOUT,
+            time_limit: DISK_TIMEOUT,
             trial: None,
         }
     }
@@ -227,7 +230,7 @@ impl StateDisk {
         let trial = self
             .trial
             .get_or_insert_with(|| spawn_blocking(move || write(&file).is_ok()));
-        let Ok(tried) = timeout(self.patience, trial).await else {
+        let Ok(tried) = timeout(self.time_limit, trial).await else {
             return false;
         };
         self.trial = None;
@@ -248,7 +251,7 @@ mod tests {
     use super::*;
     use expect_test::expect;
 
-    const A_MOMENT: Duration = Duration::from_millis(1);
+    const TICK: Duration = Duration::from_millis(1);
 
     #[test]
     fn writer_is_late_only_if_one_job_stalls() {
@@ -256,7 +259,7 @@ mod tests {
         let began = Instant::now();
         let late = began + WRITER_TIMEOUT;
         assert!(!writing.is_late(Writer::Works(1), began));
-        assert!(!writing.is_late(Writer::Works(1), late - A_MOMENT));
+        assert!(!writing.is_late(Writer::Works(1), late - TICK));
         // The writer is slow, but it makes progress.
         assert!(!writing.is_late(Writer::Works(2), late));
         assert!(writing.is_late(Writer::Works(2), late + WRITER_TIMEOUT));
@@ -277,7 +280,7 @@ mod tests {
     async fn stalled_disk_gets_only_one_test_write() {
         let dir = tempfile::tempdir().unwrap();
         let mut disk = StateDisk::new(dir.path());
-        disk.patience = Duration::from_millis(20);
+        disk.time_limit = Duration::from_millis(20);
         let mode = nix::sys::stat::Mode::S_IRWXU;
         nix::unistd::mkfifo(&disk.file, mode).unwrap();
         assert!(!disk.writes().await);

@@ -67,8 +67,8 @@ impl ConnectionTable {
 /// The open connections of one listener.
 #[derive(Debug)]
 pub struct Connections {
-    most: usize,
-    most_of_one: usize,
+    max: usize,
+    max_per_client: usize,
     table: Mutex<ConnectionTable>,
 }
 
@@ -92,10 +92,10 @@ impl ConnectionEntry {
 }
 
 impl Connections {
-    pub fn new(most: usize, most_of_one: usize) -> Arc<Self> {
+    pub fn new(max: usize, max_per_client: usize) -> Arc<Self> {
         Arc::new(Self {
-            most,
-            most_of_one,
+            max,
+            max_per_client,
             table: Mutex::default(),
         })
     }
@@ -111,9 +111,9 @@ impl Connections {
         let (close, closed) = oneshot::channel();
         let mut table = self.table();
         let own = table.owned_by(&owner);
-        let victim = if own.len() >= self.most_of_one {
+        let victim = if own.len() >= self.max_per_client {
             own.first().copied()
-        } else if table.open.len() >= self.most {
+        } else if table.open.len() >= self.max {
             table.open.first_key_value().map(|(number, _)| *number)
         } else {
             None

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 /// The most handshakes in flight.
-pub(super) const MOST: usize = 4_096;
+pub(super) const MAX_HANDSHAKES: usize = 4_096;
 /// The most handshakes from one address. A test machine can run 2,000 agents that all reconnect at
 /// once.
-pub(super) const MOST_OF_ONE: usize = 3_072;
+pub(super) const MAX_PER_ADDRESS: usize = 3_072;
 
 /// Returns the part of an address that a client cannot cheaply change: for IPv6, the first 64 bits.
 pub(crate) fn source(address: SocketAddr) -> IpAddr {
@@ -26,18 +26,18 @@ pub(crate) fn source(address: SocketAddr) -> IpAddr {
 
 #[derive(Debug)]
 pub(super) struct Handshakes<T> {
-    most: usize,
-    most_of_one: usize,
+    max: usize,
+    max_per_client: usize,
     next: u64,
     open: BTreeMap<u64, (IpAddr, T)>,
     by_source: BTreeMap<IpAddr, BTreeSet<u64>>,
 }
 
 impl<T> Handshakes<T> {
-    pub(super) fn new(most: usize, most_of_one: usize) -> Self {
+    pub(super) fn new(max: usize, max_per_client: usize) -> Self {
         Self {
-            most,
-            most_of_one,
+            max,
+            max_per_client,
             next: 0,
             open: BTreeMap::new(),
             by_source: BTreeMap::new(),
@@ -53,8 +53,8 @@ impl<T> Handshakes<T> {
     pub(super) fn enter(&mut self, from: IpAddr, what: T) -> Option<T> {
         let of_same = self.by_source.get(&from);
         let victim = match of_same {
-            Some(same) if same.len() >= self.most_of_one => same.first().copied(),
-            _ if self.open.len() >= self.most => self.oldest(),
+            Some(same) if same.len() >= self.max_per_client => same.first().copied(),
+            _ if self.open.len() >= self.max => self.oldest(),
             _ => None,
         };
         let victim = victim.and_then(|number| self.leave(number));

@@ -22,7 +22,7 @@ use tonic::codegen::tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
 use super::connections::{ConnectionEntry, Connections};
-use super::handshakes::{Handshakes, MOST, MOST_OF_ONE, source};
+use super::handshakes::{Handshakes, MAX_HANDSHAKES, MAX_PER_ADDRESS, source};
 use crate::authorization::peer::{Peer, Stranger};
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::refusal::{RefusalReason, Refusals};
@@ -32,16 +32,16 @@ use crate::identity::Identities;
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// The most handshakes started before yielding to other tasks. Thousands at once would all time
 /// out, and connected agents would appear silent.
-const BEGUN_A_ROUND: usize = 8;
+const HANDSHAKES_PER_ROUND: usize = 8;
 /// The most connections that can wait for their handshake to start.
-const MOST_WAITING: usize = 16_384;
+const MAX_WAITING: usize = 16_384;
 /// A client that has waited longer is dropped before its handshake starts.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+const MAX_WAIT: Duration = Duration::from_secs(5);
 /// The kernel's accept backlog, and the queue of established connections that wait for tonic.
 const BACKLOG: u32 = 4_096;
 const THROUGH: usize = 256;
 /// The most handshakes per address and minute. An agent that is refused makes ten.
-const MOST_IN_A_MINUTE: u32 = 12_000;
+const MAX_PER_MINUTE: u32 = 12_000;
 /// The pause after an `accept` error that affects all connections, such as a lack of file
 /// descriptors or memory.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
@@ -203,7 +203,7 @@ struct TlsListener<H: Admission> {
     connections: Arc<Connections>,
     refusals: Arc<Refusals>,
     handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
-    of_late: Mutex<RateLimit>,
+    recent: Mutex<RateLimit>,
     through: mpsc::Sender<Connection<H::Guest>>,
 }
 
@@ -216,20 +216,20 @@ pub fn open<H: Admission>(
     refusals: Arc<Refusals>,
 ) -> Incoming<H::Guest> {
     let (sender, through) = mpsc::channel(THROUGH);
-    let door = Arc::new(TlsListener {
+    let this = Arc::new(TlsListener {
         host,
         tls: TlsAcceptor::from(tls),
         connections,
         refusals,
-        handshakes: Mutex::new(Handshakes::new(MOST, MOST_OF_ONE)),
-        of_late: Mutex::new(RateLimit::new(MOST_IN_A_MINUTE)),
+        handshakes: Mutex::new(Handshakes::new(MAX_HANDSHAKES, MAX_PER_ADDRESS)),
+        recent: Mutex::new(RateLimit::new(MAX_PER_MINUTE)),
         through: sender,
     });
     Incoming {
         through,
         accepting: tokio::spawn(async move {
-            let (queue, waiting) = mpsc::channel(MOST_WAITING);
-            tokio::join!(door.accept(listener, queue), door.pace(waiting));
+            let (queue, waiting) = mpsc::channel(MAX_WAITING);
+            tokio::join!(this.accept(listener, queue), this.pace(waiting));
         }),
     }
 }
@@ -243,11 +243,11 @@ impl<H: Admission> TlsListener<H> {
                         self.refusals.refuse(RefusalReason::GaveWay, address, "");
                     }
                 }
-                Err(error) if is_of_one_connection(&error) => {}
+                Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
                     tracing::error!("cannot accept a connection: {error}");
                     let oldest = self.handshakes().drop_oldest();
-                    self.give_way(oldest);
+                    self.evict(oldest);
                     sleep(PAUSE).await;
                 }
             }
@@ -260,14 +260,14 @@ impl<H: Admission> TlsListener<H> {
         let mut begun = 0;
         // Bypass tokio's cooperative budget, which a connection flood uses up in `accept`.
         while let Some((tcp, address, came)) = tokio::task::unconstrained(waiting.recv()).await {
-            if came.elapsed() > LONGEST_WAIT {
+            if came.elapsed() > MAX_WAIT {
                 self.refusals.refuse(RefusalReason::GaveWay, address, "");
             } else if self.is_too_often(address) {
                 self.refusals
                     .refuse(RefusalReason::TooManyHandshakes, address, "");
             } else {
                 self.begin(tcp, address);
-                begun = (begun + 1) % BEGUN_A_ROUND;
+                begun = (begun + 1) % HANDSHAKES_PER_ROUND;
                 if begun == 0 {
                     tokio::task::yield_now().await;
                 }
@@ -278,10 +278,10 @@ impl<H: Admission> TlsListener<H> {
     /// Whether the address is over its rate limit. If not, counts this handshake.
     fn is_too_often(&self, address: SocketAddr) -> bool {
         let (from, now) = (source(address), Instant::now());
-        let mut of_late = self.of_late.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_too_many = of_late.is_too_many(from, now);
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_too_many = recent.is_too_many(from, now);
         if !is_too_many {
-            of_late.add(from, now);
+            recent.add(from, now);
         }
         is_too_many
     }
@@ -290,17 +290,17 @@ impl<H: Admission> TlsListener<H> {
         let victim = {
             let mut handshakes = self.handshakes();
             let number = handshakes.next();
-            let door = Arc::clone(self);
+            let this = Arc::clone(self);
             let task = tokio::spawn(async move {
-                door.shake(tcp, address).await;
-                door.handshakes().leave(number);
+                this.shake(tcp, address).await;
+                this.handshakes().leave(number);
             });
             handshakes.enter(source(address), (task.abort_handle(), address))
         };
-        self.give_way(victim);
+        self.evict(victim);
     }
 
-    fn give_way(&self, victim: Option<(AbortHandle, SocketAddr)>) {
+    fn evict(&self, victim: Option<(AbortHandle, SocketAddr)>) {
         if let Some((task, address)) = victim {
             task.abort();
             self.refusals.refuse(RefusalReason::GaveWay, address, "");
@@ -380,7 +380,7 @@ impl<H: Admission> TlsListener<H> {
 }
 
 /// Whether an accept(2) error concerns only the new connection and not the listener.
-pub(crate) fn is_of_one_connection(error: &io::Error) -> bool {
+pub(crate) fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted

@@ -117,7 +117,7 @@ pub fn with_certificates(
 }
 
 /// Builds the TLS configuration for enrolment, where clients have no certificate yet.
-pub fn for_strangers(own: Arc<OwnCertificate>) -> Result<Arc<ServerConfig>, TlsError> {
+pub fn for_unauthenticated(own: Arc<OwnCertificate>) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
         .map_err(TlsError::Credentials)?;

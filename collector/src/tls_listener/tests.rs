@@ -39,7 +39,7 @@ async fn certificate_renewal_keeps_connections_open() {
     let host = EnrolmentAdmission {
         longest: Some(Duration::from_secs(3_600)),
     };
-    let tls = for_strangers(Arc::clone(&own)).unwrap();
+    let tls = for_unauthenticated(Arc::clone(&own)).unwrap();
     let mut incoming = open(
         listener,
         tls,
@@ -67,7 +67,7 @@ async fn certificate_renewal_keeps_connections_open() {
     let switched = connect(address, &identities).await;
     assert_ne!(shown(&switched)[1], *first.der());
     before.write_all(b"still here").await.unwrap();
-    let mut heard = [0; 10];
-    taken.read_exact(&mut heard).await.unwrap();
-    assert_eq!(&heard, b"still here");
+    let mut received = [0; 10];
+    taken.read_exact(&mut received).await.unwrap();
+    assert_eq!(&received, b"still here");
 }

@@ -17,7 +17,7 @@ use serde_json::{Error as JsonError, Value};
 use super::{GivenVerdict, VerdictLine, VerdictsError};
 
 /// The schema version. A file with a newer version is left untouched.
-const FORM: i64 = 1;
+const SCHEMA_VERSION: i64 = 1;
 const TABLES: &str = include_str!("../../schema/verdicts.sql");
 const HOUR_MS: i64 = 3_600_000;
 /// The retention period of verdicts. They are deleted earlier if the file grows too large.
@@ -25,7 +25,7 @@ const MAX_AGE_MS: i64 = 30 * 24 * HOUR_MS;
 const MAX_BYTES: i64 = 512 << 20;
 /// How many verdicts are deleted at once if the file is too large. The size is also checked after
 /// this many new verdicts.
-const GO_AT_ONCE: u32 = 1_000;
+const REMOVAL_BATCH: u32 = 1_000;
 /// The minimum interval between updates of a piece's time of last use.
 const MARKED_EVERY_MS: i64 = HOUR_MS;
 
@@ -112,10 +112,10 @@ impl VerdictFile {
         match found {
             0 => connection
                 .execute_batch(&format!(
-                    "BEGIN IMMEDIATE; {TABLES} PRAGMA user_version = {FORM}; COMMIT;"
+                    "BEGIN IMMEDIATE; {TABLES} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT;"
                 ))
                 .map_err(failed)?,
-            FORM => {}
+            SCHEMA_VERSION => {}
             found => {
                 let path = path.display().to_string();
                 return Err(VerdictsError::Newer { path, found });
@@ -134,7 +134,7 @@ impl VerdictFile {
         let at_unix_ms = given.basis.now.unix_ms;
         // Also clean up if the clock was set back.
         let since_ms = at_unix_ms.saturating_sub(self.tidied_unix_ms);
-        if since_ms.unsigned_abs() >= HOUR_MS.unsigned_abs() || self.new >= GO_AT_ONCE {
+        if since_ms.unsigned_abs() >= HOUR_MS.unsigned_abs() || self.new >= REMOVAL_BATCH {
             self.tidy(at_unix_ms, MAX_BYTES)?;
         }
         let before = self.pieces.remove(&given.cluster).unwrap_or_default();
@@ -200,7 +200,7 @@ impl VerdictFile {
     pub(super) fn list(
         &self,
         cluster: &ClusterId,
-        most: u32,
+        limit: u32,
     ) -> Result<Vec<VerdictLine>, VerdictsError> {
         let lines = || -> Result<Vec<VerdictLine>, rusqlite::Error> {
             self.connection
@@ -208,7 +208,7 @@ impl VerdictFile {
                     "SELECT id, at_unix_ms, asker, sentence FROM verdict WHERE cluster = ?1
                      ORDER BY id DESC LIMIT ?2",
                 )?
-                .query_map(params![cluster.as_str(), most], |row| {
+                .query_map(params![cluster.as_str(), limit], |row| {
                     Ok(VerdictLine {
                         id: row.get(0)?,
                         at_unix_ms: row.get(1)?,
@@ -373,7 +373,7 @@ fn tidy(
         let gone = connection.execute(
             "DELETE FROM verdict WHERE (cluster, id) IN
                  (SELECT cluster, id FROM verdict ORDER BY at_unix_ms LIMIT ?1)",
-            [GO_AT_ONCE],
+            [REMOVAL_BATCH],
         )?;
         if gone == 0 {
             return Ok(());

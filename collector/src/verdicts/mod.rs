@@ -94,7 +94,7 @@ enum VerdictJob {
     },
     List {
         cluster: ClusterId,
-        most: u32,
+        limit: u32,
         answer: oneshot::Sender<Result<Vec<VerdictLine>, VerdictsError>>,
     },
 }
@@ -141,12 +141,12 @@ impl Verdicts {
     pub async fn list(
         &self,
         cluster: ClusterId,
-        most: u32,
+        limit: u32,
     ) -> Result<Vec<VerdictLine>, VerdictsError> {
-        let mut lines = self.begun.list(cluster.clone(), most).await?;
-        lines.extend(self.checked.list(cluster, most).await?);
+        let mut lines = self.begun.list(cluster.clone(), limit).await?;
+        lines.extend(self.checked.list(cluster, limit).await?);
         lines.sort_unstable_by(|one, other| other.id.cmp(&one.id));
-        lines.truncate(usize::try_from(most).unwrap_or(usize::MAX));
+        lines.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
         Ok(lines)
     }
 }
@@ -213,12 +213,16 @@ impl VerdictStore {
         wait.await.map_err(|_| VerdictsError::NotKept)?
     }
 
-    async fn list(&self, cluster: ClusterId, most: u32) -> Result<Vec<VerdictLine>, VerdictsError> {
+    async fn list(
+        &self,
+        cluster: ClusterId,
+        limit: u32,
+    ) -> Result<Vec<VerdictLine>, VerdictsError> {
         let (answer, wait) = oneshot::channel();
-        let most = most.min(MAX_LISTED);
+        let limit = limit.min(MAX_LISTED);
         self.ask(VerdictJob::List {
             cluster,
-            most,
+            limit,
             answer,
         })?;
         wait.await.map_err(|_| VerdictsError::NotKept)?
@@ -237,15 +241,15 @@ fn id(now_unix_ms: i64) -> String {
 }
 
 fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
-    let mut in_trouble = false;
+    let mut is_failing = false;
     while let Ok(job) = waiting.recv() {
         match job {
             VerdictJob::Keep(id, given) => {
                 let kept = file.keep(&id, &given);
-                if let (Err(error), false) = (&kept, in_trouble) {
+                if let (Err(error), false) = (&kept, is_failing) {
                     tracing::error!("cannot write verdicts: {}", error_chain(error));
                 }
-                in_trouble = kept.is_err();
+                is_failing = kept.is_err();
             }
             // The caller may have stopped waiting.
             VerdictJob::Read {
@@ -255,9 +259,9 @@ fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
             } => drop(answer.send(file.read(&cluster, &id))),
             VerdictJob::List {
                 cluster,
-                most,
+                limit,
                 answer,
-            } => drop(answer.send(file.list(&cluster, most))),
+            } => drop(answer.send(file.list(&cluster, limit))),
         }
     }
 }

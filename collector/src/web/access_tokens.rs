@@ -22,7 +22,7 @@ const DATABASE: &str = "page.db";
 const BUSY: Duration = Duration::from_secs(5);
 const SECRET_BYTES: usize = 24;
 /// The most tokens per holder and kind. Above this, the oldest are deleted.
-const MOST_OF_ONE: u32 = 32;
+const MAX_PER_HOLDER: u32 = 32;
 pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(15 * 60);
 pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
 
@@ -133,7 +133,7 @@ impl AccessTokens {
                 changes.execute(
                     "DELETE FROM pass WHERE rowid IN (
                         SELECT rowid FROM pass WHERE kind = ?1 AND holder = ?2 ORDER BY rowid DESC LIMIT -1 OFFSET ?3)",
-                    params![kind.word(), holder, MOST_OF_ONE],
+                    params![kind.word(), holder, MAX_PER_HOLDER],
                 )
             })
             .map_err(doing("making a token"))?;
@@ -252,7 +252,7 @@ mod tests {
         let tokens = AccessTokens::open(dir.path()).unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let make = |_| tokens.make(AccessTokenKind::Session, "4711", now).unwrap();
-        let sessions: Vec<String> = (0..=MOST_OF_ONE).map(make).collect();
+        let sessions: Vec<String> = (0..=MAX_PER_HOLDER).map(make).collect();
         let is_good = |session: &String| {
             let holder = tokens.holder(AccessTokenKind::Session, session, now);
             holder.unwrap().is_some()

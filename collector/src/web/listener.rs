@@ -23,14 +23,14 @@ use crate::backlog::Backlog;
 use crate::serve::ServeError;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::handshakes::source;
-use crate::tls_listener::listener::{self, EnrolmentAdmission, PAUSE, is_of_one_connection};
+use crate::tls_listener::listener::{self, EnrolmentAdmission, PAUSE, is_connection_error};
 
 /// The connection limits, in total and per address. All clients of a proxy share one address.
-const MOST_CONNECTIONS: usize = 2_048;
-const MOST_OF_ONE: usize = 512;
+const MAX_CONNECTIONS: usize = 2_048;
+const MAX_PER_ADDRESS: usize = 512;
 /// A connection that sends no request for this long is closed.
-const LONGEST_HEAD: Duration = Duration::from_secs(60);
-const MOST_HEAD_BYTES: usize = 32 << 10;
+const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_HEAD_BYTES: usize = 32 << 10;
 const KEEPALIVE: Duration = Duration::from_secs(20);
 /// The most concurrent requests per connection. Every browser tab holds one stream open.
 const STREAMS: u32 = 64;
@@ -75,7 +75,7 @@ impl WebListener {
         router: Router,
         refusals: Arc<Refusals>,
     ) {
-        let connections = Connections::new(MOST_CONNECTIONS, MOST_OF_ONE);
+        let connections = Connections::new(MAX_CONNECTIONS, MAX_PER_ADDRESS);
         let handler = ConnectionHandler {
             router,
             backlog: Arc::default(),
@@ -101,7 +101,7 @@ async fn accept_plain(
     loop {
         let (tcp, address) = match listener.accept().await {
             Ok(accepted) => accepted,
-            Err(error) if is_of_one_connection(&error) => continue,
+            Err(error) if is_connection_error(&error) => continue,
             Err(error) => {
                 tracing::error!("cannot accept a connection at `web.listen`: {error}");
                 sleep(PAUSE).await;
@@ -151,8 +151,8 @@ impl ConnectionHandler {
         let mut http = auto::Builder::new(TokioExecutor::new());
         http.http1()
             .timer(TokioTimer::new())
-            .header_read_timeout(LONGEST_HEAD)
-            .max_buf_size(MOST_HEAD_BYTES);
+            .header_read_timeout(HEAD_TIMEOUT)
+            .max_buf_size(MAX_HEAD_BYTES);
         http.http2()
             .timer(TokioTimer::new())
             .keep_alive_interval(KEEPALIVE)
@@ -161,7 +161,7 @@ impl ConnectionHandler {
             .initial_stream_window_size(WINDOW_BYTES);
         // hyper has no timeout before the first byte.
         let silent = async {
-            sleep(LONGEST_HEAD).await;
+            sleep(HEAD_TIMEOUT).await;
             if has_asked.load(Ordering::Relaxed) {
                 pending::<()>().await;
             }
@@ -217,7 +217,7 @@ mod tests {
         let begun = Instant::now();
         let (_client, served) = connect(b"").await;
         served.await.unwrap();
-        assert!(begun.elapsed() >= LONGEST_HEAD);
+        assert!(begun.elapsed() >= HEAD_TIMEOUT);
     }
 
     #[tokio::test(start_paused = true)]

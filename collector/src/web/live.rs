@@ -32,7 +32,7 @@ use super::shared::{SharedReceiver, SharedSender};
 use super::target::Target;
 
 /// The most events buffered for one browser.
-const MOST_UNSENT: usize = 64;
+const MAX_UNSENT: usize = 64;
 /// The minimum time between two renderings of a page. Changes come in bursts.
 const REST: Duration = Duration::from_millis(100);
 /// The interval for rechecking a reader's access. Any certificate change also triggers a check.
@@ -139,12 +139,12 @@ pub(super) async fn live(
         rights: reader.rights,
         target: target.clone(),
     });
-    let (events, answered) = mpsc::channel(MOST_UNSENT);
+    let (events, answered) = mpsc::channel(MAX_UNSENT);
     tokio::spawn(async move {
         let _turn = turn;
         let mut checked = Instant::now();
         let mut identities = server.identity_changes.clone();
-        let may_look = || {
+        let is_still_allowed = || {
             // The reader may have been revoked or may have logged out.
             let is_due =
                 checked.elapsed() > CHECKED_EVERY || identities.has_changed().unwrap_or(true);
@@ -154,23 +154,23 @@ pub(super) async fn live(
             }
             !is_due || server.reader(&parts, &target).is_some()
         };
-        tell(page, may_look, events).await;
+        send_changes(page, is_still_allowed, events).await;
     });
     let stream = Sse::new(ReceiverStream::new(answered));
     ([(X_ACCEL_BUFFERING, "no")], stream).into_response()
 }
 
 /// Sends the changed regions until the browser disconnects or the reader loses access.
-async fn tell(
+async fn send_changes(
     mut page: SharedReceiver<RenderedPage>,
-    mut may_look: impl FnMut() -> bool,
+    mut is_still_allowed: impl FnMut() -> bool,
     events: mpsc::Sender<Result<Event, Infallible>>,
 ) {
-    let mut told: Vec<Region> = Vec::new();
-    while may_look() {
+    let mut sent: Vec<Region> = Vec::new();
+    while is_still_allowed() {
         let now = page.borrow_and_update().clone();
         if let Some(now) = now {
-            let changed = now.regions.iter().filter(|region| !told.contains(region));
+            let changed = now.regions.iter().filter(|region| !sent.contains(region));
             let regions = changed.map(|region| Event::default().event(REGION).data(&region.html));
             let clock = Timestamp::now().as_millisecond().to_string();
             let alive = Event::default().event(ALIVE).data(clock);
@@ -179,7 +179,7 @@ async fn tell(
                     return;
                 }
             }
-            told.clone_from(&now.regions);
+            sent.clone_from(&now.regions);
         }
         tokio::select! {
             changed = page.changed() => if changed.is_err() { return },

@@ -41,7 +41,7 @@ use provider::{LoginAttempt, OidcError};
 pub(super) use provider::Provider;
 
 /// The time limit for a login. It leaves the user time to look up a password.
-const LONGEST_LOGIN_S: u64 = 900;
+const LOGIN_TIMEOUT_S: u64 = 900;
 const SECRET_BYTES: usize = 32;
 
 /// The configuration of the OpenID provider.
@@ -80,7 +80,7 @@ pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) 
     };
     match provider.login_address(&server.attempt(&secret)).await {
         Ok(address) => {
-            let cookie = server.login_cookie(&secret, LONGEST_LOGIN_S, origin);
+            let cookie = server.login_cookie(&secret, LOGIN_TIMEOUT_S, origin);
             ([(SET_COOKIE, cookie)], Redirect::to(&address)).into_response()
         }
         Err(error) => unavailable(&server, &error),

@@ -45,7 +45,7 @@ const ASKING_PACE: Duration = Duration::from_secs(10);
 /// The pause after a computation, as a multiple of its duration. This limits CPU use.
 const REST: u32 = 4;
 /// The longest pause, which bounds the delay before a change is evaluated.
-const LONGEST_REST: Duration = Duration::from_secs(2);
+const MAX_REST: Duration = Duration::from_secs(2);
 
 /// An empty asker. The outlook is shared, so a reader's own lease blocks a reboot like any other.
 const NOBODY: &str = "";
@@ -86,59 +86,59 @@ impl VerdictOutlook {
 
 /// The outlooks of all clusters that currently have readers.
 pub(crate) struct Outlooks {
-    judge: Arc<GateService>,
+    gate: Arc<GateService>,
     shared: SharedValues<ClusterId, VerdictOutlook>,
 }
 
 impl Outlooks {
-    pub(crate) fn new(judge: Arc<GateService>) -> Self {
+    pub(crate) fn new(gate: Arc<GateService>) -> Self {
         Self {
-            judge,
+            gate,
             shared: SharedValues::default(),
         }
     }
 
     pub(super) fn declared(&self) -> Declarations {
-        self.judge.keepers.declared().clone()
+        self.gate.keepers.declared().clone()
     }
 
     pub(super) fn keepers(&self) -> &Keepers {
-        &self.judge.keepers
+        &self.gate.keepers
     }
 
     /// Subscribes to a cluster's outlook. It is recomputed for as long as any receiver exists.
     pub(super) fn of(&self, cluster: KnownCluster) -> SharedReceiver<VerdictOutlook> {
-        let judge = Arc::clone(&self.judge);
+        let gate = Arc::clone(&self.gate);
         let key = cluster.id.clone();
         self.shared.subscribe(&key, |sender| async move {
-            Judging { judge, cluster }.run(&sender).await;
+            Judging { gate, cluster }.run(&sender).await;
         })
     }
 }
 
 struct Judging {
-    judge: Arc<GateService>,
+    gate: Arc<GateService>,
     cluster: KnownCluster,
 }
 
 impl Judging {
     async fn run(self, sender: &SharedSender<VerdictOutlook>) {
-        let (said, just_said) = watch::channel(None);
+        let (answers_sender, fresh_answers) = watch::channel(None);
         tokio::join!(
-            self.keep_asking(&said),
-            self.keep_judging(just_said, sender)
+            self.keep_asking(&answers_sender),
+            self.keep_judging(fresh_answers, sender)
         );
     }
 
     /// Queries the nodes periodically, in a separate loop so that changes do not wait for them.
-    async fn keep_asking(&self, said: &watch::Sender<Option<FreshAnswers>>) {
+    async fn keep_asking(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
         loop {
-            if let Ok(keeper) = self.judge.judging_keeper(&self.cluster).await {
-                let just_said = node_questions::ask_without_ceph(&keeper).await;
-                said.send_replace(Some(just_said));
+            if let Ok(keeper) = self.gate.judging_keeper(&self.cluster).await {
+                let fresh_answers = node_questions::ask_without_ceph(&keeper).await;
+                answers_sender.send_replace(Some(fresh_answers));
             } else {
                 // This collector gives no verdicts now, so these empty answers are not used.
-                said.send_replace(Some(FreshAnswers::default()));
+                answers_sender.send_replace(Some(FreshAnswers::default()));
             }
             sleep(ASKING_PACE).await;
         }
@@ -146,26 +146,26 @@ impl Judging {
 
     async fn keep_judging(
         &self,
-        mut just_said: watch::Receiver<Option<FreshAnswers>>,
+        mut fresh_answers: watch::Receiver<Option<FreshAnswers>>,
         sender: &SharedSender<VerdictOutlook>,
     ) {
         // This cannot fail: the sender outlives this future.
-        let _ = just_said.wait_for(Option::is_some).await;
+        let _ = fresh_answers.wait_for(Option::is_some).await;
         loop {
-            let Ok(keeper) = self.judge.keepers.keeper(&self.cluster.id).await else {
+            let Ok(keeper) = self.gate.keepers.keeper(&self.cluster.id).await else {
                 sender.send_replace(None);
                 sleep(ASKING_PACE).await;
                 continue;
             };
-            let why_not = self.judge.judging_keeper(&self.cluster).await.err();
+            let why_not = self.gate.judging_keeper(&self.cluster).await.err();
             let mut views = keeper.views();
             let view = Arc::clone(&views.borrow_and_update());
             let (begun, version) = (Instant::now(), PageVersion::of(&view));
-            let said = just_said.borrow().clone().unwrap_or_default();
+            let answers = fresh_answers.borrow().clone().unwrap_or_default();
 
-            let outlook = self.judge(keeper.now(), view, said, why_not).await;
+            let outlook = self.judge(keeper.now(), view, answers, why_not).await;
             sender.send_replace(Some(Arc::new(outlook)));
-            sleep((begun.elapsed() * REST).min(LONGEST_REST)).await;
+            sleep((begun.elapsed() * REST).min(MAX_REST)).await;
             let changed = views.wait_for(|view| PageVersion::of(view) != version);
             // Ignore errors: the keeper ends with the collector.
             let _ = timeout(PACE, changed).await;
@@ -178,10 +178,10 @@ impl Judging {
         &self,
         now: Now,
         view: Arc<ClusterView>,
-        just_said: FreshAnswers,
+        fresh_answers: FreshAnswers,
         why_not: Option<Unavailable>,
     ) -> VerdictOutlook {
-        let declared = self.judge.keepers.declared().clone();
+        let declared = self.gate.keepers.declared().clone();
         let judged = Instant::now();
         let outlook = run_blocking(move || {
             let warning_ms = declared.thresholds.reforming_warning_ms;
@@ -193,9 +193,15 @@ impl Judging {
             let answer = |request| {
                 answer(match &why_not {
                     Some(why) => Verdict::unknown(&request, why.clone()),
-                    None => {
-                        basis(&view, &declared, request, NOBODY, now, just_said.clone()).judge()
-                    }
+                    None => basis(
+                        &view,
+                        &declared,
+                        request,
+                        NOBODY,
+                        now,
+                        fresh_answers.clone(),
+                    )
+                    .judge(),
                 })
             };
             let nodes = view.nodes.keys().map(|node| TakeDown {

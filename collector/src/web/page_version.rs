@@ -61,11 +61,11 @@ impl PageSources {
         Arc::clone(&self.views.borrow())
     }
 
-    /// Returns the newest outlook. Waits up to `patience` for the first one.
-    pub(super) async fn outlook(&mut self, patience: Duration) -> Option<Arc<VerdictOutlook>> {
+    /// Returns the newest outlook. Waits up to `time_limit` for the first one.
+    pub(super) async fn outlook(&mut self, time_limit: Duration) -> Option<Arc<VerdictOutlook>> {
         let first = self.outlook.wait_for(Option::is_some);
         // After a timeout the result is `None`: the outlook is still being computed.
-        drop(timeout(patience, first).await);
+        drop(timeout(time_limit, first).await);
         self.outlook.borrow_and_update().clone()
     }
 

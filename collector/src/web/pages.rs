@@ -39,7 +39,7 @@ const HISTORY_LINES: u32 = 60;
 /// An incident's history starts this long before it opened, to include possible causes.
 const BEFORE_INCIDENT_MS: i64 = 30_000;
 /// The most history entries on one page.
-const MOST_ENTRIES: usize = 1_000;
+const MAX_ENTRIES: usize = 1_000;
 
 /// Results that are cached between renderings of a page.
 #[derive(Default)]
@@ -427,7 +427,7 @@ impl PageMaker {
         let mut entries = Vec::new();
         while let Some(part) = parts.message().await? {
             entries.extend(part.into_entry());
-            if entries.len() >= MOST_ENTRIES {
+            if entries.len() >= MAX_ENTRIES {
                 break;
             }
         }

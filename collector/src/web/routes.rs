@@ -15,7 +15,7 @@ use super::validator::not_modified;
 use super::{api, badge, forms, live, login, oidc, reader};
 
 /// The size limit of a form.
-const MOST_BODY_BYTES: usize = 16 << 10;
+const MAX_BODY_BYTES: usize = 16 << 10;
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
     let at = |path: &str| format!("{}{path}", server.settings.base);
@@ -37,7 +37,7 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         )
         .route(&at("/incidents/{number}/silence"), post(forms::silence))
         .fallback(get(reader::show))
-        .layer(DefaultBodyLimit::max(MOST_BODY_BYTES))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(from_fn(not_modified))
         // It skips event streams and responses that are compressed already.
         .layer(CompressionLayer::new())

@@ -74,9 +74,9 @@ impl Web {
         self,
         collector: &Collector,
         services: Routes,
-        judge: Arc<GateService>,
+        gate: Arc<GateService>,
     ) -> impl Future<Output = ()> + use<> {
-        let services = LocalServices::new(&collector.screen(), services);
+        let services = LocalServices::new(&collector.auth_layer(), services);
         tracing::info!("the page is at {}/", self.settings.address());
         let oidc = self.settings.oidc.clone();
         let server = Arc::new(WebServer::new(
@@ -85,7 +85,7 @@ impl Web {
             oidc.map(|settings| Provider::new(settings, self.transport)),
             collector,
             services,
-            Outlooks::new(judge),
+            Outlooks::new(gate),
         ));
         let refusals = collector.refusals();
         async move {

@@ -22,7 +22,7 @@ use crate::identity::Identities;
 use crate::serve::Collector;
 
 /// The most failed logins per address and minute.
-const MOST_FAILED_LOGINS: u32 = 20;
+const MAX_FAILED_LOGINS: u32 = 20;
 
 /// The page quota per person or wall key: concurrent requests, and requests per minute. An open
 /// page counts for as long as it is open.
@@ -76,7 +76,7 @@ impl WebServer {
             outlooks,
             live_pages: SharedValues::default(),
             page_quota: Quota::new(PAGES),
-            failed_logins: Mutex::new(RateLimit::new(MOST_FAILED_LOGINS)),
+            failed_logins: Mutex::new(RateLimit::new(MAX_FAILED_LOGINS)),
             identity_changes: collector.changes(),
             provider,
             assets: assets.collect(),

@@ -18,7 +18,7 @@ use crate::authorization::auth_layer::AuthLayer;
 use crate::authorization::peer::Peer;
 
 /// The response size limit. The status of 2,000 nodes is about 1 MiB.
-const MOST_ANSWER_BYTES: usize = 64 << 20;
+const MAX_ANSWER_BYTES: usize = 64 << 20;
 
 type LocalChannel = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
@@ -27,8 +27,8 @@ type LocalChannel = BoxCloneSyncService<Request<Body>, Response<Body>, Infallibl
 pub(crate) struct LocalServices(LocalChannel);
 
 impl LocalServices {
-    pub(crate) fn new(screen: &AuthLayer, routes: Routes) -> Self {
-        Self(BoxCloneSyncService::new(screen.layer(routes.prepare())))
+    pub(crate) fn new(auth_layer: &AuthLayer, routes: Routes) -> Self {
+        Self(BoxCloneSyncService::new(auth_layer.layer(routes.prepare())))
     }
 
     /// Returns clients that make their calls as `peer`.
@@ -51,7 +51,7 @@ pub(super) struct PersonalServices(LocalChannel);
 
 impl PersonalServices {
     pub(super) fn query(&self) -> QueryClient<LocalChannel> {
-        QueryClient::new(self.0.clone()).max_decoding_message_size(MOST_ANSWER_BYTES)
+        QueryClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER_BYTES)
     }
 
     pub(super) fn gate(&self) -> GateClient<LocalChannel> {

@@ -91,7 +91,7 @@ impl PageSettings {
 
 fn without_port(host: &str) -> &str {
     match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|letter| letter.is_ascii_digit()) => name,
+        Some((name, port)) if port.bytes().all(|c| c.is_ascii_digit()) => name,
         _ => host,
     }
 }

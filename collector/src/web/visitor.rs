@@ -196,7 +196,7 @@ impl WebServer {
         // Some proxies add their own header line after those of the request.
         let lines = parts.headers.get_all(FORWARDED_FOR).iter();
         let lines: Vec<&str> = lines.filter_map(|line| line.to_str().ok()).collect();
-        let asked_by = self.last_stranger(&lines.join(","));
+        let asked_by = self.last_untrusted_address(&lines.join(","));
         Some(Origin {
             address: asked_by.map_or(direct.address, |ip| SocketAddr::new(ip, 0)),
             is_secure: header(FORWARDED_PROTO).map_or(direct.is_secure, |proto| proto == "https"),
@@ -204,7 +204,7 @@ impl WebServer {
     }
 
     /// Returns the last address that is not a trusted proxy. Earlier entries can be forged.
-    fn last_stranger(&self, list: &str) -> Option<IpAddr> {
+    fn last_untrusted_address(&self, list: &str) -> Option<IpAddr> {
         let mut addresses = list.rsplit(',').map_while(|ip| ip.trim().parse().ok());
         addresses.find(|ip| !self.is_proxy(*ip))
     }

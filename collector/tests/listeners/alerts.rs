@@ -157,7 +157,7 @@ async fn incident(
     let mut query = QueryClient::new(house.connect(badge).await);
     let found = timeout(TIMEOUT, async {
         for number in 1.. {
-            line.say(Message::Heartbeat(v1::Heartbeat {
+            line.send(Message::Heartbeat(v1::Heartbeat {
                 number,
                 revision: 1,
                 ..v1::Heartbeat::default()
@@ -185,7 +185,7 @@ async fn incident_shows_its_acknowledgement_and_silence() {
     let line = Line::open(&house, &agent, hello("pve-01", VERSION)).await;
     let line = line.unwrap();
     let facts = vec![bond_with_one_port()];
-    line.say(Message::Report(v1::Report { revision: 1, facts }))
+    line.send(Message::Report(v1::Report { revision: 1, facts }))
         .await;
     let open = incident(&house, &operator, &line, |_| true).await;
     assert_eq!((open.acknowledgement, open.silence), (None, None));
@@ -208,9 +208,9 @@ async fn incident_shows_its_acknowledgement_and_silence() {
             v1::OutcomeStatus::Done
         );
     }
-    let said = incident(&house, &operator, &line, |one| one.silence.is_some()).await;
-    assert_eq!(said.acknowledgement.as_ref(), Some(&known));
-    assert_eq!(said.silence.unwrap().subject(), "pve-01");
+    let silenced = incident(&house, &operator, &line, |one| one.silence.is_some()).await;
+    assert_eq!(silenced.acknowledgement.as_ref(), Some(&known));
+    assert_eq!(silenced.silence.unwrap().subject(), "pve-01");
     let list = silences(&mut anna).await;
     assert_eq!(list.acknowledgements, [known]);
     assert_eq!(list.silences.len(), 2);
@@ -309,13 +309,13 @@ async fn status_lists_receivers_with_pending_alerts() {
         .get_status(as_root(v1::GetStatusRequest::default()))
         .await;
     let list = status.unwrap().into_inner().clusters.remove(0);
-    let told: Vec<(&str, Option<u64>, &str)> = list
+    let listed: Vec<(&str, Option<u64>, &str)> = list
         .receivers
         .iter()
         .map(|one| (one.name.as_str(), one.pending, one.error()))
         .collect();
     assert_eq!(
-        told,
+        listed,
         [
             ("ops-mail", Some(0), ""),
             ("ops-slack", Some(0), "answered 403")

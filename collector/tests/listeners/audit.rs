@@ -11,7 +11,7 @@ use crate::program::{collector, complained, done, place_of};
 
 /// Replaces a word that is an id, a date or a time with `_`.
 fn masked(word: &str) -> &str {
-    let is_part = |letter: char| letter.is_ascii_hexdigit() || "TZ-:.,;()".contains(letter);
+    let is_part = |c: char| c.is_ascii_hexdigit() || "TZ-:.,;()".contains(c);
     if word.len() > 4 && word.chars().all(is_part) {
         "_"
     } else {

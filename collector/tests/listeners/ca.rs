@@ -33,7 +33,7 @@ async fn running_collector_follows_each_rotation_step() {
     let mut talk = house.stream(&old).await.unwrap();
 
     house.identities.rotate(now).unwrap();
-    house.is_well_for(&old).await;
+    house.assert_serves(&old).await;
     // The collector's certificate is still from the old CA, so both old and new credentials work.
     let anna = house.person(Role::Operator, "anna");
     house.gate(&anna).await;
@@ -44,18 +44,18 @@ async fn running_collector_follows_each_rotation_step() {
         unknown.is_err(),
         "whoever trusts the old one alone goes no further"
     );
-    let mut told = old.clone();
-    told.trust = house.identities.trust().unwrap().cas;
-    house.is_well_for(&told).await;
+    let mut updated = old.clone();
+    updated.trust = house.identities.trust().unwrap().cas;
+    house.assert_serves(&updated).await;
     talk.answers(2).await;
-    let new = renewed(&house, &told).await;
-    house.is_well_for(&new).await;
+    let new = renewed(&house, &updated).await;
+    house.assert_serves(&new).await;
     house.gate(&anna).await;
 
     house.identities.retire(true, now).unwrap();
     talk.ended().await;
     house.log.line(CONNECTION_CLOSED).await;
-    assert!(house.stream(&told).await.is_err());
+    assert!(house.stream(&updated).await.is_err());
     house.log.refused(RefusalReason::OtherCa).await;
-    house.is_well_for(&new).await;
+    house.assert_serves(&new).await;
 }

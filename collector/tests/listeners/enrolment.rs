@@ -30,7 +30,7 @@ async fn check_token_refused(house: &House, why: fn(String) -> NotEnrolled) {
 async fn node_enrols_with_token_and_connects() {
     let house = House::open().await;
     let badge = house.agent("pve-01").await;
-    house.is_well_for(&badge).await;
+    house.assert_serves(&badge).await;
     let line = house.log.line("\"pve\" (0b9d3a52").await;
     assert!(
         line.contains("/node/pve-01") && line.contains("audit="),
@@ -65,7 +65,7 @@ async fn all_bad_tokens_get_the_same_error() {
     house.identities.revoke_token(&revoked.id, now).unwrap();
     house.enrol(&used_up.token, "pve-01").await.unwrap();
     let unknown = JoinToken::mint(good.ca()).unwrap();
-    let mut heard = BTreeSet::new();
+    let mut messages = BTreeSet::new();
     for (token, why) in [
         (&expired.token, NotEnrolled::ExpiredToken { id: expired.id }),
         (&used_up.token, NotEnrolled::UsedUpToken { id: used_up.id }),
@@ -74,13 +74,13 @@ async fn all_bad_tokens_get_the_same_error() {
     ] {
         let refused = house.enrol(token, "pve-02").await.unwrap_err();
         assert_eq!(refused.code(), Code::Unauthenticated);
-        heard.insert(refused.message().to_owned());
+        messages.insert(refused.message().to_owned());
         let line = house.log.line(&why.to_string()).await;
         for part in ["127.0.0.1:", RefusalReason::Token.sentence(), "pve-02"] {
             assert!(line.contains(part), "{line}");
         }
     }
-    assert_eq!(heard.len(), 1);
+    assert_eq!(messages.len(), 1);
     house.enrol(&good, "pve-02").await.unwrap();
 }
 
@@ -202,7 +202,7 @@ async fn removed_node_is_refused_and_later_revoked() {
 
     assert_eq!(house.identities.revoke_left(in_hours(26)).unwrap().len(), 1);
     open.ended().await;
-    house.is_well_for(&stays).await;
+    house.assert_serves(&stays).await;
     house.enrol(&token, "pve-02").await.unwrap();
 }
 
@@ -224,7 +224,7 @@ async fn token_is_bound_to_its_first_cluster() {
     let refused = house.enrol(&token, "pve-02").await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
     check_token_refused(&house, |id| NotEnrolled::OtherCluster { id }).await;
-    house.is_well_for(&there_before).await;
+    house.assert_serves(&there_before).await;
     of_other.node = "lab-02".to_owned();
     house.ask_to_enrol(&token, of_other).await.unwrap();
 }
@@ -240,20 +240,20 @@ async fn revocation_includes_derived_tokens_and_nodes() {
     let answer = fleet.cluster_token(v1::ClusterTokenRequest { nodelist });
     let token: JoinToken = answer.await.unwrap().into_inner().token.parse().unwrap();
     let honest = house.enrol_approved(&token, "pve-02").await.unwrap();
-    house.has_spoken(&honest);
+    house.mark_connected(&honest);
     let made_up = house.enrol_approved(&token, "pve-03").await.unwrap();
     let mut open = house.stream(&made_up).await.unwrap();
 
     let dir = tempfile::tempdir().unwrap();
     let config = place_of(house.state.path(), dir.path());
-    let said = done(&config, &["node", "revoke", "pve-01"]);
+    let output = done(&config, &["node", "revoke", "pve-01"]);
     // The second line has the random ids of the tokens.
-    let nodes: Vec<&str> = said.lines().skip(2).collect();
+    let nodes: Vec<&str> = output.lines().skip(2).collect();
     expect![[r#"
         Also revoked these nodes, which joined with its tokens and are not in the nodelist: pve-03
         Kept these nodes, which joined with its tokens but are in the nodelist: pve-02. If its key was stolen, check that they are your machines"#]].assert_eq(&nodes.join("\n"));
     open.ended().await;
-    house.is_well_for(&honest).await;
+    house.assert_serves(&honest).await;
 
     // Create a token so that the enrolment listener opens.
     house.token(1).await;
@@ -415,8 +415,8 @@ async fn revoking_ambiguous_node_requires_a_cluster() {
     for words in ["--cluster", "\"lab\" (5d0f7a10", "\"pve\" (0b9d3a52"] {
         assert!(why.contains(words), "{why}");
     }
-    let said = done(&config, &["node", "revoke", "pve-01", "--cluster", "lab"]);
-    expect!["revoked pve-01 of the cluster lab; it can join again only after `quorate-collector node approve pve-01`"].assert_eq(said.trim_end());
+    let output = done(&config, &["node", "revoke", "pve-01", "--cluster", "lab"]);
+    expect!["revoked pve-01 of the cluster lab; it can join again only after `quorate-collector node approve pve-01`"].assert_eq(output.trim_end());
 }
 
 #[tokio::test]

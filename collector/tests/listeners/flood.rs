@@ -20,17 +20,17 @@ async fn slow_handshake_times_out() {
     let good = house.agent("pve-01").await;
     let mut slow = TcpStream::connect(house.fleet).await.unwrap();
     slow.write_all(SLOW).await.unwrap();
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
     house.log.refused(RefusalReason::TooSlow).await;
     assert!(is_over(&mut slow).await);
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 #[tokio::test]
 async fn half_open_connections_lock_nobody_out() {
     // Raise the file limit, because both ends of each connection are in this process.
-    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
-    setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
+    let (_, hard_limit) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, hard_limit, hard_limit).unwrap();
     let house = House::open().await;
     let good = house.agent("pve-01").await;
     let mut talk = house.stream(&good).await.unwrap();
@@ -43,10 +43,10 @@ async fn half_open_connections_lock_nobody_out() {
         }
         open.push(tcp);
         if number % 1_000 == 999 {
-            house.is_well_for(&good).await;
+            house.assert_serves(&good).await;
         }
     }
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
     talk.answers(2).await;
     let line = RefusalReason::GaveWay.sentence();
     house.log.line(line).await;

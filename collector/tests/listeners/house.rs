@@ -58,8 +58,8 @@ pub(crate) struct Log {
 
 impl io::Write for Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let said = String::from_utf8_lossy(bytes);
-        write!(self.text.lock().unwrap(), "{said}").unwrap();
+        let text = String::from_utf8_lossy(bytes);
+        write!(self.text.lock().unwrap(), "{text}").unwrap();
         self.news.notify_waiters();
         Ok(bytes.len())
     }
@@ -169,18 +169,18 @@ impl Badge {
 impl House {
     /// Starts a collector with a stub Fleet service that answers heartbeats.
     pub(crate) async fn open() -> Self {
-        Self::furnished(async |collector: &Collector| {
+        Self::with_services(async |collector: &Collector| {
             let stub = Stub {
                 identities: collector.identities(),
-                told: collector.agent_addresses(),
+                advertised: collector.agent_addresses(),
             };
             let keepers = Arc::new(keepers(collector));
-            let judge = GateService::new(
+            let gate = GateService::new(
                 collector.identities(),
                 Arc::clone(&keepers),
                 collector.refusals(),
             );
-            let routes = Routes::new(FleetServer::new(stub)).add_service(judge.service());
+            let routes = Routes::new(FleetServer::new(stub)).add_service(gate.service());
             (routes, keepers)
         })
         .await
@@ -188,13 +188,13 @@ impl House {
 
     /// Starts a collector with the real services.
     pub(crate) async fn whole() -> Self {
-        Self::furnished(async |collector: &Collector| {
+        Self::with_services(async |collector: &Collector| {
             let keepers = Arc::new(keepers(collector));
             let registrar = Registrar {
                 identities: collector.identities(),
-                told: collector.agent_addresses(),
+                advertised: collector.agent_addresses(),
             };
-            let judge = GateService::new(
+            let gate = GateService::new(
                 collector.identities(),
                 Arc::clone(&keepers),
                 collector.refusals(),
@@ -206,14 +206,16 @@ impl House {
                 Arc::new(receivers),
             );
             let (routes, _health) = routes.await.unwrap();
-            let alerts = AlertsService::service(Arc::clone(&judge));
-            let routes = routes.add_service(judge.service()).add_service(alerts);
+            let alerts = AlertsService::service(Arc::clone(&gate));
+            let routes = routes.add_service(gate.service()).add_service(alerts);
             (routes, keepers)
         })
         .await
     }
 
-    async fn furnished(services: impl AsyncFnOnce(&Collector) -> (Routes, Arc<Keepers>)) -> Self {
+    async fn with_services(
+        services: impl AsyncFnOnce(&Collector) -> (Routes, Arc<Keepers>),
+    ) -> Self {
         let log = Log::default();
         let writer = log.clone();
         let subscriber = tracing_subscriber::fmt()
@@ -323,7 +325,7 @@ impl House {
     }
 
     /// Records the node as if it had opened a stream.
-    pub(crate) fn has_spoken(&self, badge: &Badge) {
+    pub(crate) fn mark_connected(&self, badge: &Badge) {
         let certificate = self.identities.certificate(&badge.chain[0]).unwrap();
         let certificate = certificate.unwrap();
         let peer = Peer {
@@ -352,19 +354,19 @@ impl House {
     /// Opens a stream and waits for its first response.
     pub(crate) async fn stream(&self, badge: &Badge) -> Result<Talk, Status> {
         let mut client = FleetClient::new(self.connect(badge).await);
-        let (say, said) = mpsc::channel(4);
-        say.send(heartbeat(1)).await.unwrap();
-        let answer = client.stream(ReceiverStream::new(said)).await?;
+        let (sender, outgoing) = mpsc::channel(4);
+        sender.send(heartbeat(1)).await.unwrap();
+        let answer = client.stream(ReceiverStream::new(outgoing)).await?;
         let mut talk = Talk {
-            say,
-            heard: answer.into_inner(),
+            sender,
+            incoming: answer.into_inner(),
         };
-        talk.heard.message().await?;
+        talk.incoming.message().await?;
         Ok(talk)
     }
 
     /// Asserts that this client can still open a stream and get answers.
-    pub(crate) async fn is_well_for(&self, badge: &Badge) {
+    pub(crate) async fn assert_serves(&self, badge: &Badge) {
         let mut talk = timeout(TIMEOUT, self.stream(badge))
             .await
             .expect("a good client is kept waiting")
@@ -401,14 +403,14 @@ fn keepers(collector: &Collector) -> Keepers {
 
 /// An open stream.
 pub(crate) struct Talk {
-    pub(crate) say: mpsc::Sender<v1::AgentMessage>,
-    pub(crate) heard: Streaming<v1::CollectorMessage>,
+    pub(crate) sender: mpsc::Sender<v1::AgentMessage>,
+    pub(crate) incoming: Streaming<v1::CollectorMessage>,
 }
 
 impl Talk {
     pub(crate) async fn answers(&mut self, number: u64) {
-        self.say.send(heartbeat(number)).await.unwrap();
-        let answer = self.heard.message().await.unwrap().unwrap();
+        self.sender.send(heartbeat(number)).await.unwrap();
+        let answer = self.incoming.message().await.unwrap().unwrap();
         let expect =
             v1::collector_message::Message::HeartbeatAnswer(v1::HeartbeatAnswer { number });
         assert_eq!(answer.message, Some(expect));
@@ -418,7 +420,7 @@ impl Talk {
     pub(crate) async fn ended(&mut self) -> Option<Status> {
         timeout(TIMEOUT, async {
             loop {
-                match self.heard.message().await {
+                match self.incoming.message().await {
                     Ok(Some(_)) => {}
                     Ok(None) => return None,
                     Err(status) => return Some(status),
@@ -476,7 +478,7 @@ fn ders(ders: Vec<Vec<u8>>) -> Vec<CertificateDer<'static>> {
 
 struct Stub {
     identities: Arc<Identities>,
-    told: AgentAddresses,
+    advertised: AgentAddresses,
 }
 
 #[tonic::async_trait]
@@ -530,7 +532,7 @@ impl Fleet for Stub {
         let request = request.into_inner();
         renew::cluster_token(
             &self.identities,
-            &self.told,
+            &self.advertised,
             &peer,
             request,
             Timestamp::now(),

@@ -65,7 +65,7 @@ async fn witness(house: &House, badge: &Badge, node: &str, announced: &Announced
         .unwrap();
     let announced = Arc::clone(announced);
     tokio::spawn(async move {
-        while let Ok(Some(message)) = line.heard.message().await {
+        while let Ok(Some(message)) = line.incoming.message().await {
             let Some(v1::collector_message::Message::Probe(probe)) = message.message else {
                 continue;
             };
@@ -73,7 +73,7 @@ async fn witness(house: &House, badge: &Badge, node: &str, announced: &Announced
             let seen = serde_json::json!(*announced.lock().unwrap()).to_string();
             let answer = Some(v1::probe_answer::Answer::Json(seen));
             let id = probe.id;
-            line.say(Message::ProbeAnswer(v1::ProbeAnswer { id, answer }))
+            line.send(Message::ProbeAnswer(v1::ProbeAnswer { id, answer }))
                 .await;
         }
     });
@@ -181,8 +181,8 @@ async fn long_absent_node_rejoins_without_approval() {
         .unwrap();
     let old = stage.house.identities.certificate(&stage.lost.chain[0]);
     assert!(old.unwrap().unwrap().revoked.is_some());
-    let told = stage.house.identities.endings(Timestamp::now()).unwrap();
-    let (news, _date) = told[0].sentence.split_once(" on ").unwrap();
+    let endings = stage.house.identities.endings(Timestamp::now()).unwrap();
+    let (news, _date) = endings[0].sentence.split_once(" on ").unwrap();
     expect!["pve-04 joined as a new machine"].assert_eq(news);
 }
 
@@ -312,8 +312,8 @@ async fn approval_applies_to_one_key() {
     let (_, key) = refused.message().split_once("--key ").unwrap();
     let (key, _) = key.split_once('`').unwrap();
     assert!(several.contains(key), "{several}");
-    let told = stage.house.identities.endings(Timestamp::now()).unwrap();
-    expect!["pve-04 needs your approval to join: `journalctl -u 'quorate-agent*'` there shows the reason and the command"].assert_eq(&told[0].sentence);
+    let endings = stage.house.identities.endings(Timestamp::now()).unwrap();
+    expect!["pve-04 needs your approval to join: `journalctl -u 'quorate-agent*'` there shows the reason and the command"].assert_eq(&endings[0].sentence);
     approve(Some(key)).unwrap();
     stage.ask(&other, |_| {}).await.unwrap_err();
     stage.ask(&wanted, |_| {}).await.unwrap();

@@ -129,7 +129,7 @@ async fn unchanged_response_returns_not_modified() {
 
 /// An OpenID provider that logs everybody in as the name that is set.
 #[derive(Clone)]
-struct PlayedProvider {
+struct FakeProvider {
     issuer: String,
     name: Arc<Mutex<&'static str>>,
     /// The query parameters of the last login request.
@@ -137,7 +137,7 @@ struct PlayedProvider {
     key: Arc<EcdsaKeyPair>,
 }
 
-impl PlayedProvider {
+impl FakeProvider {
     fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
@@ -159,8 +159,8 @@ impl PlayedProvider {
                     let mut header = String::new();
                     stream.read_line(&mut header).unwrap();
                     let header = header.to_lowercase();
-                    if let Some(said) = header.strip_prefix("content-length:") {
-                        length = said.trim().parse().unwrap();
+                    if let Some(value) = header.strip_prefix("content-length:") {
+                        length = value.trim().parse().unwrap();
                     }
                     if header.trim().is_empty() {
                         break;
@@ -279,7 +279,7 @@ fn location(response: &Response) -> String {
 
 #[tokio::test]
 async fn provider_logs_in_only_known_users() {
-    let provider = PlayedProvider::start();
+    let provider = FakeProvider::start();
     let page = PageServer::start(&provider.config());
     let stranger = provider.log_in(&page, "anna").await;
     assert_eq!(stranger.status(), StatusCode::FORBIDDEN);
@@ -293,7 +293,7 @@ async fn provider_logs_in_only_known_users() {
 
 #[tokio::test]
 async fn newcomer_is_admitted_until_revoked() {
-    let provider = PlayedProvider::start();
+    let provider = FakeProvider::start();
     let config = provider.config() + "oidc.newcomers = 'viewer'\n";
     let page = PageServer::start(&config);
     let session = cookies(&provider.log_in(&page, "ben").await).remove(0);
@@ -315,8 +315,8 @@ async fn login_link_is_single_use_same_origin_and_throttled() {
         &page.config,
         &["operator", "add", "anna", "--out", file.to_str().unwrap()],
     );
-    let said = String::from_utf8([made.stdout, made.stderr].concat()).unwrap();
-    let link = said
+    let output = String::from_utf8([made.stdout, made.stderr].concat()).unwrap();
+    let link = output
         .split("/login/")
         .nth(1)
         .unwrap()

@@ -20,7 +20,7 @@ pub(crate) fn collector(config: &Path, args: &[&str]) -> Output {
         .unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn complained(output: &Output) -> String {
 pub(crate) fn done(config: &Path, args: &[&str]) -> String {
     let output = collector(config, args);
     assert_eq!(output.status.code(), Some(0), "{}", complained(&output));
-    said(&output)
+    output_text(&output)
 }
 
 /// Writes a configuration file with the state directory next to it.
@@ -98,8 +98,8 @@ fn busy_metrics_port_does_not_stop_collector() {
     );
     std::fs::write(&config, text).unwrap();
     let mut running = Running::start(&config);
-    let said = running.line("`http.listen`");
-    assert!(said.contains(&address.to_string()), "{said}");
+    let logged = running.line("`http.listen`");
+    assert!(logged.contains(&address.to_string()), "{logged}");
     running.line(LISTENING_ON);
 }
 

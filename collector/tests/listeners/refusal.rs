@@ -57,7 +57,7 @@ async fn client_without_certificate_is_refused() {
     ask(&house, Arc::new(config)).await.unwrap_err();
     let line = house.log.refused(RefusalReason::NoCertificate).await;
     assert!(line.contains("127.0.0.1:"), "{line}");
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn a_certificate_of_another_ca_is_refused() {
     let badge = person(&other, &house.identities, Timestamp::now());
     ask(&house, badge.config()).await.unwrap_err();
     house.log.refused(RefusalReason::OtherCa).await;
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 #[tokio::test]
@@ -80,7 +80,7 @@ async fn an_expired_certificate_is_refused() {
     let badge = person(&house.identities, &house.identities, long_ago);
     ask(&house, badge.config()).await.unwrap_err();
     house.log.refused(RefusalReason::Expired).await;
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 /// Such a certificate results from a stolen CA key, or from restoring an older `identity.db`.
@@ -104,7 +104,7 @@ async fn unrecorded_certificate_is_refused() {
     let badge = person(&forger, &house.identities, Timestamp::now());
     ask(&house, badge.config()).await.unwrap_err();
     house.log.refused(RefusalReason::NotGivenOut).await;
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn revoking_a_node_closes_and_blocks_it() {
         tokio::task::yield_now().await;
     }
     other.answers(2).await;
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 #[tokio::test]
@@ -166,7 +166,7 @@ async fn tls_1_2_is_refused() {
     });
     assert!(!client.await.unwrap().status.success());
     house.log.refused(RefusalReason::TlsVersion).await;
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 #[tokio::test]
@@ -183,7 +183,7 @@ async fn oversized_request_is_refused() {
     let line = house.log.refused(RefusalReason::TooLarge).await;
     assert!(line.contains("/quorate.v1.Gate/Check"), "{line}");
     assert_eq!(house.refusals.count(RefusalReason::TooLarge), 1);
-    house.is_well_for(&good).await;
+    house.assert_serves(&good).await;
 }
 
 #[tokio::test]
@@ -208,7 +208,7 @@ async fn renewal_keeps_the_stream_open() {
         trust: badge.trust.clone(),
     };
     assert_ne!(renewed.chain, badge.chain);
-    house.is_well_for(&renewed).await;
+    house.assert_serves(&renewed).await;
     open.answers(2).await;
 
     // Both certificates belong to one node, so revoking the node ends both streams.

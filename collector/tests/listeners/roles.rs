@@ -38,8 +38,8 @@ fn role_table_matches_the_docs() {
 
 #[test]
 fn quotas_match_the_docs() {
-    let row = |(method, at_once, a_minute): &quota::Row| {
-        format!("| `{method}` | {at_once} | {a_minute} |")
+    let row = |(method, at_once, per_minute): &quota::Row| {
+        format!("| `{method}` | {at_once} | {per_minute} |")
     };
     let rows: Vec<String> = quota::QUOTAS.iter().map(row).collect();
     for (method, _) in quorate_collector::authorization::role::MATRIX {
@@ -149,7 +149,7 @@ async fn node_root_checks_all_but_leases_only_itself() {
     let refused = gate.r#break(as_root(v1::BreakRequest::default())).await;
     assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
     house.log.not_allowed("Gate/Break", "node-operator").await;
-    house.is_well_for(&badge).await;
+    house.assert_serves(&badge).await;
 }
 
 #[tokio::test]
@@ -184,7 +184,7 @@ async fn viewer_is_read_only() {
     assert_eq!(refused.code(), Code::PermissionDenied);
     let refused = house.stream(&viewer).await.err().unwrap();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    house.is_well_for(&badge).await;
+    house.assert_serves(&badge).await;
 }
 
 #[tokio::test]
@@ -214,7 +214,7 @@ async fn operator_can_break_leases_but_not_stream() {
     assert_eq!(refused.code(), Code::NotFound);
     let nobody = gate.check(check(&[])).await.unwrap_err();
     assert_eq!(nobody.code(), Code::InvalidArgument);
-    house.is_well_for(&badge).await;
+    house.assert_serves(&badge).await;
 }
 
 #[tokio::test]

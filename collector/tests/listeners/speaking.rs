@@ -36,8 +36,8 @@ pub(crate) fn hello(node: &str, version: &str) -> v1::Hello {
 
 /// An open agent stream, with a sender and a receiver for its messages.
 pub(crate) struct Line {
-    say: mpsc::Sender<v1::AgentMessage>,
-    pub(crate) heard: Streaming<v1::CollectorMessage>,
+    sender: mpsc::Sender<v1::AgentMessage>,
+    pub(crate) incoming: Streaming<v1::CollectorMessage>,
 }
 
 impl Line {
@@ -46,30 +46,30 @@ impl Line {
         badge: &Badge,
         hello: v1::Hello,
     ) -> Result<Self, Status> {
-        let (say, said) = mpsc::channel(8);
+        let (sender, outgoing) = mpsc::channel(8);
         let mut line = Self {
-            heard: FleetClient::new(house.connect(badge).await)
-                .stream(ReceiverStream::new(said))
+            incoming: FleetClient::new(house.connect(badge).await)
+                .stream(ReceiverStream::new(outgoing))
                 .await?
                 .into_inner(),
-            say,
+            sender,
         };
-        line.say(Message::Hello(hello)).await;
-        line.heard.message().await?;
+        line.send(Message::Hello(hello)).await;
+        line.incoming.message().await?;
         Ok(line)
     }
 
-    pub(crate) async fn say(&self, message: Message) {
+    pub(crate) async fn send(&self, message: Message) {
         let message = v1::AgentMessage {
             boottime_ms: 1_000,
             message: Some(message),
         };
-        self.say.send(message).await.unwrap();
+        self.sender.send(message).await.unwrap();
     }
 
     async fn ended(&mut self) -> Status {
         loop {
-            match self.heard.message().await {
+            match self.incoming.message().await {
                 Ok(message) => assert!(message.is_some(), "it ended without a word"),
                 Err(why) => return why,
             }
@@ -125,12 +125,12 @@ async fn impersonating_a_node_or_cluster_is_refused() {
     )
     .await;
     // The impersonated node is not affected.
-    open.say(Message::Heartbeat(v1::Heartbeat {
+    open.send(Message::Heartbeat(v1::Heartbeat {
         number: 1,
         ..v1::Heartbeat::default()
     }))
     .await;
-    open.heard.message().await.unwrap().unwrap();
+    open.incoming.message().await.unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -158,7 +158,7 @@ async fn invalid_or_oversized_message_ends_the_stream() {
     let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
         .await
         .unwrap();
-    line.say(Message::Hello(hello("pve-01", VERSION))).await;
+    line.send(Message::Hello(hello("pve-01", VERSION))).await;
     assert_eq!(line.ended().await.code(), Code::InvalidArgument);
     house
         .log
@@ -169,14 +169,14 @@ async fn invalid_or_oversized_message_ends_the_stream() {
     let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
         .await
         .unwrap();
-    line.say(Message::Events(v1::Events {
+    line.send(Message::Events(v1::Events {
         spool_id: vec![0; 17 << 20],
         events: Vec::new(),
     }))
     .await;
     assert_eq!(line.ended().await.code(), Code::OutOfRange);
-    let said = house.log.refused(RefusalReason::TooLarge).await;
-    assert!(said.contains("/node/pve-01"), "{said}");
+    let logged = house.log.refused(RefusalReason::TooLarge).await;
+    assert!(logged.contains("/node/pve-01"), "{logged}");
     assert_eq!(house.refusals.count(RefusalReason::TooLarge), 1);
 }
 
@@ -195,8 +195,8 @@ async fn enrolment_at_a_second_collector_is_refused() {
         .await
         .unwrap_err();
     assert_eq!(why.code(), Code::FailedPrecondition);
-    let said = house.log.line(RefusalReason::Authority.sentence()).await;
-    for text in [why.message(), &said] {
+    let logged = house.log.line(RefusalReason::Authority.sentence()).await;
+    for text in [why.message(), &logged] {
         for word in [OTHER, house.identities.id(), "quorate-agent leave"] {
             assert!(text.contains(word), "{word:?} is not in: {text}");
         }
@@ -218,12 +218,12 @@ async fn contested_gate_answers_unknown_until_settled() {
         nodes: vec!["pve-01".to_owned()],
         ..v1::CheckRequest::default()
     };
-    let mut told = hello("pve-01", VERSION);
-    told.authority = Some(v1::Authority {
+    let mut message = hello("pve-01", VERSION);
+    message.authority = Some(v1::Authority {
         collector: OTHER.to_owned(),
         epoch: 7,
     });
-    let _open = Line::open(&house, &badge, told).await.unwrap();
+    let _open = Line::open(&house, &badge, message).await.unwrap();
     let verdict = gate.check(check()).await.unwrap().into_inner();
     assert_eq!(verdict.answer(), v1::Answer::Unknown);
     assert_eq!(verdict.reasons[0].kind, "authority");

@@ -190,7 +190,7 @@ impl Centre {
                 self.asked = Some((at_ms, request));
             }
             Output::Answered { .. } | Output::Alerted { .. } => {}
-            Output::Leased { told, .. } => self.leased.push(*told),
+            Output::Leased { response, .. } => self.leased.push(*response),
         }
     }
 

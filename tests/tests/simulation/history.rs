@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use collector::keeper::LOOK_AGAIN_MS;
+use collector::keeper::URGENT_RULE_INTERVAL_MS;
 use collector::keeper::view::ClusterView;
 use facts::bond::MiiStatus;
 use facts::report::{Fact, Family};
@@ -125,7 +125,7 @@ impl History {
                 .entry(thing.clone())
                 .or_insert(now_ms);
             assert!(
-                now_ms - since_ms <= SETTLES_MS + LOOK_AGAIN_MS + 1_000,
+                now_ms - since_ms <= SETTLES_MS + URGENT_RULE_INTERVAL_MS + 1_000,
                 "seed {}: {thing:?} is shown as degraded since {since_ms}, and no incident is open at {now_ms}",
                 self.seed
             );

@@ -39,7 +39,7 @@ impl Asking {
             overrides: true,
             waits_for_end: true,
             request_id: String::new(),
-            just_said: FreshAnswers::default(),
+            fresh_answers: FreshAnswers::default(),
         })
     }
 

@@ -8,7 +8,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use model::fleet::Hearing;
 
-use crate::identity::nodelist::{MOST_NODES, Nodelist};
+use crate::identity::nodelist::{MAX_NODES, Nodelist};
 use crate::keeper::Now;
 use crate::keeper::view::{ClusterView, NodeView};
 
@@ -30,7 +30,7 @@ pub struct NodelistVotes {
 pub struct TooFew {
     missing: Vec<NodeName>,
     new: Vec<NodeName>,
-    saying: Vec<NodeName>,
+    supporters: Vec<NodeName>,
     voters: usize,
 }
 
@@ -39,7 +39,7 @@ impl fmt::Display for TooFew {
         let Self {
             missing,
             new,
-            saying,
+            supporters,
             voters,
         } = self;
         let (one, many) = (list(missing), list(new));
@@ -51,8 +51,8 @@ impl fmt::Display for TooFew {
         write!(
             f,
             "the nodelist of {} {changes}: only {} of {voters} enrolled nodes report this list, {} needed",
-            list(saying),
-            saying.len(),
+            list(supporters),
+            supporters.len(),
             voters / 2 + 1
         )?;
         match missing.first() {
@@ -78,14 +78,14 @@ pub(super) fn list(names: &[NodeName]) -> String {
 pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
     let mut votes: BTreeMap<(u64, BTreeSet<NodeName>), Vec<NodeName>> = BTreeMap::new();
     for name in &known.voters {
-        let node = view.nodes.get(name).filter(|node| is_speaking(node, now));
-        let said = node.and_then(|node| nodelist(node, now));
-        if let Some(said) = said.filter(|(_, list)| list.contains(name)) {
-            votes.entry(said).or_default().push(name.clone());
+        let node = view.nodes.get(name).filter(|node| is_reporting(node, now));
+        let listed = node.and_then(|node| nodelist(node, now));
+        if let Some(listed) = listed.filter(|(_, list)| list.contains(name)) {
+            votes.entry(listed).or_default().push(name.clone());
         }
     }
-    let is_most = |saying: &[NodeName]| saying.len() * 2 > known.voters.len();
-    if let Some(((_, list), _)) = votes.iter().find(|(_, saying)| is_most(saying)) {
+    let is_majority = |supporters: &[NodeName]| supporters.len() * 2 > known.voters.len();
+    if let Some(((_, list), _)) = votes.iter().find(|(_, supporters)| is_majority(supporters)) {
         return NodelistVotes {
             agreed: Some(list.clone()),
             too_few: None,
@@ -94,11 +94,11 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
     let others = votes
         .into_iter()
         .filter(|((_, list), _)| *list != known.names);
-    let strongest = others.max_by_key(|(_, saying)| saying.len());
-    let too_few = strongest.map(|((_, list), saying)| TooFew {
+    let strongest = others.max_by_key(|(_, supporters)| supporters.len());
+    let too_few = strongest.map(|((_, list), supporters)| TooFew {
         missing: known.names.difference(&list).cloned().collect(),
         new: list.difference(&known.names).cloned().collect(),
-        saying,
+        supporters,
         voters: known.voters.len(),
     });
     NodelistVotes {
@@ -107,7 +107,7 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
     }
 }
 
-fn is_speaking(node: &NodeView, now: Now) -> bool {
+fn is_reporting(node: &NodeView, now: Now) -> bool {
     node.hearing == Hearing::Connected && is_quorate(node, now)
 }
 
@@ -137,9 +137,9 @@ fn nodelist(node: &NodeView, now: Now) -> Option<(u64, BTreeSet<NodeName>)> {
         return None;
     };
     let conf = value.cluster.as_ref().filter(|_| problems.is_empty())?;
-    let said = facts::corosync_conf::node_names(conf)?;
-    let names: BTreeSet<NodeName> = said.iter().cloned().collect();
+    let listed = facts::corosync_conf::node_names(conf)?;
+    let names: BTreeSet<NodeName> = listed.iter().cloned().collect();
     // A list with duplicate names is invalid.
-    let is_understood = (1..=MOST_NODES).contains(&names.len()) && names.len() == said.len();
+    let is_understood = (1..=MAX_NODES).contains(&names.len()) && names.len() == listed.len();
     is_understood.then_some((conf.totem.config_version?, names))
 }

@@ -49,7 +49,7 @@ fn read<T>(value: T) -> Reading<T> {
 
 /// The report of one node.
 #[derive(Clone)]
-struct Says {
+struct NodeReport {
     hearing: Hearing,
     quorate: Option<bool>,
     quorate_age_ms: i64,
@@ -59,8 +59,8 @@ struct Says {
     problems: Vec<Problem>,
 }
 
-fn says(version: u64, list: &[&'static str]) -> Says {
-    Says {
+fn node_report(version: u64, list: &[&'static str]) -> NodeReport {
+    NodeReport {
         hearing: Hearing::Connected,
         quorate: Some(true),
         quorate_age_ms: 1_000,
@@ -71,18 +71,18 @@ fn says(version: u64, list: &[&'static str]) -> Says {
     }
 }
 
-fn node(says: &Says) -> Arc<NodeView> {
+fn node(reported: &NodeReport) -> Arc<NodeView> {
     let corosync = Corosync {
-        quorate: says.quorate,
+        quorate: reported.quorate,
         ..Corosync::default()
     };
-    let nodes = says.list.iter().map(|name| ConfNode {
+    let nodes = reported.list.iter().map(|name| ConfNode {
         name: Some((*name).to_owned()),
         ..ConfNode::default()
     });
     let conf = CorosyncConf {
         totem: Totem {
-            config_version: Some(says.version),
+            config_version: Some(reported.version),
             ..Totem::default()
         },
         nodes: nodes.collect(),
@@ -94,20 +94,20 @@ fn node(says: &Says) -> Arc<NodeView> {
             local: None,
         }),
         at: Timestamp::UNIX_EPOCH,
-        problems: says.problems.clone(),
+        problems: reported.problems.clone(),
     };
     let facts = BTreeMap::from([
         (
             Family::Corosync,
-            aged(Fact::Corosync(read(corosync)), says.quorate_age_ms),
+            aged(Fact::Corosync(read(corosync)), reported.quorate_age_ms),
         ),
         (
             Family::CorosyncConf,
-            aged(Fact::CorosyncConf(conf), says.conf_age_ms),
+            aged(Fact::CorosyncConf(conf), reported.conf_age_ms),
         ),
     ]);
     Arc::new(NodeView {
-        hearing: says.hearing,
+        hearing: reported.hearing,
         heard_at_ms: None,
         agent_version: String::new(),
         skew_ms: None,
@@ -120,7 +120,7 @@ fn node(says: &Says) -> Arc<NodeView> {
     })
 }
 
-fn view(nodes: &[(&str, Says)]) -> ClusterView {
+fn view(nodes: &[(&str, NodeReport)]) -> ClusterView {
     let nodes = nodes.iter();
     ClusterView {
         cluster: ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap(),
@@ -131,7 +131,9 @@ fn view(nodes: &[(&str, Says)]) -> ClusterView {
             member_epoch: None,
         },
         claim: Claim::Held,
-        nodes: nodes.map(|(text, says)| (name(text), node(says))).collect(),
+        nodes: nodes
+            .map(|(text, reported)| (name(text), node(reported)))
+            .collect(),
         findings: Vec::new(),
         seen: Arc::default(),
         found: Arc::default(),
@@ -159,15 +161,15 @@ fn known(names: &[&str]) -> Nodelist {
 }
 
 /// Counts the votes of pve-01 and pve-02, after pve-03 was removed and lost quorum.
-fn after(first: Says, second: Says) -> NodelistVotes {
-    let mut gone = says(3, &ALL);
+fn after(first: NodeReport, second: NodeReport) -> NodelistVotes {
+    let mut gone = node_report(3, &ALL);
     gone.quorate = Some(false);
     let nodes = [("pve-01", first), ("pve-02", second), ("pve-03", gone)];
     count(&view(&nodes), &known(&ALL), now())
 }
 
 #[track_caller]
-fn too_few(first: Says, second: Says) -> TooFew {
+fn too_few(first: NodeReport, second: NodeReport) -> TooFew {
     let counted = after(first, second);
     assert_eq!(counted.agreed, None);
     counted.too_few.unwrap()
@@ -175,22 +177,22 @@ fn too_few(first: Says, second: Says) -> TooFew {
 
 /// Only pve-01 says that pve-03 has left.
 fn one_vote() -> TooFew {
-    too_few(says(4, &LEFT), says(3, &ALL))
+    too_few(node_report(4, &LEFT), node_report(3, &ALL))
 }
 
 #[test]
 fn majority_determines_the_nodelist() {
-    let counted = after(says(4, &LEFT), says(4, &LEFT));
+    let counted = after(node_report(4, &LEFT), node_report(4, &LEFT));
     assert_eq!(counted.agreed, Some(set(&LEFT)));
     assert_eq!(counted.too_few, None);
-    let counted = after(says(3, &ALL), says(3, &ALL));
+    let counted = after(node_report(3, &ALL), node_report(3, &ALL));
     assert_eq!(counted.agreed, Some(set(&ALL)));
 }
 
 #[test]
 fn inquorate_node_has_no_vote() {
     for quorate in [Some(false), None] {
-        let mut minority = says(4, &LEFT);
+        let mut minority = node_report(4, &LEFT);
         minority.quorate = quorate;
         assert_eq!(after(minority.clone(), minority), NodelistVotes::default());
     }
@@ -198,29 +200,29 @@ fn inquorate_node_has_no_vote() {
 
 #[test]
 fn stale_or_silent_node_has_no_vote() {
-    let change: [fn(&mut Says); 4] = [
-        |says| says.quorate_age_ms = 60_001,
-        |says| says.conf_age_ms = 600_001,
-        |says| says.hearing = Hearing::Silent,
-        |says| says.hearing = Hearing::NeverHeard,
+    let change: [fn(&mut NodeReport); 4] = [
+        |reported| reported.quorate_age_ms = 60_001,
+        |reported| reported.conf_age_ms = 600_001,
+        |reported| reported.hearing = Hearing::Silent,
+        |reported| reported.hearing = Hearing::NeverHeard,
     ];
     for change in change {
-        let mut old = says(4, &LEFT);
+        let mut old = node_report(4, &LEFT);
         change(&mut old);
         assert_eq!(after(old.clone(), old.clone()), NodelistVotes::default());
-        assert_eq!(too_few(says(4, &LEFT), old), one_vote());
+        assert_eq!(too_few(node_report(4, &LEFT), old), one_vote());
     }
 }
 
 #[test]
 fn disagreement_is_reported_and_changes_nothing() {
-    let more = says(4, &["pve-01", "pve-02", "pve-03", "pve-04"]);
+    let more = node_report(4, &["pve-01", "pve-02", "pve-03", "pve-04"]);
     let cases = [
         one_vote(),
-        too_few(says(3, &ALL), says(4, &LEFT)),
-        too_few(more, says(3, &ALL)),
+        too_few(node_report(3, &ALL), node_report(4, &LEFT)),
+        too_few(more, node_report(3, &ALL)),
         // The same list with another version is a different vote.
-        too_few(says(4, &LEFT), says(5, &LEFT)),
+        too_few(node_report(4, &LEFT), node_report(5, &LEFT)),
     ];
     expect![[r#"
         the nodelist of pve-01 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector node revoke pve-03`; if not, check /etc/pve/corosync.conf and the agent there
@@ -231,16 +233,16 @@ fn disagreement_is_reported_and_changes_nothing() {
 
 #[test]
 fn malformed_config_has_no_vote() {
-    let mut broken = says(4, &LEFT);
+    let mut broken = node_report(4, &LEFT);
     broken.problems = vec![Problem::whole("/etc/pve/corosync.conf", "cut off")];
     assert_eq!(
         after(broken.clone(), broken.clone()),
         NodelistVotes::default()
     );
-    assert_eq!(too_few(says(4, &LEFT), broken), one_vote());
-    let twice = says(4, &["pve-01", "pve-02", "pve-02"]);
+    assert_eq!(too_few(node_report(4, &LEFT), broken), one_vote());
+    let twice = node_report(4, &["pve-01", "pve-02", "pve-02"]);
     assert_eq!(after(twice.clone(), twice), NodelistVotes::default());
-    let nobody = says(4, &[]);
+    let nobody = node_report(4, &[]);
     assert_eq!(after(nobody.clone(), nobody), NodelistVotes::default());
 }
 
@@ -252,15 +254,15 @@ fn one_liar_cannot_remove_or_retain_nodes() {
     const THREE: [&str; 3] = ["pve-02", "pve-03", "pve-04"];
     for version in [2, 3, 9, u64::MAX] {
         for list in [&["pve-01"][..], &LEFT[..], &["pve-01", "pve-77"]] {
-            let nodes = |others: &Says| {
-                let mut all = vec![("pve-01", says(version, list))];
+            let nodes = |others: &NodeReport| {
+                let mut all = vec![("pve-01", node_report(version, list))];
                 all.extend(THREE.map(|name| (name, others.clone())));
                 all
             };
-            let stayed = count(&view(&nodes(&says(3, &FOUR))), &known(&FOUR), now());
+            let stayed = count(&view(&nodes(&node_report(3, &FOUR))), &known(&FOUR), now());
             assert_eq!(stayed.agreed, Some(set(&FOUR)), "{version} {list:?}");
-            let mut with_a_fifth = nodes(&says(4, &FOUR));
-            let mut fifth = says(3, &["pve-05"]);
+            let mut with_a_fifth = nodes(&node_report(4, &FOUR));
+            let mut fifth = node_report(3, &["pve-05"]);
             fifth.hearing = Hearing::Silent;
             with_a_fifth.push(("pve-05", fifth));
             let left = count(&view(&with_a_fifth), &known(&FIVE), now());
@@ -271,18 +273,18 @@ fn one_liar_cannot_remove_or_retain_nodes() {
 
 #[test]
 fn liar_among_silent_nodes_changes_nothing() {
-    let mut silent = says(3, &ALL);
+    let mut silent = node_report(3, &ALL);
     silent.hearing = Hearing::Silent;
     for others in [&["pve-02"][..], &["pve-02", "pve-03"]] {
-        let mut nodes = vec![("pve-01", says(9, &["pve-01"]))];
+        let mut nodes = vec![("pve-01", node_report(9, &["pve-01"]))];
         nodes.extend(others.iter().map(|name| (*name, silent.clone())));
         let names: Vec<&str> = nodes.iter().map(|(name, _)| *name).collect();
         let counted = count(&view(&nodes), &known(&names), now());
         assert_eq!(counted.agreed, None);
-        let said = counted.too_few.as_ref().unwrap().to_string();
+        let message = counted.too_few.as_ref().unwrap().to_string();
         assert!(
-            said.contains("quorate-collector node revoke pve-02"),
-            "{said}"
+            message.contains("quorate-collector node revoke pve-02"),
+            "{message}"
         );
     }
 }
@@ -291,15 +293,17 @@ fn liar_among_silent_nodes_changes_nothing() {
 #[test]
 fn unlisted_names_have_no_vote() {
     let made_up = ["pve-01", "pve-81", "pve-82", "pve-83", "pve-84"];
-    let mut nodes = made_up.map(|name| (name, says(9, &made_up))).to_vec();
-    nodes.extend(["pve-02", "pve-03"].map(|name| (name, says(3, &ALL))));
+    let mut nodes = made_up
+        .map(|name| (name, node_report(9, &made_up)))
+        .to_vec();
+    nodes.extend(["pve-02", "pve-03"].map(|name| (name, node_report(3, &ALL))));
     let counted = count(&view(&nodes), &known(&ALL), now());
     assert_eq!(counted.agreed, Some(set(&ALL)));
 }
 
 #[test]
 fn voter_must_be_in_its_own_list() {
-    let others = says(4, &["pve-07", "pve-08"]);
+    let others = node_report(4, &["pve-07", "pve-08"]);
     assert_eq!(after(others.clone(), others), NodelistVotes::default());
 }
 
@@ -328,22 +332,22 @@ fn missing_majority_is_logged_once() {
         mono_ms: seconds * 1_000,
         ..now()
     };
-    let says = |text: &str| {
-        let nodes = [("pve-01", says(4, &["pve-01"]))];
+    let reported = |text: &str| {
+        let nodes = [("pve-01", node_report(4, &["pve-01"]))];
         count(&view(&nodes), &known(&["pve-01", "pve-02", text]), now()).too_few
     };
     let mut looked = ClusterAgreement::default();
-    let said: Vec<u64> = (0..200)
+    let logged: Vec<u64> = (0..200)
         .map(|look| look * 10)
-        .filter(|seconds| looked.news(says("pve-03"), at(*seconds)).is_some())
+        .filter(|seconds| looked.news(reported("pve-03"), at(*seconds)).is_some())
         .collect();
-    assert_eq!(said, [60]);
+    assert_eq!(logged, [60]);
     // A result that changes every minute does not flood the log.
-    let said = (200..1_000).filter(|look| {
+    let logged = (200..1_000).filter(|look| {
         let what = format!("pve-{}", look / 8);
-        looked.news(says(&what), at(look * 10)).is_some()
+        looked.news(reported(&what), at(look * 10)).is_some()
     });
-    assert!(said.count() <= 14, "once in ten minutes");
+    assert!(logged.count() <= 14, "once in ten minutes");
 }
 
 mod whole;

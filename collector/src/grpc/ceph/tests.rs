@@ -10,17 +10,17 @@ use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message;
 
 use super::*;
-use crate::keeper::LOOK_EVERY_MS;
+use crate::keeper::MAX_RULE_DELAY_MS;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::state::{LeaseAnswer, LeaseRequest};
 use crate::keeper::tests::actor::{self, Agent, keeper};
 use crate::ledger::testing::Memory;
 
 /// The questions that a node received, in order, such as `pve-02 KIND_OSD 0 1`.
-type Heard = Arc<Shared<Vec<String>>>;
+type Received = Arc<Shared<Vec<String>>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Says {
+enum Reply {
     Yes,
     Nothing,
     TooOften,
@@ -80,26 +80,31 @@ fn has_ceph() -> v1::fact::State {
 }
 
 /// Connects an agent that answers Ceph queries in the background.
-async fn agent(keeper: &Keeper, node: &'static str, state: v1::fact::State, says: Says) -> Heard {
+async fn agent(
+    keeper: &Keeper,
+    node: &'static str,
+    state: v1::fact::State,
+    reply: Reply,
+) -> Received {
     let mut agent = Agent::connect(keeper, node).await;
-    agent.say(report(state)).await;
+    agent.send(report(state)).await;
     let mut views = keeper.views();
     let name = NodeName::new(node).unwrap();
-    let is_told = |view: &Arc<ClusterView>| !view.nodes[&name].facts.is_empty();
-    views.wait_for(is_told).await.unwrap();
-    let heard = Heard::default();
-    let hears = Arc::clone(&heard);
+    let has_reported = |view: &Arc<ClusterView>| !view.nodes[&name].facts.is_empty();
+    views.wait_for(has_reported).await.unwrap();
+    let received = Received::default();
+    let log = Arc::clone(&received);
     tokio::spawn(async move {
         let mut number = 0;
         loop {
-            let message = timeout(Duration::from_secs(2), agent.hear()).await;
+            let message = timeout(Duration::from_secs(2), agent.receive()).await;
             let Ok(Ok(Message::Probe(probe))) = message else {
                 number += 1;
                 let heartbeat = v1::Heartbeat {
                     number,
                     ..v1::Heartbeat::default()
                 };
-                agent.say(FromAgent::Heartbeat(heartbeat)).await;
+                agent.send(FromAgent::Heartbeat(heartbeat)).await;
                 continue;
             };
             let Some(v1::probe::Question::CephOkToStop(question)) = probe.question else {
@@ -107,20 +112,20 @@ async fn agent(keeper: &Keeper, node: &'static str, state: v1::fact::State, says
             };
             let ids = question.ids.join(" ");
             let kind = question.kind().as_str_name();
-            hears.lock().unwrap().push(format!("{node} {kind} {ids}"));
-            if let Some(answer) = answer(says, &question) {
+            log.lock().unwrap().push(format!("{node} {kind} {ids}"));
+            if let Some(answer) = answer(reply, &question) {
                 let id = probe.id;
                 let answer = Some(answer);
                 agent
-                    .say(FromAgent::ProbeAnswer(v1::ProbeAnswer { id, answer }))
+                    .send(FromAgent::ProbeAnswer(v1::ProbeAnswer { id, answer }))
                     .await;
             }
         }
     });
-    heard
+    received
 }
 
-fn answer(says: Says, question: &v1::CephOkToStop) -> Option<v1::probe_answer::Answer> {
+fn answer(reply: Reply, question: &v1::CephOkToStop) -> Option<v1::probe_answer::Answer> {
     let what = match question.kind() {
         v1::ceph_ok_to_stop::Kind::Mon => DaemonKind::Mon,
         v1::ceph_ok_to_stop::Kind::Mds => DaemonKind::Mds,
@@ -133,34 +138,34 @@ fn answer(says: Says, question: &v1::CephOkToStop) -> Option<v1::probe_answer::A
         text: String::new(),
         inactive_pgs: Vec::new(),
     };
-    match says {
-        Says::Yes => Some(v1::probe_answer::Answer::Json(
+    match reply {
+        Reply::Yes => Some(v1::probe_answer::Answer::Json(
             serde_json::to_string(&yes).unwrap(),
         )),
-        Says::Nothing => None,
-        Says::TooOften => Some(v1::probe_answer::Answer::Failed(
+        Reply::Nothing => None,
+        Reply::TooOften => Some(v1::probe_answer::Answer::Failed(
             ReadError::other("asked 6 times in 60 s; ask again later").into(),
         )),
-        Says::Nonsense => Some(v1::probe_answer::Answer::Json("{}".to_owned())),
+        Reply::Nonsense => Some(v1::probe_answer::Answer::Json("{}".to_owned())),
     }
 }
 
 struct Stage {
     keeper: Keeper,
-    heard: Vec<Heard>,
+    received: Vec<Received>,
 }
 
 impl Stage {
     /// Sets up three nodes with Ceph. `second` and `third` are how pve-02 and pve-03 answer about
     /// pve-01.
-    async fn of(second: Says, third: Says) -> Self {
+    async fn of(second: Reply, third: Reply) -> Self {
         let keeper = keeper(Arc::new(Memory::new()), None);
-        let mut heard = vec![agent(&keeper, "pve-01", has_ceph(), Says::Yes).await];
-        heard.push(agent(&keeper, "pve-02", has_ceph(), second).await);
-        heard.push(agent(&keeper, "pve-03", has_ceph(), third).await);
+        let mut received = vec![agent(&keeper, "pve-01", has_ceph(), Reply::Yes).await];
+        received.push(agent(&keeper, "pve-02", has_ceph(), second).await);
+        received.push(agent(&keeper, "pve-03", has_ceph(), third).await);
         // Wait until the rules have seen the nodes.
-        tokio::time::sleep(Duration::from_millis(LOOK_EVERY_MS)).await;
-        Self { keeper, heard }
+        tokio::time::sleep(Duration::from_millis(MAX_RULE_DELAY_MS)).await;
+        Self { keeper, received }
     }
 
     async fn ask(&self) -> Vec<CephAnswer> {
@@ -170,10 +175,10 @@ impl Stage {
     }
 
     /// Returns the questions that were asked since the last call.
-    fn heard(&self) -> Vec<String> {
+    fn received(&self) -> Vec<String> {
         let mut all = Vec::new();
-        for heard in &self.heard {
-            all.append(&mut heard.lock().unwrap());
+        for received in &self.received {
+            all.append(&mut received.lock().unwrap());
         }
         all
     }
@@ -184,24 +189,29 @@ fn request() -> Request {
 }
 
 fn are_yes(answers: &[CephAnswer]) -> bool {
-    let is_yes = |answer: &CephAnswer| answer.said.as_ref().is_ok_and(|said| said.ok == Some(true));
+    let is_yes = |answer: &CephAnswer| {
+        answer
+            .said
+            .as_ref()
+            .is_ok_and(|reply| reply.ok == Some(true))
+    };
     answers.len() == 2 && answers.iter().all(is_yes)
 }
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_callers_share_one_query() {
-    let stage = Stage::of(Says::Yes, Says::Yes).await;
+    let stage = Stage::of(Reply::Yes, Reply::Yes).await;
     let (one, other) = tokio::join!(stage.ask(), stage.ask());
     assert!(are_yes(&one), "{one:?}");
     assert_eq!(one, other);
     let expect = ["pve-02 KIND_MON pve-01", "pve-03 KIND_OSD 0 1"];
-    assert_eq!(stage.heard(), expect);
+    assert_eq!(stage.received(), expect);
     tokio::time::sleep(Duration::from_millis(SHARED_MS)).await;
     assert_eq!(stage.ask().await, one);
-    assert!(stage.heard().is_empty());
+    assert!(stage.received().is_empty());
     tokio::time::sleep(Duration::from_millis(1)).await;
     assert!(are_yes(&stage.ask().await));
-    assert_eq!(stage.heard(), expect);
+    assert_eq!(stage.received(), expect);
 }
 
 #[tokio::test(start_paused = true)]
@@ -209,7 +219,7 @@ async fn cluster_without_ceph_is_not_queried() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let absent = || v1::fact::State::Absent(v1::Absent {});
     for node in ["pve-01", "pve-02"] {
-        agent(&keeper, node, absent(), Says::Nothing).await;
+        agent(&keeper, node, absent(), Reply::Nothing).await;
     }
     let before = Instant::now();
     assert_eq!(
@@ -221,7 +231,7 @@ async fn cluster_without_ceph_is_not_queried() {
 
 #[tokio::test(start_paused = true)]
 async fn silent_node_falls_back_to_another() {
-    let stage = Stage::of(Says::Nothing, Says::Yes).await;
+    let stage = Stage::of(Reply::Nothing, Reply::Yes).await;
     let before = Instant::now();
     let answers = stage.ask().await;
     assert!(are_yes(&answers), "{answers:?}");
@@ -230,7 +240,7 @@ async fn silent_node_falls_back_to_another() {
     // The answer's age counts from the query to the fallback node.
     assert!(answers[0].asked_at_ms >= answers[1].asked_at_ms + 4_000);
 
-    let stage = Stage::of(Says::Nothing, Says::Nothing).await;
+    let stage = Stage::of(Reply::Nothing, Reply::Nothing).await;
     let before = Instant::now();
     let answers = stage.ask().await;
     let why = answers[1].said.clone().unwrap_err();
@@ -241,15 +251,15 @@ async fn silent_node_falls_back_to_another() {
 
 #[tokio::test(start_paused = true)]
 async fn failure_is_reported_and_cached_briefly() {
-    let stage = Stage::of(Says::TooOften, Says::Nonsense).await;
+    let stage = Stage::of(Reply::TooOften, Reply::Nonsense).await;
     let why = stage.ask().await[0].said.clone().unwrap_err();
     expect!["pve-02 cannot answer: asked 6 times in 60 s; ask again later; cannot read the answer of pve-03: missing field `what` at line 1 column 2"].assert_eq(&why);
-    assert_eq!(stage.heard().len(), 4);
+    assert_eq!(stage.received().len(), 4);
     stage.ask().await;
-    assert!(stage.heard().is_empty());
+    assert!(stage.received().is_empty());
     tokio::time::sleep(Duration::from_millis(NONE_SHARED_MS + 1)).await;
     stage.ask().await;
-    assert_eq!(stage.heard().len(), 4);
+    assert_eq!(stage.received().len(), 4);
 }
 
 async fn begin(stage: &Stage, ceph: Vec<CephAnswer>) -> LeaseAnswer {
@@ -261,8 +271,8 @@ async fn begin(stage: &Stage, ceph: Vec<CephAnswer>) -> LeaseAnswer {
 }
 
 /// Returns the verdict's Ceph reasons. The other checks do not matter here.
-fn of_ceph(told: &LeaseAnswer) -> Vec<ReasonKind> {
-    let reasons = &told.verdict.as_ref().unwrap().reasons;
+fn of_ceph(response: &LeaseAnswer) -> Vec<ReasonKind> {
+    let reasons = &response.verdict.as_ref().unwrap().reasons;
     let kinds = reasons.iter().map(|reason| reason.kind);
     kinds
         .filter(|kind| kind.name().starts_with("ceph-"))
@@ -272,18 +282,22 @@ fn of_ceph(told: &LeaseAnswer) -> Vec<ReasonKind> {
 #[tokio::test(start_paused = true)]
 async fn lease_verdict_uses_attached_answers_and_their_age() {
     use ReasonKind::{CephHealth, CephNoAnswer, CephNotAsked, CephOk};
-    let stage = Stage::of(Says::Yes, Says::Yes).await;
+    let stage = Stage::of(Reply::Yes, Reply::Yes).await;
     let answers = stage.ask().await;
-    let told = begin(&stage, answers.clone()).await;
-    assert_eq!(of_ceph(&told), [CephHealth, CephOk, CephOk], "{told:?}");
-    let told = begin(&stage, Vec::new()).await;
-    assert_eq!(of_ceph(&told), [CephNotAsked, CephNotAsked, CephHealth]);
+    let response = begin(&stage, answers.clone()).await;
+    assert_eq!(
+        of_ceph(&response),
+        [CephHealth, CephOk, CephOk],
+        "{response:?}"
+    );
+    let response = begin(&stage, Vec::new()).await;
+    assert_eq!(of_ceph(&response), [CephNotAsked, CephNotAsked, CephHealth]);
     // The node has one more OSD than the question covered.
     let mut fewer = answers.clone();
     fewer[1].question.ids.remove("1");
-    let told = begin(&stage, fewer).await;
-    assert_eq!(of_ceph(&told), [CephNotAsked, CephHealth, CephOk]);
+    let response = begin(&stage, fewer).await;
+    assert_eq!(of_ceph(&response), [CephNotAsked, CephHealth, CephOk]);
     tokio::time::sleep(Duration::from_millis(OLDEST_ANSWER_MS + 1)).await;
-    let told = begin(&stage, answers).await;
-    assert_eq!(of_ceph(&told), [CephNoAnswer, CephNoAnswer, CephHealth]);
+    let response = begin(&stage, answers).await;
+    assert_eq!(of_ceph(&response), [CephNoAnswer, CephNoAnswer, CephHealth]);
 }

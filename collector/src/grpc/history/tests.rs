@@ -141,7 +141,7 @@ fn two_nodes() -> World {
     world
 }
 
-const TOLD: [&str; 5] = [
+const EXPECTED: [&str; 5] = [
     "pve-01 event 1",
     "pve-02 event 1",
     "#1 opened, warning: about pve-01",
@@ -152,7 +152,7 @@ const TOLD: [&str; 5] = [
 #[tokio::test]
 async fn entries_are_ordered_by_storage_time() {
     let (lines, place) = two_nodes().read(all()).await;
-    assert_eq!(lines, TOLD);
+    assert_eq!(lines, EXPECTED);
     assert_eq!((place.event, place.step), (3, 2));
 }
 
@@ -165,7 +165,7 @@ async fn last_counts_events_and_steps_together() {
             ..all()
         };
         let (lines, _) = world.read(wanted).await;
-        assert_eq!(lines, TOLD[5 - last.min(5)..], "{last}");
+        assert_eq!(lines, EXPECTED[5 - last.min(5)..], "{last}");
     }
 }
 
@@ -177,9 +177,9 @@ async fn node_filter_selects_its_events_and_incidents() {
         ..all()
     };
     let (lines, _) = world.read(of("pve-02")).await;
-    assert_eq!(lines, TOLD[1..2]);
+    assert_eq!(lines, EXPECTED[1..2]);
     let (lines, _) = world.read(of("pve-01")).await;
-    assert_eq!(lines, [TOLD[0], TOLD[2], TOLD[3], TOLD[4]]);
+    assert_eq!(lines, [EXPECTED[0], EXPECTED[2], EXPECTED[3], EXPECTED[4]]);
 }
 
 #[tokio::test]
@@ -189,8 +189,8 @@ async fn since_excludes_older_entries() {
         since_unix_ms: Some(unix_ms),
         ..all()
     };
-    assert_eq!(world.read(since(2_000)).await.0, TOLD[1..]);
-    assert_eq!(world.read(since(2_001)).await.0, TOLD[3..]);
+    assert_eq!(world.read(since(2_000)).await.0, EXPECTED[1..]);
+    assert_eq!(world.read(since(2_001)).await.0, EXPECTED[3..]);
     assert!(world.read(since(5_000)).await.0.is_empty());
 }
 

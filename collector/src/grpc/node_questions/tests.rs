@@ -34,15 +34,15 @@ async fn agent(keeper: &Keeper, node: &'static str, answer: Option<Answer>) -> A
             state: Some(v1::fact::State::Known(known)),
         }],
     };
-    agent.say(FromAgent::Report(report)).await;
+    agent.send(FromAgent::Report(report)).await;
     let name = NodeName::new(node).unwrap();
     let mut views = keeper.views();
-    let is_told = |view: &Arc<ClusterView>| view.nodes[&name].facts.contains_key(&Members);
-    views.wait_for(is_told).await.unwrap();
+    let has_reported = |view: &Arc<ClusterView>| view.nodes[&name].facts.contains_key(&Members);
+    views.wait_for(has_reported).await.unwrap();
     let asked = Arc::<AtomicU64>::default();
     let counts = Arc::clone(&asked);
     tokio::spawn(async move {
-        while let Ok(message) = agent.hear().await {
+        while let Ok(message) = agent.receive().await {
             let Message::Probe(v1::Probe { id, .. }) = message else {
                 continue;
             };
@@ -50,7 +50,7 @@ async fn agent(keeper: &Keeper, node: &'static str, answer: Option<Answer>) -> A
             if answer.is_some() {
                 let answer = answer.clone();
                 let answer = v1::ProbeAnswer { id, answer };
-                agent.say(FromAgent::ProbeAnswer(answer)).await;
+                agent.send(FromAgent::ProbeAnswer(answer)).await;
             }
         }
     });

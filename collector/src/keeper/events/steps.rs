@@ -30,7 +30,7 @@ impl Events {
     }
 
     pub(in crate::keeper) fn steps_waiting(&self) -> usize {
-        let on = self.on_its_way.as_ref();
+        let on = self.in_flight.as_ref();
         let on = on.and_then(|on| on.decision.as_ref());
         self.steps.waiting() + on.map_or(0, |decision| decision.transitions.len())
     }
@@ -66,9 +66,9 @@ impl Events {
 
     /// Records and returns whether the ledger is unwritable. After this, a slow ledger needs no
     /// timer.
-    pub(in crate::keeper) fn notice_trouble(&mut self, now: Now) -> bool {
-        self.trouble = self.trouble(now);
-        self.trouble.is_some()
+    pub(in crate::keeper) fn record_error(&mut self, now: Now) -> bool {
+        self.write_error = self.write_error(now);
+        self.write_error.is_some()
     }
 
     /// Returns whether the ledger has been read and no writer with a higher epoch has taken over.

@@ -29,14 +29,14 @@ impl KeeperState {
 
     /// Sends the trusted CAs to an agent that has other ones, or whose certificate is not from the
     /// signing CA. The agent may have been offline during the change.
-    pub(super) fn tell_trust(&mut self, stream: StreamId, greeting: &Greeting) {
+    pub(super) fn send_trust(&mut self, stream: StreamId, greeting: &Greeting) {
         let Some(trust) = &self.trust else {
             return;
         };
         let wanted: BTreeSet<Fingerprint> = trust.trust.iter().map(|ca| fingerprint(ca)).collect();
-        let said: BTreeSet<Fingerprint> = greeting.trust.iter().copied().collect();
+        let reported: BTreeSet<Fingerprint> = greeting.trust.iter().copied().collect();
         let is_signed = greeting.ca.is_none_or(|ca| trust.signs == ca);
-        if said != wanted || !is_signed {
+        if reported != wanted || !is_signed {
             let trust = trust.clone();
             self.send(stream, Message::NewTrust(trust));
         }
@@ -91,7 +91,7 @@ impl KeeperState {
         }
     }
 
-    pub(super) fn send_kept(&mut self, stream: StreamId, spool: [u8; 16], up_to: u64) {
+    pub(super) fn acknowledge_events(&mut self, stream: StreamId, spool: [u8; 16], up_to: u64) {
         let spool_id = spool.to_vec();
         self.send(
             stream,

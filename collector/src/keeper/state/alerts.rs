@@ -15,7 +15,7 @@ use crate::keeper::events::StepOutcome;
 /// the incidents that it explains join it.
 const ROUNDS: usize = 3;
 /// The limit of requests about alerts that wait for the ledger.
-const MOST_ASKED: usize = 64;
+const MAX_PENDING_REQUESTS: usize = 64;
 
 /// The answer to a request for a silence or an acknowledgement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,15 +69,15 @@ impl KeeperState {
     /// Records that an alert was delivered, or never will be. Ignores alerts that are no longer
     /// pending.
     pub fn settled(&mut self, step: AlertStep, now: Now) {
-        let is_owed = |alerts: &Arc<Alerts>| match &step {
+        let is_pending = |alerts: &Arc<Alerts>| match &step {
             AlertStep::Delivered { id, receiver, .. }
             | AlertStep::GivenUp { id, receiver, .. }
             | AlertStep::Overtaken { id, receiver } => alerts
                 .owed()
-                .any(|owed| owed.id == *id && owed.to.contains(receiver)),
+                .any(|pending| pending.id == *id && pending.to.contains(receiver)),
             _ => false,
         };
-        if self.events.alerts().is_some_and(is_owed) {
+        if self.events.alerts().is_some_and(is_pending) {
             let at_unix_ms = now.unix_ms;
             self.events
                 .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
@@ -97,10 +97,10 @@ impl KeeperState {
         if self.claim() == Claim::Superseded {
             return not_now("another member has taken over the cluster");
         }
-        if let Some(why) = self.events.trouble(now) {
+        if let Some(why) = self.events.write_error(now) {
             return not_now(&format!("cannot write the ledger: {why}"));
         }
-        if self.alerts_asked.len() >= MOST_ASKED {
+        if self.alerts_asked.len() >= MAX_PENDING_REQUESTS {
             return not_now("too many requests are waiting for the ledger");
         }
         let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
@@ -144,8 +144,11 @@ impl KeeperState {
 
     /// Returns the persisted alerts. While the ledger is unwritable, includes pending steps, so
     /// that alerts still go out.
-    pub(super) fn alerts_to_tell(&self, now: Now) -> Arc<Alerts> {
-        let ahead = self.events.trouble(now).and_then(|_| self.events.alerts());
+    pub(super) fn alerts_to_deliver(&self, now: Now) -> Arc<Alerts> {
+        let ahead = self
+            .events
+            .write_error(now)
+            .and_then(|_| self.events.alerts());
         ahead.map_or_else(|| self.events.alerts_kept(), Arc::clone)
     }
 

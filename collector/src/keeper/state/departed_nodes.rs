@@ -5,7 +5,7 @@ use model::fleet::FleetFinding;
 
 use super::KeeperState;
 use crate::keeper::refusal::StreamRefusal;
-use crate::keeper::{LEFT_SAID_MS, Now};
+use crate::keeper::{DEPARTED_REPORTED_FOR_MS, Now};
 
 impl KeeperState {
     /// Forgets a node that left the nodelist, and refuses its streams from now on.
@@ -28,8 +28,9 @@ impl KeeperState {
 
     /// Reports departed nodes that still try to connect. One that is switched off needs no
     /// attention.
-    pub(super) fn left_and_speaking(&self, now: Now) -> impl Iterator<Item = FleetFinding> {
-        let is_young = move |at_ms: u64| now.mono_ms.saturating_sub(at_ms) <= LEFT_SAID_MS;
+    pub(super) fn departed_node_findings(&self, now: Now) -> impl Iterator<Item = FleetFinding> {
+        let is_young =
+            move |at_ms: u64| now.mono_ms.saturating_sub(at_ms) <= DEPARTED_REPORTED_FOR_MS;
         let speaking = self.left.iter();
         let speaking = speaking.filter(move |(_, knocked_ms)| knocked_ms.is_some_and(is_young));
         speaking.map(|(node, _)| FleetFinding::Left { node: node.clone() })

@@ -28,7 +28,7 @@ use crate::keeper::events::StepOutcome;
 use crate::keeper::fresh_answers::FreshAnswers;
 
 /// The limit of lease requests that wait for the ledger.
-const MOST_ASKED: usize = 100;
+const MAX_PENDING_REQUESTS: usize = 100;
 
 /// A request to begin a maintenance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub struct BeginLease {
     /// Identifies retries of the same request. Can be empty.
     pub request_id: String,
     /// The answers fetched from nodes for this request.
-    pub just_said: FreshAnswers,
+    pub fresh_answers: FreshAnswers,
 }
 
 /// A request about the lease.
@@ -157,8 +157,8 @@ impl KeeperState {
             && let Some(lease) = leases.current().filter(|lease| is_of(lease, begin))
         {
             let scene = self.rules.scene(&leases, now);
-            let scene = scene.with_ceph_answers(&begin.just_said.ceph);
-            let found = begin.just_said.with_found(self.rules.findings());
+            let scene = scene.with_ceph_answers(&begin.fresh_answers.ceph);
+            let found = begin.fresh_answers.with_found(self.rules.findings());
             let verdict = gate::check_as_holder(&scene, &found, &begin.request);
             return self.answer_again(question, lease, verdict);
         }
@@ -197,13 +197,14 @@ impl KeeperState {
             let sentence = "it is not settled which collector decides for the cluster".to_owned();
             return Err(not_now(ReasonKind::AuthorityUnsettled, sentence));
         }
-        if let Some(why) = self.events.trouble(now) {
+        if let Some(why) = self.events.write_error(now) {
             let sentence =
                 format!("cannot write the ledger ({why}): maintenance cannot begin or end");
             return Err(not_now(ReasonKind::NotRecorded, sentence));
         }
-        if self.leases_asked.len() >= MOST_ASKED {
-            let sentence = format!("{MOST_ASKED} other requests are waiting for the ledger");
+        if self.leases_asked.len() >= MAX_PENDING_REQUESTS {
+            let sentence =
+                format!("{MAX_PENDING_REQUESTS} other requests are waiting for the ledger");
             return Err(not_now(ReasonKind::NotRecorded, sentence));
         }
         self.events.leases().cloned().ok_or_else(|| {
@@ -300,8 +301,8 @@ impl KeeperState {
         let basis = Basis {
             cluster: scene.cluster.clone(),
             leases: Some(Arc::new(leases.clone())),
-            ceph_answers: begin.just_said.ceph.clone(),
-            found: begin.just_said.with_found(self.rules.findings()),
+            ceph_answers: begin.fresh_answers.ceph.clone(),
+            found: begin.fresh_answers.with_found(self.rules.findings()),
             ..self.rules.declared().basis(request.clone(), now)
         };
         let verdict = basis.judge();
@@ -354,13 +355,13 @@ impl KeeperState {
             let all = std::mem::take(&mut self.leases_asked).into_iter();
             let (answered, waiting) = all.partition(|asked| asked.step == step);
             self.leases_asked = waiting;
-            self.tell_of_lease(answered, is_kept);
+            self.answer_lease_requests(answered, is_kept);
         }
     }
 
-    fn tell_of_lease(&mut self, answered: Vec<PendingLease>, is_kept: bool) {
+    fn answer_lease_requests(&mut self, answered: Vec<PendingLease>, is_kept: bool) {
         for asked in answered {
-            let told = if is_kept {
+            let response = if is_kept {
                 asked.answer
             } else {
                 let sentence = "not saved, because another change came at the same moment";
@@ -371,7 +372,7 @@ impl KeeperState {
             };
             self.outputs.push_back(Output::Leased {
                 question: asked.question,
-                told: Box::new(told),
+                response: Box::new(response),
             });
         }
     }

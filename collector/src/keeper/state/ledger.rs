@@ -15,8 +15,8 @@ impl KeeperState {
     }
 
     /// Returns the reason why the ledger cannot be written now, if any.
-    pub fn ledger_trouble(&self, now: Now) -> Option<String> {
-        self.events.trouble(now)
+    pub fn ledger_error(&self, now: Now) -> Option<String> {
+        self.events.write_error(now)
     }
 
     pub fn appended(&mut self, appended: AppendOutcome, now: Now) {
@@ -41,7 +41,7 @@ impl KeeperState {
             let stream = open.filter(|open| open.spool == spool).map(|open| open.id);
             if let Some(stream) = stream {
                 let up_to = self.events.kept_row(&name, spool).up_to;
-                self.send_kept(stream, spool.0, up_to);
+                self.acknowledge_events(stream, spool.0, up_to);
             }
             self.touch(&name);
         }
@@ -52,11 +52,11 @@ impl KeeperState {
     }
 
     pub(super) fn ask_ledger(&mut self, now: Now) {
-        if let Some(wish) = self.events.next_wish(now) {
-            if matches!(&wish, LedgerRequest::Append { decision, .. } if decision.has_steps()) {
+        if let Some(request) = self.events.next_request(now) {
+            if matches!(&request, LedgerRequest::Append { decision, .. } if decision.has_steps()) {
                 self.rules.schedule.stay_awake(now.mono_ms);
             }
-            self.outputs.push_back(Output::Ledger(wish));
+            self.outputs.push_back(Output::Ledger(request));
         }
     }
 }

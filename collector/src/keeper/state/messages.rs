@@ -15,9 +15,9 @@ impl KeeperState {
         at: Now,
         boottime_ms: u64,
     ) {
-        let most_bytes = self.most_bytes(name);
+        let max_bytes = self.max_bytes(name);
         let node = self.node(name);
-        let too_large = node.facts(facts, most_bytes, at, boottime_ms);
+        let too_large = node.facts(facts, max_bytes, at, boottime_ms);
         self.too_large.facts = self.too_large.facts.saturating_add(too_large);
     }
 
@@ -27,7 +27,7 @@ impl KeeperState {
     }
 
     /// Checks again whether the nodes' reports contest this collector's claim.
-    pub(super) fn look_who_decides(&mut self, now: Now) {
+    pub(super) fn check_authority(&mut self, now: Now) {
         let was_contested = self.deciding.is_contested();
         let connected = &self.streams;
         let has_others = |node: &NodeName| connected.values().any(|other| other != node);
@@ -48,7 +48,7 @@ impl KeeperState {
 
     /// Returns a node's memory budget for facts: what the other nodes leave, but at least an equal
     /// share.
-    fn most_bytes(&self, name: &NodeName) -> usize {
+    fn max_bytes(&self, name: &NodeName) -> usize {
         let others = self.nodes.iter().filter(|(other, _)| *other != name);
         let others: usize = others.map(|(_, node)| node.fact_bytes()).sum();
         let share = MAX_CLUSTER_BYTES / self.nodes.len().max(1);

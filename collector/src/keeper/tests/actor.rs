@@ -14,7 +14,7 @@ use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message;
 
 use crate::keeper::fresh_answers::FreshAnswers;
-use crate::keeper::handle::{ActorOptions, CollectorClock, Keeper, ToAgent, way_to_agent};
+use crate::keeper::handle::{ActorOptions, CollectorClock, Keeper, ToAgent, agent_channel};
 use crate::keeper::hello;
 use crate::keeper::intake::Intake;
 use crate::keeper::mailbox::MailboxSender;
@@ -26,7 +26,7 @@ use crate::ledger::testing::Memory;
 use crate::ledger::{EventsWanted, Ledger as _};
 
 /// Anna wants to reboot pve-01.
-pub(crate) fn begin(just_said: FreshAnswers) -> BeginLease {
+pub(crate) fn begin(fresh_answers: FreshAnswers) -> BeginLease {
     BeginLease {
         request: Request::of_nodes([NodeName::new("pve-01").unwrap()], Action::Reboot),
         owner: "anna".to_owned(),
@@ -35,7 +35,7 @@ pub(crate) fn begin(just_said: FreshAnswers) -> BeginLease {
         overrides: false,
         waits_for_end: false,
         request_id: String::new(),
-        just_said,
+        fresh_answers,
     }
 }
 
@@ -102,7 +102,7 @@ impl Agent {
         let node = NodeName::new(node).unwrap();
         let greeting = hello::check(message, &cluster(), &node, "0.1.0").unwrap();
         let intake = Intake::new(greeting.version.clone(), greeting.spool);
-        let (to_agent, from_collector) = way_to_agent();
+        let (to_agent, from_collector) = agent_channel();
         let sender = keeper.open(greeting, to_agent).await.unwrap();
         let mut agent = Self {
             keeper: keeper.clone(),
@@ -110,11 +110,11 @@ impl Agent {
             sender,
             from_collector,
         };
-        assert!(matches!(agent.hear().await, Ok(Message::Welcome(_))));
+        assert!(matches!(agent.receive().await, Ok(Message::Welcome(_))));
         agent
     }
 
-    pub(crate) async fn say(&mut self, message: FromAgent) -> bool {
+    pub(crate) async fn send(&mut self, message: FromAgent) -> bool {
         let message = v1::AgentMessage {
             boottime_ms: 1 + self.keeper.now().mono_ms,
             message: Some(message),
@@ -123,7 +123,7 @@ impl Agent {
         self.sender.send(arrived, 100).await
     }
 
-    pub(crate) async fn hear(&mut self) -> Result<Message, tonic::Status> {
+    pub(crate) async fn receive(&mut self) -> Result<Message, tonic::Status> {
         let message = self.from_collector.recv().await.unwrap()?;
         Ok(message.message.unwrap())
     }
@@ -173,9 +173,9 @@ async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> 
             revision: 1,
             facts: vec![],
         };
-        loud.say(FromAgent::Report(report)).await;
+        loud.send(FromAgent::Report(report)).await;
         for number in 1..=MESSAGES {
-            assert!(loud.say(flood(number)).await);
+            assert!(loud.send(flood(number)).await);
             counted.fetch_add(1, Ordering::Relaxed);
             while loud.from_collector.try_recv().is_ok() {}
         }
@@ -185,9 +185,9 @@ async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> 
         tokio::task::yield_now().await;
     }
     let before = sent.load(Ordering::Relaxed);
-    quiet.say(heartbeat(1)).await;
+    quiet.send(heartbeat(1)).await;
     assert!(matches!(
-        quiet.hear().await,
+        quiet.receive().await,
         Ok(Message::HeartbeatAnswer(_))
     ));
     let after = sent.load(Ordering::Relaxed);
@@ -214,7 +214,7 @@ async fn flooded_events_are_stored_once() {
     let keeper = keeper(Arc::clone(&ledger), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     for number in 1..=5_000 {
-        agent.say(event(number)).await;
+        agent.send(event(number)).await;
         while agent.from_collector.try_recv().is_ok() {}
     }
     let mut views = keeper.views();
@@ -246,14 +246,14 @@ async fn agent_that_does_not_read_is_disconnected() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     for number in 1..=200 {
-        if !agent.say(event(number)).await {
+        if !agent.send(event(number)).await {
             break;
         }
         // Pause, so that each event gets its own acknowledgement.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let why = loop {
-        match agent.hear().await {
+        match agent.receive().await {
             Ok(_) => {}
             Err(status) => break status,
         }
@@ -289,9 +289,9 @@ async fn unanswered_question_times_out() {
         let keeper = keeper.clone();
         tokio::spawn(async move { keeper.ask(&node, question).await })
     };
-    assert!(matches!(agent.hear().await, Ok(Message::Probe(_))));
+    assert!(matches!(agent.receive().await, Ok(Message::Probe(_))));
     for number in 1..=20 {
-        agent.say(heartbeat(number)).await;
+        agent.send(heartbeat(number)).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     let error = asked.await.unwrap().unwrap_err();
@@ -309,12 +309,12 @@ async fn last_heard_time_is_persisted() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     agent
-        .say(FromAgent::Report(v1::Report {
+        .send(FromAgent::Report(v1::Report {
             revision: 1,
             facts: vec![],
         }))
         .await;
-    agent.say(delta(1)).await;
+    agent.send(delta(1)).await;
     let mut views = keeper.views();
     let node = NodeName::new("pve-01").unwrap();
     let view = views
@@ -333,15 +333,15 @@ async fn view_shows_heartbeat_after_second_or_refresh() {
     // Long enough for the cluster to become quiet.
     for number in 1..=80 {
         let sent_ms = keeper.now().mono_ms;
-        agent.say(heartbeat(number)).await;
+        agent.send(heartbeat(number)).await;
         tokio::time::sleep(Duration::from_millis(10)).await;
         if number % 8 == 0 {
             keeper.refresh().await;
         } else {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        let heard = keeper.view().nodes.values().next().unwrap().heard_at_ms;
-        assert_eq!(heard, Some(sent_ms));
+        let heard_at_ms = keeper.view().nodes.values().next().unwrap().heard_at_ms;
+        assert_eq!(heard_at_ms, Some(sent_ms));
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

@@ -67,9 +67,11 @@ fn goes_on(world: &mut World, stream: StreamId, revision: u64, ms: u64) {
     }
 }
 
-fn owed(alerts: &Alerts, receiver: &str) -> Vec<(u64, MessageKind)> {
-    let owed = alerts.owed_to(receiver);
-    owed.map(|owed| (owed.id, owed.message.kind)).collect()
+fn pending(alerts: &Alerts, receiver: &str) -> Vec<(u64, MessageKind)> {
+    let pending = alerts.owed_to(receiver);
+    pending
+        .map(|pending| (pending.id, pending.message.kind))
+        .collect()
 }
 
 fn arrives(world: &mut World, id: u64, receiver: &str) {
@@ -87,7 +89,7 @@ fn alert_stays_pending_until_delivered() {
     let (mut world, _) = alerted(Arc::new(Memory::new()));
     let alerts = world.view().alerts;
     for receiver in ["mail", "slack"] {
-        assert_eq!(owed(&alerts, receiver), [(1, MessageKind::Opened)]);
+        assert_eq!(pending(&alerts, receiver), [(1, MessageKind::Opened)]);
     }
     let message = &alerts.owed().next().unwrap().message;
     expect!["bond0 of pve-01 runs on 1 of 2 ports: eno2 is down"]
@@ -102,15 +104,19 @@ fn alert_stays_pending_until_delivered() {
     );
     arrives(&mut world, 1, "slack");
     let alerts = world.view().alerts;
-    assert_eq!(owed(&alerts, "slack"), []);
-    assert_eq!(owed(&alerts, "mail"), [(1, MessageKind::Opened)]);
+    assert_eq!(pending(&alerts, "slack"), []);
+    assert_eq!(pending(&alerts, "mail"), [(1, MessageKind::Opened)]);
 
     let mut again = World::with(Arc::clone(&world.ledger), 2);
     again.state.alert_by(policy());
     again.advance(60_000);
     let alerts = again.view().alerts;
-    assert_eq!(owed(&alerts, "slack"), [], "it was told before the restart");
-    assert_eq!(owed(&alerts, "mail"), [(1, MessageKind::Opened)]);
+    assert_eq!(
+        pending(&alerts, "slack"),
+        [],
+        "it was told before the restart"
+    );
+    assert_eq!(pending(&alerts, "mail"), [(1, MessageKind::Opened)]);
 }
 
 #[test]
@@ -121,7 +127,7 @@ fn resolution_is_queued_once_after_the_opening() {
     goes_on(&mut world, stream, 2, 40_000);
     let alerts = world.view().alerts;
     assert_eq!(
-        owed(&alerts, "mail"),
+        pending(&alerts, "mail"),
         [(1, MessageKind::Opened), (2, MessageKind::Over)]
     );
 }
@@ -137,11 +143,11 @@ fn alerts_continue_while_the_ledger_is_unwritable() {
     goes_on(&mut world, stream, 1, LASTS_MS);
     let view = world.view();
     assert!(!view.are_alerts_kept);
-    assert_eq!(owed(&view.alerts, "mail"), [(1, MessageKind::Opened)]);
+    assert_eq!(pending(&view.alerts, "mail"), [(1, MessageKind::Opened)]);
     world.unstick();
     let view = world.view();
     assert!(view.are_alerts_kept);
-    assert_eq!(owed(&view.alerts, "mail"), [(1, MessageKind::Opened)]);
+    assert_eq!(pending(&view.alerts, "mail"), [(1, MessageKind::Opened)]);
 }
 
 #[test]
@@ -172,11 +178,11 @@ fn silence_needs_a_selector_and_delays_alerts() {
     let fact = bond(&world, false);
     world.say(stream, report(1, vec![fact]));
     goes_on(&mut world, stream, 1, 50_000);
-    assert_eq!(owed(&world.view().alerts, "mail"), []);
+    assert_eq!(pending(&world.view().alerts, "mail"), []);
     goes_on(&mut world, stream, 1, 80_000);
     let alerts = world.view().alerts;
     assert_eq!(
-        owed(&alerts, "mail"),
+        pending(&alerts, "mail"),
         [(1, MessageKind::Opened)],
         "it has ended"
     );
@@ -202,11 +208,11 @@ fn slow_ledger_does_not_resend_delivered_alerts() {
     let mut outbox = Outbox::new("mail");
     let next = |world: &mut World, outbox: &mut Outbox| {
         let next = outbox.next(&[Arc::new(world.view())]);
-        next.map(|next| (next.owed.id, next.is_recorded))
+        next.map(|next| (next.alert.id, next.is_recorded))
     };
     assert_eq!(next(&mut world, &mut outbox), Some((1, false)));
-    let owed = Arc::clone(world.view().alerts.owed().next().unwrap());
-    outbox.settle(&cluster(), &owed, Some("1"));
+    let pending = Arc::clone(world.view().alerts.owed().next().unwrap());
+    outbox.settle(&cluster(), &pending, Some("1"));
     arrives(&mut world, 1, "mail");
     assert_eq!(next(&mut world, &mut outbox), None);
     // The append in flight reaches the disk, while the delivery record still waits.
@@ -215,13 +221,17 @@ fn slow_ledger_does_not_resend_delivered_alerts() {
     world.work();
     let view = world.view();
     assert!(view.are_alerts_kept);
-    assert_eq!(owed_to_mail(&view.alerts_kept), 1, "the disk knows nothing");
+    assert_eq!(
+        pending_for_mail(&view.alerts_kept),
+        1,
+        "the disk knows nothing"
+    );
     assert_eq!(next(&mut world, &mut outbox), None);
     world.unstick();
-    assert_eq!(owed_to_mail(&world.view().alerts_kept), 0);
+    assert_eq!(pending_for_mail(&world.view().alerts_kept), 0);
     assert_eq!(next(&mut world, &mut outbox), None);
 }
 
-fn owed_to_mail(alerts: &Alerts) -> usize {
-    owed(alerts, "mail").len()
+fn pending_for_mail(alerts: &Alerts) -> usize {
+    pending(alerts, "mail").len()
 }

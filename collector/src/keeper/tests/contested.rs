@@ -36,7 +36,7 @@ fn policy() -> Arc<Policy> {
 fn contest_stops_leases_but_not_alerts() {
     let mut world = World::new();
     world.state.alert_by(policy());
-    let stream = world.open(told_of("pve-01", COLLECTOR, own().epoch + 1));
+    let stream = world.open(hello_with_authority("pve-01", COLLECTOR, own().epoch + 1));
     let alone = r#"{"node_id":1,"quorate":false,"total_votes":1,"expected_votes":3,"quorum":2,
         "members":[{"node_id":1,"votes":1}]}"#;
     let corosync = known(v1::Family::Corosync, alone, UP_MS);
@@ -58,5 +58,5 @@ fn contest_stops_leases_but_not_alerts() {
 
     let views = [Arc::new(world.view())];
     let next = Outbox::new("mail").next(&views).unwrap();
-    assert_eq!(next.owed.message.rule.to_string(), "corosync-quorum-lost");
+    assert_eq!(next.alert.message.rule.to_string(), "corosync-quorum-lost");
 }

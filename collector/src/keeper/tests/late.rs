@@ -38,7 +38,7 @@ fn beat(world: &mut World, stream: StreamId, skew_ms: i64) {
 }
 
 /// Returns the texts of all late-history incidents, open or closed.
-fn told(world: &mut World) -> Vec<String> {
+fn late_sentences(world: &mut World) -> Vec<String> {
     let incidents = world.view().incidents;
     let all = incidents.open().chain(incidents.closed());
     let late = all.filter(|one| one.rule == model::rule::late_history::RULE);
@@ -53,7 +53,7 @@ fn late_event_is_reported_once_as_history() {
     beat(&mut world, stream, 0);
     let at = world.now.unix_ms - 1_800_000;
     world.say(stream, quorum_lost(2, at));
-    let sentences = told(&mut world);
+    let sentences = late_sentences(&mut world);
     assert_eq!(sentences.len(), 1);
     expect!["at 2023-11-14 22:43:20 UTC, reported late: pve-01 lost quorum"]
         .assert_eq(&sentences[0]);
@@ -63,7 +63,11 @@ fn late_event_is_reported_once_as_history() {
     let stream = again.open(hello("pve-01"));
     beat(&mut again, stream, 0);
     again.advance(60_000);
-    assert_eq!(told(&mut again), sentences, "it is in the ledger, once");
+    assert_eq!(
+        late_sentences(&mut again),
+        sentences,
+        "it is in the ledger, once"
+    );
     let view = again.view();
     assert!(
         view.incidents
@@ -85,7 +89,7 @@ fn timely_events_and_new_spools_are_not_late() {
     beat(&mut world, stream, 0);
     let just_now = world.now.unix_ms - 1_000;
     world.say(stream, quorum_lost(2, just_now));
-    assert!(told(&mut world).is_empty());
+    assert!(late_sentences(&mut world).is_empty());
 }
 
 #[test]
@@ -93,10 +97,10 @@ fn clock_skew_does_not_make_events_late() {
     let mut world = World::new();
     away_for_an_hour(&mut world);
     let stream = world.open(hello("pve-01"));
-    let behind_ms = -1_800_000;
-    let at = world.now.unix_ms + behind_ms;
+    let delay_ms = -1_800_000;
+    let at = world.now.unix_ms + delay_ms;
     world.say(stream, quorum_lost(2, at));
-    beat(&mut world, stream, behind_ms);
+    beat(&mut world, stream, delay_ms);
     world.say(stream, quorum_lost(3, at));
-    assert!(told(&mut world).is_empty());
+    assert!(late_sentences(&mut world).is_empty());
 }

@@ -24,15 +24,15 @@ impl World {
     fn lease(&mut self, ask: &LeaseRequest) -> Option<LeaseAnswer> {
         self.streams += 1;
         let question = self.streams;
-        if let Err(told) = self.state.lease(question, ask, self.now) {
-            return Some(*told);
+        if let Err(response) = self.state.lease(question, ask, self.now) {
+            return Some(*response);
         }
         self.work();
-        self.told(question)
+        self.response_to(question)
     }
 
     /// Takes the answer to this question, if there is one.
-    fn told(&mut self, question: u64) -> Option<LeaseAnswer> {
+    fn response_to(&mut self, question: u64) -> Option<LeaseAnswer> {
         let place = self.leased.iter().position(|(to, _)| *to == question)?;
         Some(self.leased.remove(place).1)
     }
@@ -50,14 +50,14 @@ fn world() -> World {
     world
 }
 
-fn kinds(told: &LeaseAnswer) -> Vec<ReasonKind> {
-    let of_verdict = told.verdict.iter().flat_map(|verdict| &verdict.reasons);
-    let reasons = of_verdict.chain(&told.outcome.reasons);
+fn kinds(response: &LeaseAnswer) -> Vec<ReasonKind> {
+    let of_verdict = response.verdict.iter().flat_map(|verdict| &verdict.reasons);
+    let reasons = of_verdict.chain(&response.outcome.reasons);
     reasons.map(|reason| reason.kind).collect()
 }
 
-fn answer(told: &LeaseAnswer) -> Answer {
-    told.verdict.as_ref().unwrap().answer
+fn answer(response: &LeaseAnswer) -> Answer {
+    response.verdict.as_ref().unwrap().answer
 }
 
 #[test]
@@ -97,19 +97,22 @@ fn retry_with_same_id_gets_the_same_lease() {
     );
     let second = world.streams;
     world.unstick();
-    let (one, other) = (world.told(first).unwrap(), world.told(second).unwrap());
+    let (one, other) = (
+        world.response_to(first).unwrap(),
+        world.response_to(second).unwrap(),
+    );
     assert!(one.outcome.is_done() && other.outcome.is_done());
     assert_eq!(one.lease, other.lease);
     let later = world.lease(&of("a1", "anna")).unwrap();
     assert_eq!(later.lease, one.lease);
     assert!(later.outcome.is_done());
     for (id, owner) in [("a1", "berta"), ("a2", "anna"), ("", "anna")] {
-        let told = world.lease(&of(id, owner)).unwrap();
+        let response = world.lease(&of(id, owner)).unwrap();
         assert!(
-            kinds(&told).contains(&ReasonKind::LeaseHeld),
+            kinds(&response).contains(&ReasonKind::LeaseHeld),
             "{id} {owner}"
         );
-        assert!(!told.outcome.is_done());
+        assert!(!response.outcome.is_done());
     }
     let LeaseRequest::Begin(same) = of("a1", "anna") else {
         panic!("it is a beginning");
@@ -128,13 +131,13 @@ fn unknown_verdict_needs_an_override() {
     let LeaseRequest::Begin(asked) = begin("pve-01", "anna") else {
         panic!("it is a beginning");
     };
-    let told = world
+    let response = world
         .lease(&LeaseRequest::Begin(BeginLease {
             overrides: false,
             ..asked
         }))
         .unwrap();
-    assert_eq!((answer(&told), told.lease), (Answer::Unknown, None));
+    assert_eq!((answer(&response), response.lease), (Answer::Unknown, None));
     let nobody = world.lease(&begin("pve-09", "anna")).unwrap();
     assert_eq!(nobody.lease, None, "an override makes no node");
     assert_eq!(world.held(), None);
@@ -162,9 +165,9 @@ fn failing_ledger_grants_no_lease() {
     world.is_stuck = true;
     assert_eq!(world.lease(&begin("pve-01", "anna")), None);
     world.advance(20_000);
-    let told = world.lease(&begin("pve-02", "berta")).unwrap();
+    let response = world.lease(&begin("pve-02", "berta")).unwrap();
     assert_eq!(
-        (answer(&told), kinds(&told)),
+        (answer(&response), kinds(&response)),
         (Answer::Unknown, vec![ReasonKind::NotRecorded])
     );
 }
@@ -179,8 +182,8 @@ fn lease_survives_a_collector_restart() {
     again.state.enrolled(&name("pve-02"));
     again.advance(120_000);
     assert_eq!(again.held().unwrap().state, LeaseState::Granted);
-    let told = again.lease(&begin("pve-02", "berta")).unwrap();
-    assert!(kinds(&told).contains(&ReasonKind::LeaseHeld));
+    let response = again.lease(&begin("pve-02", "berta")).unwrap();
+    assert!(kinds(&response).contains(&ReasonKind::LeaseHeld));
 }
 
 #[test]
@@ -190,10 +193,10 @@ fn a_second_writer_never_makes_a_second_lease() {
     other.state.enrolled(&name("pve-02"));
     one.lease(&begin("pve-01", "anna")).unwrap();
     // The other writer has not read the ledger since.
-    let told = other.lease(&begin("pve-02", "berta")).unwrap();
-    assert_eq!(told.outcome.status, OutcomeStatus::Unknown);
+    let response = other.lease(&begin("pve-02", "berta")).unwrap();
+    assert_eq!(response.outcome.status, OutcomeStatus::Unknown);
     assert_eq!(
-        (answer(&told), kinds(&told), told.lease),
+        (answer(&response), kinds(&response), response.lease),
         (Answer::Unknown, vec![ReasonKind::NotRecorded], None)
     );
     assert_eq!(other.held().unwrap().grant.owner, "anna");
@@ -208,17 +211,17 @@ fn unhealthy_lease_can_be_broken_but_not_ended() {
         by: "anna".to_owned(),
         reboot,
     };
-    let told = world.lease(&end(Reboot::AsPlanned)).unwrap();
+    let response = world.lease(&end(Reboot::AsPlanned)).unwrap();
     assert_eq!(
-        (told.outcome.status, kinds(&told)),
+        (response.outcome.status, kinds(&response)),
         (OutcomeStatus::Refused, vec![ReasonKind::NotBack])
     );
-    let told = world.lease(&end(Reboot::NotDone)).unwrap();
+    let response = world.lease(&end(Reboot::NotDone)).unwrap();
     assert_eq!(
-        (told.outcome.status, told.verdict),
+        (response.outcome.status, response.verdict),
         (OutcomeStatus::Refused, None)
     );
-    let told = world
+    let response = world
         .lease(&LeaseRequest::Break {
             of: Part::Node(name("pve-01")),
             by: "operator anna".to_owned(),
@@ -226,10 +229,10 @@ fn unhealthy_lease_can_be_broken_but_not_ended() {
         })
         .unwrap();
     assert_eq!(
-        (told.outcome.status, told.verdict),
+        (response.outcome.status, response.verdict),
         (OutcomeStatus::Done, None)
     );
-    let lease = told.lease.unwrap();
+    let lease = response.lease.unwrap();
     assert_eq!(lease.state, LeaseState::Broken);
     assert!(
         lease.words.contains("the mainboard is dead"),
@@ -266,13 +269,13 @@ fn revoking_a_node_keeps_its_lease() {
 fn only_the_owner_can_end_a_lease() {
     let mut world = world();
     world.lease(&begin("pve-01", "anna")).unwrap();
-    let told = world
+    let response = world
         .lease(&LeaseRequest::End {
             of: Part::Node(name("pve-01")),
             by: "berta".to_owned(),
             reboot: Reboot::NotDone,
         })
         .unwrap();
-    assert!(!told.outcome.is_done());
-    assert_eq!(kinds(&told)[0], ReasonKind::LeaseHeld);
+    assert!(!response.outcome.is_done());
+    assert_eq!(kinds(&response)[0], ReasonKind::LeaseHeld);
 }

@@ -50,7 +50,7 @@ fn huge_facts_do_not_crowd_out_other_nodes() {
     expect!["dropped: the facts of this node would take 43 MiB of memory, and the limit is 32 MiB"]
         .assert_eq(&failed(&view.nodes[&name("pve-02")], Family::Ovs));
     let own = &view.nodes[&name("pve-01")];
-    assert!(matches!(&*own.facts[&Family::Lldp].fact, Fact::Lldp(said) if said.known().is_some()));
+    assert!(matches!(&*own.facts[&Family::Lldp].fact, Fact::Lldp(lldp) if lldp.known().is_some()));
     assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3]);
 }
 
@@ -87,7 +87,7 @@ fn huge_event_is_stored_as_missing() {
     all.events[1] = huge;
     world.say(stream, FromAgent::Events(all));
     assert!(world.ended.is_empty(), "{:?}", world.ended);
-    assert_eq!(world.told_kept(stream), [0, 3]);
+    assert_eq!(world.acknowledged_events(stream), [0, 3]);
     assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3]);
     assert_eq!(world.node("pve-01").events_kept, 2);
     assert_eq!(world.view().too_large.events, 1);
@@ -97,7 +97,7 @@ fn huge_event_is_stored_as_missing() {
 fn unconfirmed_contest_ends_after_ten_minutes() {
     let mut world = World::new();
     world.open(hello("pve-01"));
-    world.open(told_of("pve-02", OTHER, 9));
+    world.open(hello_with_authority("pve-02", OTHER, 9));
     assert!(!world.view().is_authority());
     let is_alone = |world: &mut World| match world
         .finding(|found| matches!(found, FleetFinding::OtherAuthority { .. }))
@@ -118,10 +118,10 @@ fn unconfirmed_contest_ends_after_ten_minutes() {
 
     for epoch in 10..20 {
         world.open(hello("pve-02"));
-        world.open(told_of("pve-02", OTHER, epoch));
+        world.open(hello_with_authority("pve-02", OTHER, epoch));
         assert!(world.view().is_authority(), "its next word is no better");
     }
-    world.open(told_of("pve-03", OTHER, 20));
+    world.open(hello_with_authority("pve-03", OTHER, 20));
     world.advance(700_000);
     world.open(hello("pve-01"));
     world.advance(1_000);

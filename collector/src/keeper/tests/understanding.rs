@@ -13,7 +13,7 @@ use model::rule::bond_degraded::RULE;
 /// Long enough for a finding to settle and the rules to run again.
 const SETTLED_MS: u64 = 5_500;
 /// Long enough for the decision, but not for reading the ledger again.
-const ON_ITS_WAY_MS: u64 = 4_000;
+const TRANSIT_MS: u64 = 4_000;
 
 /// Builds a fresh reading of a bond with one port up and one down.
 fn bond_of(world: &World) -> v1::Fact {
@@ -82,7 +82,7 @@ fn unwritten_finding_is_shown_without_an_incident() {
 }
 
 /// Reports a healthy bond, or one with a port down.
-fn say_bond(world: &mut World, stream: StreamId, revision: u64, is_good: bool) {
+fn report_bond(world: &mut World, stream: StreamId, revision: u64, is_good: bool) {
     let json = if is_good {
         BOND.replace("down", "up")
     } else {
@@ -111,8 +111,8 @@ fn delayed_append_does_not_duplicate_an_incident() {
     let ledger = Arc::new(Memory::nasty(1, faults));
     let mut before = World::with(Arc::clone(&ledger), 1);
     let stream = before.open(hello("pve-01"));
-    say_bond(&mut before, stream, 1, false);
-    before.advance(ON_ITS_WAY_MS);
+    report_bond(&mut before, stream, 1, false);
+    before.advance(TRANSIT_MS);
     assert!(
         open(&mut before).is_empty(),
         "nobody knows what became of it"
@@ -123,7 +123,7 @@ fn delayed_append_does_not_duplicate_an_incident() {
     let mut world = World::with(Arc::clone(&ledger), 2);
     ledger.set_faults(Faults::default());
     let stream = world.open(hello("pve-02"));
-    say_bond(&mut world, stream, 1, false);
+    report_bond(&mut world, stream, 1, false);
     world.say(stream, events(1..=3));
     world.advance(SETTLED_MS);
     assert_eq!(open(&mut world), [1, 2]);
@@ -133,7 +133,7 @@ fn delayed_append_does_not_duplicate_an_incident() {
     assert!(sentence(1).contains("pve-01"), "{}", sentence(1));
     assert!(sentence(2).contains("pve-02"), "{}", sentence(2));
     assert_eq!(world.kept_numbers("pve-02"), [1, 2, 3]);
-    assert_eq!(world.told_kept(stream).last(), Some(&3));
+    assert_eq!(world.acknowledged_events(stream).last(), Some(&3));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn incidents_stay_unique_despite_faults() {
             let streams = NODES.map(|node| world.open(hello(node)));
             for round in 1..=4 {
                 let which = chance.usize(0..streams.len());
-                say_bond(&mut world, streams[which], round, chance.bool());
+                report_bond(&mut world, streams[which], round, chance.bool());
                 world.advance(chance.u64(0..9_000));
                 check_numbers(&world.view().incidents, seed);
             }
@@ -167,7 +167,7 @@ fn incidents_stay_unique_despite_faults() {
         let mut world = World::with(Arc::clone(&ledger), 99);
         for node in NODES {
             let stream = world.open(hello(node));
-            say_bond(&mut world, stream, 1, false);
+            report_bond(&mut world, stream, 1, false);
         }
         world.advance(10_000);
         assert_eq!(open(&mut world).len(), NODES.len(), "seed {seed}");
@@ -180,7 +180,7 @@ fn only_removed_or_revoked_nodes_lose_incidents() {
     let mut world = World::new();
     for (revision, node) in (1..).zip(["pve-01", "pve-02", "pve-03"]) {
         let stream = world.open(hello(node));
-        say_bond(&mut world, stream, revision, false);
+        report_bond(&mut world, stream, revision, false);
     }
     world.advance(SETTLED_MS);
     assert_eq!(open(&mut world), [1, 2, 3]);
@@ -200,7 +200,7 @@ fn only_removed_or_revoked_nodes_lose_incidents() {
     // After enrolling again, the node's reports count again.
     again.state.enrolled(&name("pve-02"));
     let stream = again.open(hello("pve-02"));
-    say_bond(&mut again, stream, 1, false);
+    report_bond(&mut again, stream, 1, false);
     again.advance(SETTLED_MS);
     assert_eq!(open(&mut again), [2, 3]);
 }

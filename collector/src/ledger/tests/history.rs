@@ -37,11 +37,11 @@ async fn steps_are_ordered_and_include_their_opening() {
     on_each(async |ledger| {
         fill(&*ledger).await;
         let all = ledger.steps(&cluster(1), 0).await.unwrap();
-        let told: Vec<(u64, u64)> = all
+        let listed: Vec<(u64, u64)> = all
             .iter()
             .map(|kept| (kept.place, kept.step.number))
             .collect();
-        assert_eq!(told, [(1, 1), (2, 2), (3, 1)]);
+        assert_eq!(listed, [(1, 1), (2, 2), (3, 1)]);
         assert_eq!(all[2].opening, opened(1));
         assert!(all[2].is_about(&NodeName::new("pve-01").unwrap()));
         assert!(!all[2].is_about(&NodeName::new("pve-02").unwrap()));

@@ -65,11 +65,11 @@ pub(super) fn node_heard(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>)
     for cluster in &picture.clusters {
         let view = &cluster.view;
         for (name, node) in &view.nodes {
-            let heard = node
+            let heard_at_ms = node
                 .heard_at_ms
                 .filter(|_| node.hearing != Hearing::Revoked);
-            if let Some(heard) = heard {
-                let ago_ms = cluster.now.mono_ms.saturating_sub(heard);
+            if let Some(heard_at_ms) = heard_at_ms {
+                let ago_ms = cluster.now.mono_ms.saturating_sub(heard_at_ms);
                 let labels = [&view.name, view.cluster.as_str(), name.as_str()];
                 lines.add(&labels, seconds(ago_ms.cast_signed()));
             }

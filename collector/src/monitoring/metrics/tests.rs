@@ -26,9 +26,9 @@ const NOW: Now = Now {
 };
 
 /// A node's state, its partition's quorum and votes, and the age of its last report.
-type Says = (Hearing, Option<(bool, u32)>, u64);
+type NodeSample = (Hearing, Option<(bool, u32)>, u64);
 
-fn node((hearing, votes, ago_ms): Says) -> Arc<NodeView> {
+fn node((hearing, votes, ago_ms): NodeSample) -> Arc<NodeView> {
     let corosync = votes.map(|(is_quorate, votes)| Corosync {
         quorate: Some(is_quorate),
         total_votes: Some(votes),
@@ -60,11 +60,11 @@ fn node((hearing, votes, ago_ms): Says) -> Arc<NodeView> {
     })
 }
 
-fn view(name: &str, says: &[Says]) -> ClusterView {
-    let nodes = (1..).zip(says);
-    let named = |(number, says): (u32, &Says)| {
+fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
+    let nodes = (1..).zip(samples);
+    let named = |(number, samples): (u32, &NodeSample)| {
         let name = NodeName::new(format!("pve-{number:02}")).unwrap();
-        (name, node(*says))
+        (name, node(*samples))
     };
     ClusterView {
         cluster: ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap(),
@@ -93,7 +93,7 @@ fn view(name: &str, says: &[Says]) -> ClusterView {
     }
 }
 
-const SPEAKS: Says = (Hearing::Connected, Some((true, 3)), 1_500);
+const CONNECTED: NodeSample = (Hearing::Connected, Some((true, 3)), 1_500);
 
 fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
     let views = views.into_iter().map(Arc::new);
@@ -136,7 +136,7 @@ fn values(text: &str, names: &str) -> Vec<String> {
 
 #[test]
 fn every_metric_has_its_lines() {
-    let text = written(view("pve", &[SPEAKS, (Hearing::Silent, None, 90_000)]));
+    let text = written(view("pve", &[CONNECTED, (Hearing::Silent, None, 90_000)]));
     let without_help: Vec<&str> = text
         .lines()
         .filter(|line| !line.starts_with("# HELP"))
@@ -208,24 +208,24 @@ fn every_metric_has_its_lines() {
 #[test]
 fn unknown_values_are_omitted() {
     let nobody = view("pve", &[(Hearing::Silent, Some((true, 3)), 90_000)]);
-    let said = written(nobody);
-    assert_eq!(values(&said, "quorate_cluster_votes"), [""; 0]);
-    assert_eq!(values(&said, "quorate_cluster_quorate"), [""; 0]);
+    let output = written(nobody);
+    assert_eq!(values(&output, "quorate_cluster_votes"), [""; 0]);
+    assert_eq!(values(&output, "quorate_cluster_quorate"), [""; 0]);
     let unread = ClusterView {
         leases: None,
-        ..view("pve", &[SPEAKS, (Hearing::NeverHeard, None, 0)])
+        ..view("pve", &[CONNECTED, (Hearing::NeverHeard, None, 0)])
     };
-    let said = written(unread);
+    let output = written(unread);
     for name in ["incidents", "lease", "events", "ledger", "alerts"] {
-        assert_eq!(values(&said, &format!("quorate_cluster_{name}")), [""; 0]);
+        assert_eq!(values(&output, &format!("quorate_cluster_{name}")), [""; 0]);
     }
     assert_eq!(
-        values(&said, "quorate_node_last_heard"),
+        values(&output, "quorate_node_last_heard"),
         ["quorate_node_last_heard_age_seconds{,node=\"pve-01\"} 1.5"]
     );
     let not_written = ClusterView {
         are_alerts_kept: false,
-        ..view("pve", &[SPEAKS])
+        ..view("pve", &[CONNECTED])
     };
     assert_eq!(
         values(&written(not_written), "quorate_cluster_incidents"),
@@ -235,30 +235,30 @@ fn unknown_values_are_omitted() {
         ledger_bytes: None,
         ..picture(Vec::new())
     };
-    let said = text(&no_size);
-    assert_eq!(values(&said, "quorate_ledger_size_bytes"), [""; 0]);
+    let output = text(&no_size);
+    assert_eq!(values(&output, "quorate_ledger_size_bytes"), [""; 0]);
 }
 
 #[test]
 fn contested_collector_reports_alerts_but_no_lease() {
-    let mut contested = view("pve", &[SPEAKS]);
+    let mut contested = view("pve", &[CONNECTED]);
     contested.claim = Claim::Contested;
-    let said = written(contested);
+    let output = written(contested);
     assert_eq!(
-        values(&said, "quorate_cluster_authority"),
+        values(&output, "quorate_cluster_authority"),
         ["quorate_cluster_authority{} 0"]
     );
-    assert_eq!(values(&said, "quorate_cluster_lease"), [""; 0]);
-    assert_eq!(values(&said, "quorate_cluster_alerts").len(), 2);
+    assert_eq!(values(&output, "quorate_cluster_lease"), [""; 0]);
+    assert_eq!(values(&output, "quorate_cluster_alerts").len(), 2);
 }
 
 #[track_caller]
-fn check_votes(says: &[Says], expect: &[&str]) {
-    let said = written(view("pve", says));
+fn check_votes(samples: &[NodeSample], expect: &[&str]) {
+    let output = written(view("pve", samples));
     let names = ["quorate", "votes{", "votes_margin"];
     let found = names
         .iter()
-        .flat_map(|name| values(&said, &format!("quorate_cluster_{name}")));
+        .flat_map(|name| values(&output, &format!("quorate_cluster_{name}")));
     let found: Vec<String> = found
         .map(|line| line.replace("quorate_cluster_", "").replace("{}", ""))
         .collect();
@@ -283,17 +283,17 @@ fn votes_use_the_worst_quorate_report() {
 
 #[test]
 fn label_values_are_escaped() {
-    let said = written(view("a \"b\"\\ c", &[SPEAKS]));
+    let output = written(view("a \"b\"\\ c", &[CONNECTED]));
     assert!(
-        said.contains("quorate_cluster_quorate{cluster=\"a \\\"b\\\"\\\\ c\",cluster_id="),
-        "{said}"
+        output.contains("quorate_cluster_quorate{cluster=\"a \\\"b\\\"\\\\ c\",cluster_id="),
+        "{output}"
     );
 }
 
 #[test]
 fn receiver_errors_are_not_exposed() {
-    let said = written(view("pve", &[SPEAKS]));
-    assert!(!said.contains("secret"), "{said}");
+    let output = written(view("pve", &[CONNECTED]));
+    assert!(!output.contains("secret"), "{output}");
 }
 
 #[test]
@@ -324,7 +324,7 @@ fn docs_list_every_metric_and_refusal_reason() {
 
 #[test]
 fn a_thousand_clusters_take_seconds_at_most() {
-    let of_eight = view("pve", &[SPEAKS; 8]);
+    let of_eight = view("pve", &[CONNECTED; 8]);
     let views = (0..1_000).map(|number| ClusterView {
         cluster: ClusterId::new(format!("{number:08x}-6a36-4d0a-9f3c-0c6f7f1e2d3c")).unwrap(),
         ..of_eight.clone()

@@ -17,11 +17,14 @@ use crate::notify::{ChatAnswer, ProgramCall};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to keep reading after the program exits. Another process can hold its output open.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+const OUTPUT_GRACE: Duration = Duration::from_millis(500);
 const MAX_OUTPUT_BYTES: usize = 4 * 1_024;
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<ChatAnswer, String> {
+pub(super) async fn carry(
+    command: &ProgramCall,
+    time_limit: Duration,
+) -> Result<ChatAnswer, String> {
     let mut child = Process::new(&command.program)
         .args(&command.arguments)
         .env_clear()
@@ -47,14 +50,14 @@ pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<C
         }
         child.wait().await
     };
-    let ended = timeout(patience, with_last_words(ending, reading)).await;
+    let ended = timeout(time_limit, with_remaining_output(ending, reading)).await;
     let status = match ended {
         Ok(Ok(status)) => status,
         Ok(Err(error)) => return Err(format!("cannot wait for the program: {error}")),
         Err(_) => {
             return Err(format!(
                 "the program ran longer than {} s",
-                patience.as_secs()
+                time_limit.as_secs()
             ));
         }
     };
@@ -72,8 +75,8 @@ pub(super) async fn carry(command: &ProgramCall, patience: Duration) -> Result<C
     })
 }
 
-/// Drives `reading` until `ending` completes, and for up to `LAST_WORDS` after that.
-async fn with_last_words<T, U>(
+/// Drives `reading` until `ending` completes, and for up to `OUTPUT_GRACE` after that.
+async fn with_remaining_output<T, U>(
     ending: impl Future<Output = T>,
     reading: impl Future<Output = U>,
 ) -> T {
@@ -81,7 +84,7 @@ async fn with_last_words<T, U>(
     tokio::select! {
         ended = &mut ending => {
             // A timeout loses only the output of processes that outlive the program.
-            let _ = timeout(LAST_WORDS, &mut reading).await;
+            let _ = timeout(OUTPUT_GRACE, &mut reading).await;
             ended
         }
         // The program closed its output but is still running.

@@ -120,8 +120,8 @@ async fn timeout_kills_program_and_its_children() {
     let mark = dir.path().join("mark");
     let script = format!("(sleep 5; touch {}) & sleep 60", mark.display());
     let begun = Instant::now();
-    let patience = Duration::from_secs(1);
-    let error = program::carry(&program(&["-c", &script]), patience)
+    let time_limit = Duration::from_secs(1);
+    let error = program::carry(&program(&["-c", &script]), time_limit)
         .await
         .unwrap_err();
     expect!["the program ran longer than 1 s"].assert_eq(&error);

@@ -22,19 +22,19 @@ const METADATA_LIFETIME: Duration = Duration::from_secs(600);
 pub(super) enum OidcError {
     #[error("{address} does not answer: {why}")]
     Unreachable { address: String, why: String },
-    #[error("{address} answered {status}{said}")]
+    #[error("{address} answered {status}{detail}")]
     Refused {
         address: String,
         status: u16,
-        said: String,
+        detail: String,
     },
     #[error("cannot read the answer of {address}")]
     Unreadable {
         address: String,
         source: serde_json::Error,
     },
-    #[error("{asked:?} calls itself {said:?}: write that into `oidc.issuer`")]
-    OtherIssuer { asked: String, said: String },
+    #[error("{asked:?} calls itself {claimed:?}: write that into `oidc.issuer`")]
+    OtherIssuer { asked: String, claimed: String },
     #[error(transparent)]
     Token(#[from] IdTokenError),
     #[error("neither the ID token nor userinfo has the claim {0:?}, which `oidc.user` names")]
@@ -101,8 +101,8 @@ impl Provider {
 
     /// Returns the provider's host name for display, such as `login.example`.
     pub(in crate::web) fn host(&self) -> &str {
-        let behind_scheme = self.settings.issuer.split("://").nth(1);
-        let host = behind_scheme.and_then(|rest| rest.split('/').next());
+        let after_scheme = self.settings.issuer.split("://").nth(1);
+        let host = after_scheme.and_then(|rest| rest.split('/').next());
         host.unwrap_or_default()
     }
 
@@ -147,10 +147,10 @@ impl Provider {
             && let (Some(address), Some(token)) =
                 (&metadata.userinfo_endpoint, &answer.access_token)
         {
-            let told: serde_json::Map<String, serde_json::Value> =
+            let user_info: serde_json::Map<String, serde_json::Value> =
                 self.get(address, Some(token)).await?;
-            if told.get("sub").and_then(|sub| sub.as_str()) == Some(&claims.sub) {
-                claims.others = told;
+            if user_info.get("sub").and_then(|sub| sub.as_str()) == Some(&claims.sub) {
+                claims.others = user_info;
             }
         }
         let name = claims.others.get(&settings.user);
@@ -175,7 +175,7 @@ impl Provider {
         if metadata.issuer != *issuer {
             return Err(OidcError::OtherIssuer {
                 asked: issuer.clone(),
-                said: metadata.issuer.clone(),
+                claimed: metadata.issuer.clone(),
             });
         }
         *known = Some((Instant::now(), Arc::clone(&metadata)));
@@ -251,7 +251,7 @@ impl Provider {
             return Err(OidcError::Refused {
                 address,
                 status: answer.status,
-                said: said(&answer.body),
+                detail: detail(&answer.body),
             });
         }
         let read = serde_json::from_str(&answer.body);
@@ -260,7 +260,7 @@ impl Provider {
 }
 
 /// Formats the error code in a response (RFC 6749, section 5.2), such as `: invalid_client`.
-fn said(body: &str) -> String {
+fn detail(body: &str) -> String {
     #[derive(Default, Deserialize)]
     struct ProviderRefusal {
         error: String,

@@ -16,7 +16,7 @@ use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
 use crate::identity::enrolment::{Applicant, NotEnrolled};
 use crate::identity::node::{KnownCluster, NodeStanding};
-use crate::keeper::handle::{Keeper, ToAgent, way_to_agent};
+use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::keeper::hello;
 use crate::keeper::intake::Intake;
 use crate::keeper::mailbox::MailboxSender;
@@ -79,7 +79,7 @@ fn ask_to_enrol(
 struct Agent {
     intake: Intake,
     letters: MailboxSender,
-    heard: mpsc::Receiver<ToAgent>,
+    received: mpsc::Receiver<ToAgent>,
     revision: u64,
     boottime_ms: u64,
 }
@@ -111,19 +111,19 @@ impl Agent {
         };
         let greeting = hello::check(message, &cluster(), &name(node), "0.1.0").unwrap();
         let intake = Intake::new(greeting.version.clone(), greeting.spool);
-        let (to_agent, heard) = way_to_agent();
+        let (to_agent, received) = agent_channel();
         Self {
             intake,
             letters: keeper.open(greeting, to_agent).await.unwrap(),
-            heard,
+            received,
             revision: 0,
             boottime_ms,
         }
     }
 
-    async fn report(&mut self, says: &Says, keeper: &Keeper) {
+    async fn report(&mut self, reported: &NodeReport, keeper: &Keeper) {
         self.revision += 1;
-        let node = node(says);
+        let node = node(reported);
         let facts = node.facts.values().map(|aged| {
             let read = proto::fact::ReadFact {
                 fact: Arc::clone(&aged.fact),
@@ -142,16 +142,16 @@ impl Agent {
         let arrived = self.intake.take(message, keeper.now()).unwrap();
         self.letters.send(arrived, 1).await;
         // Drain the collector's messages, so that the channel does not fill up.
-        while self.heard.try_recv().is_ok() {}
+        while self.received.try_recv().is_ok() {}
     }
 }
 
 /// Lets time pass while all agents keep reporting.
-async fn pass(seconds: u64, keeper: &Keeper, agents: &mut [(Agent, Says)]) {
+async fn pass(seconds: u64, keeper: &Keeper, agents: &mut [(Agent, NodeReport)]) {
     const EVERY_S: u64 = 5;
     for _ in 0..seconds / EVERY_S {
-        for (agent, says) in agents.iter_mut() {
-            agent.report(says, keeper).await;
+        for (agent, reported) in agents.iter_mut() {
+            agent.report(reported, keeper).await;
             agent.boottime_ms += EVERY_S * 1_000;
         }
         tokio::time::sleep(Duration::from_secs(EVERY_S)).await;
@@ -201,11 +201,11 @@ impl Counting {
         (begun, peers)
     }
 
-    async fn agents(&self, says: &[(&str, &Says)]) -> Vec<(Agent, Says)> {
+    async fn agents(&self, reported: &[(&str, &NodeReport)]) -> Vec<(Agent, NodeReport)> {
         let mut agents = Vec::new();
-        for (node, says) in says {
+        for (node, reported) in reported {
             let agent = Agent::connect(&self.keeper, node).await;
-            agents.push((agent, (*says).clone()));
+            agents.push((agent, (*reported).clone()));
         }
         agents
     }
@@ -227,16 +227,16 @@ async fn removed_node_is_revoked_despite_a_liar() {
     views.wait_for(|view| view.name == "pve").await.unwrap();
 
     // pve-01 lies, or has an outdated configuration.
-    let liar = says(99, &["pve-01", "pve-02"]);
-    let honest = says(3, &FIVE);
+    let liar = node_report(99, &["pve-01", "pve-02"]);
+    let honest = node_report(3, &FIVE);
     let mut agents = house.agents(&FIVE.map(|node| (node, &honest))).await;
     agents[0].1 = liar;
     pass(180, &house.keeper, &mut agents).await;
     let all = FIVE.map(|node| (node.to_owned(), NodeStanding::Enrolled));
     assert_eq!(house.standings(), all);
 
-    for (_, said) in &mut agents[1..4] {
-        *said = says(4, &FOUR);
+    for (_, reported) in &mut agents[1..4] {
+        *reported = node_report(4, &FOUR);
     }
     // The new list has not settled yet.
     pass(45, &house.keeper, &mut agents).await;
@@ -249,7 +249,7 @@ async fn removed_node_is_revoked_despite_a_liar() {
     house.roster.update_keepers().await.unwrap();
     let (mut gone, _) = agents.pop().unwrap();
     let why = loop {
-        match gone.heard.recv().await.unwrap() {
+        match gone.received.recv().await.unwrap() {
             Ok(_) => {}
             Err(why) => break why,
         }
@@ -260,14 +260,14 @@ async fn removed_node_is_revoked_despite_a_liar() {
     assert_eq!(house.keeper.view().findings, []);
 
     // The removal was a mistake and is undone.
-    for (_, said) in &mut agents[1..4] {
-        *said = says(5, &FIVE);
+    for (_, reported) in &mut agents[1..4] {
+        *reported = node_report(5, &FIVE);
     }
     pass(20, &house.keeper, &mut agents).await;
     assert_eq!(house.standings(), all);
 
-    for (_, said) in &mut agents[1..4] {
-        *said = says(6, &FOUR);
+    for (_, reported) in &mut agents[1..4] {
+        *reported = node_report(6, &FOUR);
     }
     pass(80, &house.keeper, &mut agents).await;
     let in_hours = |hours: u64| Timestamp::now() + Duration::from_secs(hours * 3_600);
@@ -286,12 +286,12 @@ async fn stolen_key_cannot_invent_or_impersonate_nodes() {
     let ask = |names: &[&str]| {
         let nodelist = names.iter().map(|name| (*name).to_owned()).collect();
         let request = v1::ClusterTokenRequest { nodelist };
-        let told = AgentAddresses {
+        let addresses = AgentAddresses {
             fleet: Vec::new(),
             enrolment: Vec::new(),
         };
         let now = Timestamp::now();
-        let answer = renew::cluster_token(&house.identities, &told, &peers[0], request, now);
+        let answer = renew::cluster_token(&house.identities, &addresses, &peers[0], request, now);
         answer.unwrap().token.parse::<JoinToken>().unwrap()
     };
     let refused = |token: &JoinToken, node: &str| {
@@ -307,10 +307,11 @@ async fn stolen_key_cannot_invent_or_impersonate_nodes() {
 
     // Even with an operator's token, the invented nodes have no vote.
     enrol(&house.identities, &INVENTED[1..]);
-    let (lie, honest) = (says(99, &INVENTED), says(3, &FIVE));
-    let mut said: Vec<(&str, &Says)> = INVENTED.iter().map(|node| (*node, &lie)).collect();
-    said.extend(["pve-03", "pve-04", "pve-05"].map(|node| (node, &honest)));
-    let mut agents = house.agents(&said).await;
+    let (lie, honest) = (node_report(99, &INVENTED), node_report(3, &FIVE));
+    let mut reported: Vec<(&str, &NodeReport)> =
+        INVENTED.iter().map(|node| (*node, &lie)).collect();
+    reported.extend(["pve-03", "pve-04", "pve-05"].map(|node| (node, &honest)));
+    let mut agents = house.agents(&reported).await;
     pass(180, &house.keeper, &mut agents).await;
     let mut expect = FIVE
         .map(|node| (node.to_owned(), NodeStanding::Enrolled))
