@@ -1,7 +1,7 @@
 //! Tests that no single message from an agent or an unauthenticated client can crash the collector
 //! or exceed a CPU and memory budget. `cargo xtask fuzz` searches for more such messages.
 
-#![allow(clippy::unwrap_used, reason = "a test")]
+#![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::time::Duration;
 

@@ -5,7 +5,7 @@
     clippy::unwrap_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "a test"
+    reason = "tests"
 )]
 
 use std::sync::Arc;

@@ -52,7 +52,8 @@ pub const QUOTAS: &[Row] = &[
 /// A request counts as running while any clone of this exists, even if the caller has gone.
 #[derive(Debug, Clone)]
 pub(crate) struct QuotaPermit(
-    #[allow(dead_code, reason = "it is there to be dropped")] Arc<OwnedSemaphorePermit>,
+    #[allow(dead_code, reason = "held only to release the permit on drop")]
+    Arc<OwnedSemaphorePermit>,
 );
 
 /// Returns the request's permit, for work that continues after the caller has gone.

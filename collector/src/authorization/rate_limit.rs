@@ -26,7 +26,7 @@ impl<K: Ord + Clone> RateLimit<K> {
         }
     }
 
-    #[allow(clippy::needless_pass_by_value, reason = "as `add` takes it")]
+    #[allow(clippy::needless_pass_by_value, reason = "same signature as `add`")]
     pub(crate) fn is_too_many(&mut self, from: K, now: Instant) -> bool {
         let Some((began, count)) = self.by_source.get(&from) else {
             return false;

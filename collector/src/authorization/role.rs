@@ -139,7 +139,7 @@ pub const MATRIX: &[Row] = &[
     ),
 ];
 
-/// An authorised caller with its role and scope. Every request that reaches a service carries one.
+/// An authorized caller with its role and scope. Every request that reaches a service carries one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asker {
     pub peer: Peer,
@@ -147,7 +147,7 @@ pub struct Asker {
     scope: Scope,
 }
 
-/// Returns the authorised caller of a request.
+/// Returns the authorized caller of a request.
 pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
     let asker = request.extensions().get::<Asker>();
     asker

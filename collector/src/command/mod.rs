@@ -27,7 +27,7 @@ use crate::exit::note;
 use crate::identity::{Identities, IdentityError};
 use crate::process::owner;
 
-/// What every command takes.
+/// Arguments common to all commands.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigArg {
     /// The configuration file. Default: /etc/quorate/collector.toml, if it exists

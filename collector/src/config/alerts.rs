@@ -32,18 +32,18 @@ const DAY_S_HOURS: &str = "00:00-24:00";
 config_file::keys! {
     struct RouteRow;
     check check_route;
-    /// Receivers.
+    /// Patterns for the names of the receivers.
     "to" => to: Vec<Pattern> = Vec::new(), patterns;
     "severity" => severity: Severity = Severity::Warning, severity;
     "rules" => rules: Vec<Pattern> = Vec::new(), rules;
     "nodes" => nodes: Vec<Pattern> = Vec::new(), patterns;
     "clusters" => clusters: Vec<Pattern> = Vec::new(), patterns;
-    /// Empty: every day.
+    /// If empty, the route applies every day.
     "days" => days: Vec<Weekday> = Vec::new(), days;
     "hours" => hours: Hours = Hours::default(), hours;
     "zone" => zone: Zone = Zone::default(), zone;
     "group" => group: Grouping = Grouping::Incident, grouping;
-    /// 0: never.
+    /// Hours between reminders; 0 disables them.
     "repeat_h" => repeat_h: u32 = 24, repeat;
     "resolved" => resolved: bool = true, yes_or_no;
 }

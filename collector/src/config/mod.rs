@@ -37,12 +37,12 @@ config_file::keys! {
     check contradictions;
     "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/collector"), absolute;
     "listen" => listen: SocketAddr = everywhere(FLEET_PORT), socket_address;
-    /// Empty: those that `init` was told.
+    /// If empty, the addresses given to `init`.
     "addresses" => addresses: Vec<String> = Vec::new(), addresses;
     "enrolment.listen" => enrolment_listen: SocketAddr = everywhere(ENROLMENT_PORT), socket_address;
-    /// `None`: nobody is answered.
+    /// `None` disables the health and metrics endpoints.
     "http.listen" => http_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, HTTP_PORT).into()), http::listen;
-    /// `None`: there are no pages.
+    /// `None` disables the web UI.
     "web.listen" => web_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, WEB_PORT).into()), web::listen;
     "web.tls" => web_tls: bool = true, alerts::yes_or_no;
     "web.certificate" => web_certificate: Option<PathBuf> = None, absolute_or_none;
@@ -52,17 +52,17 @@ config_file::keys! {
     "web.trusted_proxies" => web_trusted_proxies: Vec<IpAddr> = Vec::new(), web::proxies;
     "web.proxy_user" => web_proxy_user: String = String::new(), web::header;
     "web.proxy_secret" => web_proxy_secret: Secret = Secret::Unset, secret;
-    /// Empty: nobody logs in by an OpenID provider.
+    /// If empty, OpenID Connect login is disabled.
     "oidc.issuer" => oidc_issuer: String = String::new(), web::issuer;
     "oidc.client" => oidc_client: String = String::new(), web::word;
     "oidc.secret" => oidc_secret: Secret = Secret::Unset, secret;
     "oidc.user" => oidc_user: String = "preferred_username".to_owned(), web::word;
-    /// What somebody becomes who is not known here; `None`: he stays outside.
+    /// The role of users that the collector does not know. `None` rejects them.
     "oidc.newcomers" => oidc_newcomers: Option<Role> = None, web::newcomers;
-    /// How long anything must have been there until it opens an incident, and is told.
+    /// How long a finding must last before it opens an incident and causes an alert.
     "alerts.settle_ms" => alerts_settle_ms: u32 = SETTLE_MS, alerts::settle;
-    /// Where the pages are. Empty: messages have no link.
     "alerts.weekly" => alerts_weekly: bool = true, alerts::yes_or_no;
+    /// The URL of the web UI. If empty, messages have no link.
     "alerts.page" => alerts_page: String = String::new(), alerts::page;
     "alerts.heartbeat_url" => heartbeat_url: Secret = Secret::Unset, secret;
     "alerts.heartbeat_every_s" => heartbeat_every_s: u32 = 60, alerts::heartbeat_every;

@@ -38,7 +38,7 @@ config_file::keys! {
     "server" => server: String = String::new(), web_address;
     "user" => user: String = String::new(), word;
     "password" => password: Secret = Secret::Unset, secret;
-    /// Instead of these two.
+    /// A bearer token, instead of `user` and `password`.
     "token" => token: Secret = Secret::Unset, secret;
 }
 

@@ -28,7 +28,7 @@ config_file::keys! {
     "name" => name: String = String::new(), name;
     "program" => program: Option<PathBuf> = None, absolute_or_none;
     "arguments" => arguments: Vec<String> = Vec::new(), arguments;
-    /// Whether it is told that another sentence is true of an open incident.
+    /// Whether to send a message when the description of an open incident changes.
     "changes" => changes: bool = false, yes_or_no;
 }
 

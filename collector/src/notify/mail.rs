@@ -37,7 +37,7 @@ config_file::keys! {
     check check_row;
     "name" => name: String = String::new(), name;
     "server" => server: String = String::new(), word;
-    /// 0: 587, 465 or 25, by `security`.
+    /// 0 selects 587, 465 or 25, depending on `security`.
     "port" => port: u16 = 0, port;
     "security" => security: MailSecurity = MailSecurity::StartTls, security;
     "user" => user: String = String::new(), word;

@@ -27,9 +27,9 @@ config_file::keys! {
     struct MattermostRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    /// Of an incoming webhook.
+    /// The URL of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret;
-    /// Of a bot, with these two.
+    /// A bot's token. Requires `server` and `channel_id`.
     "token" => token: Secret = Secret::Unset, secret;
     "server" => server: String = String::new(), web_address;
     "channel_id" => channel_id: String = String::new(), word;

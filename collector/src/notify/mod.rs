@@ -60,7 +60,7 @@ macro_rules! chats {
         }
 
         impl ReceiverTables {
-            /// Chat by chat, in the order of the file.
+            /// Grouped by service, in the order of the file.
             pub(crate) fn named(&self) -> Vec<ReceiverRow<'_>> {
                 let mut named = Vec::new();
                 $(for (row, receiver) in self.$file.iter().enumerate() {

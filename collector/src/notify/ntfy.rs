@@ -26,7 +26,7 @@ config_file::keys! {
     "name" => name: String = String::new(), name;
     "server" => server: String = "https://ntfy.sh".to_owned(), web_address;
     "topic" => topic: Secret = Secret::Unset, secret;
-    /// Of a topic that not everybody may write to.
+    /// The access token for a protected topic.
     "token" => token: Secret = Secret::Unset, secret;
 }
 

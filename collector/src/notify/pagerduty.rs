@@ -27,7 +27,7 @@ config_file::keys! {
     check check_row;
     "name" => name: String = String::new(), name;
     "routing_key" => routing_key: Secret = Secret::Unset, secret;
-    /// In Europe https://events.eu.pagerduty.com.
+    /// For accounts in Europe, `https://events.eu.pagerduty.com`.
     "api" => api: String = "https://events.pagerduty.com".to_owned(), web_address;
 }
 

@@ -46,9 +46,9 @@ config_file::keys! {
     struct RocketChatRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    /// Of an incoming webhook.
+    /// The URL of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret;
-    /// Of a user, with these three.
+    /// A user's token. Requires `user_id`, `server` and `channel`.
     "token" => token: Secret = Secret::Unset, secret;
     "user_id" => user_id: String = String::new(), word;
     "server" => server: String = String::new(), web_address;

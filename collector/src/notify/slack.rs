@@ -48,9 +48,9 @@ config_file::keys! {
     struct SlackRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    /// Of an incoming webhook.
+    /// The URL of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret;
-    /// Of an app: `xoxb-…`, with the scope `chat:write`.
+    /// An app's token, `xoxb-…`, with the scope `chat:write`.
     "token" => token: Secret = Secret::Unset, secret;
     "channel" => channel: String = String::new(), word;
     "api" => api: String = "https://slack.com/api".to_owned(), web_address;

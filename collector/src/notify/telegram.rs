@@ -29,7 +29,7 @@ config_file::keys! {
     "token" => token: Secret = Secret::Unset, secret;
     /// A number, or `@channel`.
     "chat_id" => chat_id: String = String::new(), word;
-    /// Of a group with topics.
+    /// The topic, in a group that has topics.
     "topic_id" => topic_id: Option<u32> = None, topic;
     "api" => api: String = "https://api.telegram.org".to_owned(), web_address;
 }

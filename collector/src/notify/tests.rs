@@ -16,7 +16,7 @@ use super::testing::{message, sending};
 use super::*;
 
 #[path = "../../../tests/src/chats/rules.rs"]
-#[expect(unreachable_pub, reason = "it is public where it lives")]
+#[expect(unreachable_pub, reason = "the module is public in the tests crate")]
 mod rules;
 
 const KINDS: [MessageKind; 7] = [

@@ -28,13 +28,13 @@ config_file::keys! {
     check check_row;
     "name" => name: String = String::new(), name;
     "url" => url: Secret = Secret::Unset, secret;
-    /// What the signature is made with. Unset: none is made.
+    /// The signing key. If unset, requests are not signed.
     "key" => key: Secret = Secret::Unset, secret;
-    /// Whether it is told that another sentence is true of an open incident.
+    /// Whether to send a message when the description of an open incident changes.
     "changes" => changes: bool = false, yes_or_no;
-    /// What makes the body. `None`: it is the documented JSON.
+    /// The template for the body. `None` sends the documented JSON.
     "template" => template: Option<PathBuf> = None, absolute_or_none;
-    /// What the template makes.
+    /// The media type of the template's output.
     "content_type" => content_type: String = JSON.to_owned(), content_type;
 }
 

@@ -38,7 +38,7 @@ clone() {
     start "$1"
 }
 
-# Promotes the standby that has more of the log, as Patroni does. Prints the old primary, which must be cloned anew.
+# Promotes the standby that has more of the log, as Patroni does. Prints the old primary, which must be cloned again.
 fail_over() {
     old=$(primary)
     crash "$old"
