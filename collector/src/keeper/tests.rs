@@ -3,10 +3,10 @@
 pub(crate) mod actor;
 mod alerting;
 mod contested;
+mod findings;
 mod late;
 mod leases;
 mod limits;
-mod understanding;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -14,15 +14,15 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-use crate::house::{Badge, House, TIMEOUT, VERSION};
-use crate::speaking::{Line, hello};
+use crate::fixture::{ClientCert, Fixture, TIMEOUT, VERSION};
+use crate::fleet::{Line, hello};
 
 type Alerts = AlertsClient<Channel>;
 
 const HOUR_MS: i64 = 3_600_000;
 
-pub(crate) async fn alerts(house: &House, badge: &Badge) -> Alerts {
-    AlertsClient::new(house.connect(badge).await)
+pub(crate) async fn alerts(fixture: &Fixture, cert: &ClientCert) -> Alerts {
+    AlertsClient::new(fixture.connect(cert).await)
 }
 
 fn now() -> i64 {
@@ -70,11 +70,11 @@ fn check_not_allowed<T: std::fmt::Debug>(asked: Result<T, Status>) {
 
 #[tokio::test]
 async fn operator_creates_and_ends_a_visible_silence() {
-    let house = House::whole().await;
-    let agent = house.agent("pve-01").await;
-    let operator = house.person(Role::Operator, "anna");
-    let viewer = house.person(Role::Viewer, "grafana");
-    let mut anna = alerts(&house, &operator).await;
+    let fixture = Fixture::whole().await;
+    let agent = fixture.agent("pve-01").await;
+    let operator = fixture.person(Role::Operator, "anna");
+    let viewer = fixture.person(Role::Viewer, "grafana");
+    let mut anna = alerts(&fixture, &operator).await;
 
     let asked = anna.silence(silence("bond-*", "pve-0[1-3]")).await;
     let answer = asked.unwrap().into_inner();
@@ -98,14 +98,14 @@ async fn operator_creates_and_ends_a_visible_silence() {
     assert_eq!(json["outcome"]["status"], "done");
     assert_eq!(json["silence"]["id"], 1);
     assert_eq!(json["acknowledgement"], Value::Null);
-    let line = house.log.line(&outcome(&answer).summary).await;
+    let line = fixture.log.line(&outcome(&answer).summary).await;
     for part in ["audit=", "quorate://all/operator/anna", "127.0.0.1:"] {
         assert!(line.contains(part), "{line}");
     }
 
-    let mut grafana = alerts(&house, &viewer).await;
+    let mut grafana = alerts(&fixture, &viewer).await;
     assert_eq!(silences(&mut grafana).await.silences, [made]);
-    let mut root = alerts(&house, &agent).await;
+    let mut root = alerts(&fixture, &agent).await;
     let list = as_root(v1::ListSilencesRequest::default());
     let list = root.list_silences(list).await.unwrap().into_inner();
     assert_eq!(list.silences.len(), 1);
@@ -129,7 +129,7 @@ async fn operator_creates_and_ends_a_visible_silence() {
     assert_eq!(json["silences"][0]["is_active"], false);
     let again = anna.expire(expire(1)).await.unwrap().into_inner();
     assert_eq!(outcome(&again).status(), v1::OutcomeStatus::Refused);
-    house.log.line(&outcome(&again).summary).await;
+    fixture.log.line(&outcome(&again).summary).await;
 }
 
 fn bond_with_one_port() -> v1::Fact {
@@ -149,12 +149,12 @@ fn bond_with_one_port() -> v1::Fact {
 
 /// Waits for a `bond-degraded` incident that satisfies `is_so`.
 async fn incident(
-    house: &House,
-    badge: &Badge,
+    fixture: &Fixture,
+    cert: &ClientCert,
     line: &Line,
     is_so: fn(&v1::Incident) -> bool,
 ) -> v1::Incident {
-    let mut query = QueryClient::new(house.connect(badge).await);
+    let mut query = QueryClient::new(fixture.connect(cert).await);
     let found = timeout(TIMEOUT, async {
         for number in 1.. {
             line.send(Message::Heartbeat(v1::Heartbeat {
@@ -179,18 +179,18 @@ async fn incident(
 
 #[tokio::test]
 async fn incident_shows_its_acknowledgement_and_silence() {
-    let house = House::whole().await;
-    let agent = house.agent("pve-01").await;
-    let operator = house.person(Role::Operator, "anna");
-    let line = Line::open(&house, &agent, hello("pve-01", VERSION)).await;
+    let fixture = Fixture::whole().await;
+    let agent = fixture.agent("pve-01").await;
+    let operator = fixture.person(Role::Operator, "anna");
+    let line = Line::open(&fixture, &agent, hello("pve-01", VERSION)).await;
     let line = line.unwrap();
     let facts = vec![bond_with_one_port()];
     line.send(Message::Report(v1::Report { revision: 1, facts }))
         .await;
-    let open = incident(&house, &operator, &line, |_| true).await;
+    let open = incident(&fixture, &operator, &line, |_| true).await;
     assert_eq!((open.acknowledgement, open.silence), (None, None));
 
-    let mut anna = alerts(&house, &operator).await;
+    let mut anna = alerts(&fixture, &operator).await;
     let answer = anna.acknowledge(acknowledge(open.number)).await;
     let answer = answer.unwrap().into_inner();
     assert_eq!(
@@ -208,33 +208,33 @@ async fn incident_shows_its_acknowledgement_and_silence() {
             v1::OutcomeStatus::Done
         );
     }
-    let silenced = incident(&house, &operator, &line, |one| one.silence.is_some()).await;
+    let silenced = incident(&fixture, &operator, &line, |one| one.silence.is_some()).await;
     assert_eq!(silenced.acknowledgement.as_ref(), Some(&known));
     assert_eq!(silenced.silence.unwrap().subject(), "pve-01");
     let list = silences(&mut anna).await;
     assert_eq!(list.acknowledgements, [known]);
     assert_eq!(list.silences.len(), 2);
-    house.log.line(&outcome(&answer).summary).await;
+    fixture.log.line(&outcome(&answer).summary).await;
 }
 
 #[tokio::test]
 async fn only_operators_silence_expire_or_acknowledge() {
-    let house = House::whole().await;
-    let agent = house.agent("pve-01").await;
-    let viewer = house.person(Role::Viewer, "grafana");
+    let fixture = Fixture::whole().await;
+    let agent = fixture.agent("pve-01").await;
+    let viewer = fixture.person(Role::Viewer, "grafana");
     let expire = v1::ExpireRequest::default;
 
-    let mut grafana = alerts(&house, &viewer).await;
+    let mut grafana = alerts(&fixture, &viewer).await;
     check_not_allowed(grafana.silence(silence("bond-*", "")).await);
     check_not_allowed(grafana.expire(expire()).await);
     check_not_allowed(grafana.acknowledge(acknowledge(1)).await);
-    house.log.not_allowed("Alerts/Silence", "viewer").await;
+    fixture.log.not_allowed("Alerts/Silence", "viewer").await;
 
-    let mut node = alerts(&house, &agent).await;
+    let mut node = alerts(&fixture, &agent).await;
     check_not_allowed(node.silence(as_root(silence("bond-*", ""))).await);
     check_not_allowed(node.expire(as_root(expire())).await);
     check_not_allowed(node.acknowledge(as_root(acknowledge(1))).await);
-    house
+    fixture
         .log
         .not_allowed("Alerts/Expire", "node-operator")
         .await;
@@ -242,16 +242,19 @@ async fn only_operators_silence_expire_or_acknowledge() {
     check_not_allowed(node.silence(silence("bond-*", "")).await);
     let list = v1::ListSilencesRequest::default();
     check_not_allowed(node.list_silences(list).await);
-    house.log.not_allowed("Alerts/ListSilences", "agent").await;
+    fixture
+        .log
+        .not_allowed("Alerts/ListSilences", "agent")
+        .await;
     assert_eq!(silences(&mut grafana).await.silences, []);
 }
 
 #[tokio::test]
 async fn invalid_requests_are_refused_or_fail() {
-    let house = House::whole().await;
-    house.agent("pve-01").await;
-    let operator = house.person(Role::Operator, "anna");
-    let mut anna = alerts(&house, &operator).await;
+    let fixture = Fixture::whole().await;
+    fixture.agent("pve-01").await;
+    let operator = fixture.person(Role::Operator, "anna");
+    let mut anna = alerts(&fixture, &operator).await;
 
     let unknown = anna.acknowledge(acknowledge(7)).await.unwrap().into_inner();
     assert_eq!(outcome(&unknown).status(), v1::OutcomeStatus::Refused);
@@ -299,12 +302,12 @@ async fn invalid_requests_are_refused_or_fail() {
 
 #[tokio::test]
 async fn status_lists_receivers_with_pending_alerts() {
-    let house = House::whole().await;
-    let agent = house.agent("pve-01").await;
-    let _open = Line::open(&house, &agent, hello("pve-01", VERSION))
+    let fixture = Fixture::whole().await;
+    let agent = fixture.agent("pve-01").await;
+    let _open = Line::open(&fixture, &agent, hello("pve-01", VERSION))
         .await
         .unwrap();
-    let mut root = QueryClient::new(house.connect(&agent).await);
+    let mut root = QueryClient::new(fixture.connect(&agent).await);
     let status = root
         .get_status(as_root(v1::GetStatusRequest::default()))
         .await;
@@ -326,16 +329,16 @@ async fn status_lists_receivers_with_pending_alerts() {
 
 #[tokio::test]
 async fn contested_collector_accepts_silences() {
-    let house = House::whole().await;
-    let badge = house.agent("pve-01").await;
+    let fixture = Fixture::whole().await;
+    let cert = fixture.agent("pve-01").await;
     let mut contesting = hello("pve-01", VERSION);
     contesting.authority = Some(v1::Authority {
         epoch: 7,
-        ..house.identities.authority()
+        ..fixture.identities.authority()
     });
-    let _open = Line::open(&house, &badge, contesting).await.unwrap();
-    let operator = house.person(Role::Operator, "anna");
-    let mut anna = alerts(&house, &operator).await;
+    let _open = Line::open(&fixture, &cert, contesting).await.unwrap();
+    let operator = fixture.person(Role::Operator, "anna");
+    let mut anna = alerts(&fixture, &operator).await;
     let answer = anna.silence(silence("bond-*", "")).await.unwrap();
     assert_eq!(
         outcome(&answer.into_inner()).status(),

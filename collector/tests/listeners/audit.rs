@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::alerts::{alerts, silence};
-use crate::house::House;
+use crate::fixture::Fixture;
 use crate::program::{collector, complained, done, place_of};
 
 /// Replaces a word that is an id, a date or a time with `_`.
@@ -21,16 +21,16 @@ fn masked(word: &str) -> &str {
 
 #[tokio::test]
 async fn audit_log_records_actions_and_detects_tampering() {
-    let house = House::whole().await;
-    house.agent("pve-01").await;
-    let operator = house.person(Role::Operator, "anna");
-    let mut anna = alerts(&house, &operator).await;
+    let fixture = Fixture::whole().await;
+    fixture.agent("pve-01").await;
+    let operator = fixture.person(Role::Operator, "anna");
+    let mut anna = alerts(&fixture, &operator).await;
     anna.silence(silence("bond-*", "pve-01")).await.unwrap();
     let now = Timestamp::now();
-    house.identities.revoke_node("pve-01", None, now).unwrap();
+    fixture.identities.revoke_node("pve-01", None, now).unwrap();
 
     let dir = tempfile::tempdir().unwrap();
-    let config = place_of(house.state.path(), dir.path());
+    let config = place_of(fixture.state.path(), dir.path());
     let text = done(&config, &["audit"]);
     let log: Vec<Value> = serde_json::from_str(&done(&config, &["audit", "--json"])).unwrap();
     let lines: Vec<&str> = text.lines().collect();
@@ -54,7 +54,7 @@ async fn audit_log_records_actions_and_detects_tampering() {
     let silenced = &log[4];
     assert_eq!(silenced["who"], "quorate://all/operator/anna");
     let hash = silenced["hash"].as_str().unwrap();
-    let line = house.log.line(silenced["did"].as_str().unwrap()).await;
+    let line = fixture.log.line(silenced["did"].as_str().unwrap()).await;
     assert!(
         line.contains("audit=5") && line.contains(&hash[..16]),
         "{line}"
@@ -62,7 +62,7 @@ async fn audit_log_records_actions_and_detects_tampering() {
     let verified = done(&config, &["audit", "--verify"]);
     expect!["The audit log is intact: 6 entries"].assert_eq(verified.split('.').next().unwrap());
 
-    let database = rusqlite::Connection::open(house.state.path().join("identity.db")).unwrap();
+    let database = rusqlite::Connection::open(fixture.state.path().join("identity.db")).unwrap();
     let sql = "UPDATE audit SET who = 'somebody else' WHERE number = 5";
     database.execute_batch(sql).unwrap();
     let broken = collector(&config, &["audit", "--verify"]);

@@ -14,24 +14,24 @@ use quorate_collector::identity::enrolment::NotEnrolled;
 use quorate_collector::serve::ENROLMENT_CLOSED;
 use tonic::Code;
 
-use crate::house::{House, OTHER, cluster, csr, request};
+use crate::fixture::{Fixture, OTHER, cluster, csr, request};
 use crate::program::{collector, complained, done, place_of};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Checks that the log reports a refused token with this reason and any id.
-async fn check_token_refused(house: &House, why: fn(String) -> NotEnrolled) {
-    let line = house.log.refused(RefusalReason::Token).await;
+async fn check_token_refused(fixture: &Fixture, why: fn(String) -> NotEnrolled) {
+    let line = fixture.log.refused(RefusalReason::Token).await;
     let why = why("*".to_owned()).to_string();
     assert!(why.split('*').all(|part| line.contains(part)), "{line}");
 }
 
 #[tokio::test]
 async fn node_enrols_with_token_and_connects() {
-    let house = House::open().await;
-    let badge = house.agent("pve-01").await;
-    house.assert_serves(&badge).await;
-    let line = house.log.line("\"pve\" (0b9d3a52").await;
+    let fixture = Fixture::open().await;
+    let cert = fixture.agent("pve-01").await;
+    fixture.assert_serves(&cert).await;
+    let line = fixture.log.line("\"pve\" (0b9d3a52").await;
     assert!(
         line.contains("/node/pve-01") && line.contains("audit="),
         "{line}"
@@ -40,14 +40,14 @@ async fn node_enrols_with_token_and_connects() {
 
 #[tokio::test]
 async fn listener_is_open_only_with_valid_token() {
-    let house = House::open().await;
-    tokio::net::TcpStream::connect(house.enrolment)
+    let fixture = Fixture::open().await;
+    tokio::net::TcpStream::connect(fixture.enrolment)
         .await
         .unwrap_err();
-    let token = house.token(1).await;
-    house.enrol(&token, "pve-01").await.unwrap();
-    house.log.line(ENROLMENT_CLOSED).await;
-    tokio::net::TcpStream::connect(house.enrolment)
+    let token = fixture.token(1).await;
+    fixture.enrol(&token, "pve-01").await.unwrap();
+    fixture.log.line(ENROLMENT_CLOSED).await;
+    tokio::net::TcpStream::connect(fixture.enrolment)
         .await
         .unwrap_err();
 }
@@ -55,15 +55,15 @@ async fn listener_is_open_only_with_valid_token() {
 /// Only the log distinguishes the reasons.
 #[tokio::test]
 async fn all_bad_tokens_get_the_same_error() {
-    let house = House::open().await;
-    let good = house.token(3).await;
-    let make = |at: Timestamp, uses| house.identities.make_token(None, uses, HOUR, at).unwrap();
+    let fixture = Fixture::open().await;
+    let good = fixture.token(3).await;
+    let make = |at: Timestamp, uses| fixture.identities.make_token(None, uses, HOUR, at).unwrap();
     let now = Timestamp::now();
     let expired = make(now - HOUR, 1);
     let used_up = make(now, 1);
     let revoked = make(now, 1);
-    house.identities.revoke_token(&revoked.id, now).unwrap();
-    house.enrol(&used_up.token, "pve-01").await.unwrap();
+    fixture.identities.revoke_token(&revoked.id, now).unwrap();
+    fixture.enrol(&used_up.token, "pve-01").await.unwrap();
     let unknown = JoinToken::mint(good.ca()).unwrap();
     let mut messages = BTreeSet::new();
     for (token, why) in [
@@ -72,46 +72,46 @@ async fn all_bad_tokens_get_the_same_error() {
         (&revoked.token, NotEnrolled::RevokedToken { id: revoked.id }),
         (&unknown, NotEnrolled::UnknownToken),
     ] {
-        let refused = house.enrol(token, "pve-02").await.unwrap_err();
+        let refused = fixture.enrol(token, "pve-02").await.unwrap_err();
         assert_eq!(refused.code(), Code::Unauthenticated);
         messages.insert(refused.message().to_owned());
-        let line = house.log.line(&why.to_string()).await;
+        let line = fixture.log.line(&why.to_string()).await;
         for part in ["127.0.0.1:", RefusalReason::Token.sentence(), "pve-02"] {
             assert!(line.contains(part), "{line}");
         }
     }
     assert_eq!(messages.len(), 1);
-    house.enrol(&good, "pve-02").await.unwrap();
+    fixture.enrol(&good, "pve-02").await.unwrap();
 }
 
 #[tokio::test]
 async fn token_with_wrong_ca_fingerprint_fails() {
-    let house = House::open().await;
-    let good = house.token(1).await;
+    let fixture = Fixture::open().await;
+    let good = fixture.token(1).await;
     let wrong = JoinToken::mint([7; 32]).unwrap();
-    let refused = house.enrol(&wrong, "pve-01").await.unwrap_err();
+    let refused = fixture.enrol(&wrong, "pve-01").await.unwrap_err();
     assert_eq!(refused.code(), Code::Unavailable);
-    house.log.refused(RefusalReason::NotTrusted).await;
-    house.enrol(&good, "pve-01").await.unwrap();
+    fixture.log.refused(RefusalReason::NotTrusted).await;
+    fixture.enrol(&good, "pve-01").await.unwrap();
 }
 
 #[tokio::test]
 async fn retry_does_not_consume_another_use() {
-    let house = House::open().await;
-    let token = house.token(2).await;
+    let fixture = Fixture::open().await;
+    let token = fixture.token(2).await;
     let key = rcgen::KeyPair::generate().unwrap();
-    let ask = || house.ask_to_enrol(&token, request(&token, "pve-01", &key));
+    let ask = || fixture.ask_to_enrol(&token, request(&token, "pve-01", &key));
     ask().await.unwrap();
     ask().await.unwrap();
-    house.enrol(&token, "pve-02").await.unwrap();
-    house.log.line(ENROLMENT_CLOSED).await;
+    fixture.enrol(&token, "pve-02").await.unwrap();
+    fixture.log.line(ENROLMENT_CLOSED).await;
 }
 
 #[tokio::test]
 async fn replaced_cluster_ca_needs_a_dedicated_token() {
-    let house = House::open().await;
-    let token = house.token(9).await;
-    house.enrol(&token, "pve-01").await.unwrap();
+    let fixture = Fixture::open().await;
+    let token = fixture.token(9).await;
+    fixture.enrol(&token, "pve-01").await.unwrap();
     let key = rcgen::KeyPair::generate().unwrap();
     let other = |token: &JoinToken| {
         let mut request = request(token, "pve-02", &key);
@@ -121,29 +121,29 @@ async fn replaced_cluster_ca_needs_a_dedicated_token() {
         });
         request
     };
-    let refused = house.ask_to_enrol(&token, other(&token)).await;
+    let refused = fixture.ask_to_enrol(&token, other(&token)).await;
     let refused = refused.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
     let remedy = format!("token create --cluster {OTHER}");
     assert!(refused.message().contains(&remedy), "{refused:?}");
-    house.log.refused(RefusalReason::Cluster).await;
+    fixture.log.refused(RefusalReason::Cluster).await;
 
     let id = facts::identity::ClusterId::new(OTHER).unwrap();
-    let made = house
+    let made = fixture
         .identities
         .make_token(Some(&id), 1, HOUR, Timestamp::now())
         .unwrap();
-    let asked = house.ask_to_enrol(&made.token, other(&made.token)).await;
+    let asked = fixture.ask_to_enrol(&made.token, other(&made.token)).await;
     asked.unwrap();
-    assert_eq!(house.identities.clusters().unwrap().len(), 2);
+    assert_eq!(fixture.identities.clusters().unwrap().len(), 2);
 }
 
 #[tokio::test]
 async fn join_file_token_is_limited_to_nodelist() {
-    let house = House::open().await;
-    let badge = house.agent("pve-01").await;
-    house.log.line(ENROLMENT_CLOSED).await;
-    let mut fleet = FleetClient::new(house.connect(&badge).await);
+    let fixture = Fixture::open().await;
+    let cert = fixture.agent("pve-01").await;
+    fixture.log.line(ENROLMENT_CLOSED).await;
+    let mut fleet = FleetClient::new(fixture.connect(&cert).await);
     let nodelist = |names: &[&str]| v1::ClusterTokenRequest {
         nodelist: names.iter().map(|name| (*name).to_owned()).collect(),
     };
@@ -151,13 +151,13 @@ async fn join_file_token_is_limited_to_nodelist() {
     assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
     let answer = fleet.cluster_token(nodelist(&["pve-01", "pve-02"])).await;
     let answer = answer.unwrap().into_inner();
-    assert_eq!(answer.enrolment_addresses, [house.enrolment.to_string()]);
+    assert_eq!(answer.enrolment_addresses, [fixture.enrolment.to_string()]);
     let token: JoinToken = answer.token.parse().unwrap();
     let key = rcgen::KeyPair::generate().unwrap();
     let mut stranger = request(&token, "pve-09", &key);
     stranger.nodelist.push("pve-09".to_owned());
     let refused = loop {
-        let refused = house
+        let refused = fixture
             .ask_to_enrol(&token, stranger.clone())
             .await
             .unwrap_err();
@@ -168,7 +168,7 @@ async fn join_file_token_is_limited_to_nodelist() {
     };
     expect!["pve-09 is not in the nodelist that most nodes of its cluster report: add it to the cluster first, or give it its own token (`quorate-collector token create`)"].assert_eq(refused.message());
     // A node in the nodelist must still prove its machine identity: see machine.rs.
-    let refused = house.enrol(&token, "pve-02").await.unwrap_err();
+    let refused = fixture.enrol(&token, "pve-02").await.unwrap_err();
     assert!(
         refused.message().contains("node approve pve-02"),
         "{refused:?}"
@@ -177,18 +177,18 @@ async fn join_file_token_is_limited_to_nodelist() {
 
 #[tokio::test]
 async fn removed_node_is_refused_and_later_revoked() {
-    let house = House::open().await;
-    let token = house.token(9).await;
-    let stays = house.enrol(&token, "pve-01").await.unwrap();
-    let leaves = house.enrol(&token, "pve-02").await.unwrap();
-    let mut open = house.stream(&leaves).await.unwrap();
+    let fixture = Fixture::open().await;
+    let token = fixture.token(9).await;
+    let stays = fixture.enrol(&token, "pve-01").await.unwrap();
+    let leaves = fixture.enrol(&token, "pve-02").await.unwrap();
+    let mut open = fixture.stream(&leaves).await.unwrap();
     let in_hours = |hours: u64| Timestamp::now() + HOUR * u32::try_from(hours).unwrap();
     let listed = BTreeSet::from([NodeName::new("pve-01").unwrap()]);
-    let left = house
+    let left = fixture
         .identities
         .cut_nodelist(&cluster(), &listed, in_hours(0));
     assert_eq!(left.unwrap(), [NodeName::new("pve-02").unwrap()]);
-    let mut fleet = FleetClient::new(house.connect(&leaves).await);
+    let mut fleet = FleetClient::new(fixture.connect(&leaves).await);
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate_request = csr(&key);
     let renewal = v1::RenewRequest {
@@ -200,18 +200,21 @@ async fn removed_node_is_refused_and_later_revoked() {
     let refused = fleet.cluster_token(v1::ClusterTokenRequest { nodelist });
     assert_eq!(refused.await.unwrap_err().code(), Code::PermissionDenied);
 
-    assert_eq!(house.identities.revoke_left(in_hours(26)).unwrap().len(), 1);
+    assert_eq!(
+        fixture.identities.revoke_left(in_hours(26)).unwrap().len(),
+        1
+    );
     open.ended().await;
-    house.assert_serves(&stays).await;
-    house.enrol(&token, "pve-02").await.unwrap();
+    fixture.assert_serves(&stays).await;
+    fixture.enrol(&token, "pve-02").await.unwrap();
 }
 
 /// A token can leak through the shell history or the process list.
 #[tokio::test]
 async fn token_is_bound_to_its_first_cluster() {
-    let house = House::open().await;
-    let there_before = house.agent("pve-01").await;
-    let token = house.token(9).await;
+    let fixture = Fixture::open().await;
+    let there_before = fixture.agent("pve-01").await;
+    let token = fixture.token(9).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let mut of_other = request(&token, "lab-01", &key);
     of_other.cluster = Some(v1::Cluster {
@@ -219,33 +222,36 @@ async fn token_is_bound_to_its_first_cluster() {
         name: "lab".to_owned(),
     });
     of_other.nodelist = vec!["lab-01".to_owned(), "lab-02".to_owned()];
-    house.ask_to_enrol(&token, of_other.clone()).await.unwrap();
+    fixture
+        .ask_to_enrol(&token, of_other.clone())
+        .await
+        .unwrap();
 
-    let refused = house.enrol(&token, "pve-02").await.unwrap_err();
+    let refused = fixture.enrol(&token, "pve-02").await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    check_token_refused(&house, |id| NotEnrolled::OtherCluster { id }).await;
-    house.assert_serves(&there_before).await;
+    check_token_refused(&fixture, |id| NotEnrolled::OtherCluster { id }).await;
+    fixture.assert_serves(&there_before).await;
     of_other.node = "lab-02".to_owned();
-    house.ask_to_enrol(&token, of_other).await.unwrap();
+    fixture.ask_to_enrol(&token, of_other).await.unwrap();
 }
 
 /// An attacker used the key of pve-01 to create a token and enrol a node before the theft was
 /// noticed.
 #[tokio::test]
 async fn revocation_includes_derived_tokens_and_nodes() {
-    let house = House::open().await;
-    let stolen = house.agent("pve-01").await;
-    let mut fleet = FleetClient::new(house.connect(&stolen).await);
+    let fixture = Fixture::open().await;
+    let stolen = fixture.agent("pve-01").await;
+    let mut fleet = FleetClient::new(fixture.connect(&stolen).await);
     let nodelist = ["pve-01", "pve-02", "pve-03"].map(str::to_owned).to_vec();
     let answer = fleet.cluster_token(v1::ClusterTokenRequest { nodelist });
     let token: JoinToken = answer.await.unwrap().into_inner().token.parse().unwrap();
-    let honest = house.enrol_approved(&token, "pve-02").await.unwrap();
-    house.mark_connected(&honest);
-    let made_up = house.enrol_approved(&token, "pve-03").await.unwrap();
-    let mut open = house.stream(&made_up).await.unwrap();
+    let honest = fixture.enrol_approved(&token, "pve-02").await.unwrap();
+    fixture.mark_connected(&honest);
+    let made_up = fixture.enrol_approved(&token, "pve-03").await.unwrap();
+    let mut open = fixture.stream(&made_up).await.unwrap();
 
     let dir = tempfile::tempdir().unwrap();
-    let config = place_of(house.state.path(), dir.path());
+    let config = place_of(fixture.state.path(), dir.path());
     let output = done(&config, &["node", "revoke", "pve-01"]);
     // The second line has the random ids of the tokens.
     let nodes: Vec<&str> = output.lines().skip(2).collect();
@@ -253,23 +259,23 @@ async fn revocation_includes_derived_tokens_and_nodes() {
         Also revoked these nodes, which joined with its tokens and are not in the nodelist: pve-03
         Kept these nodes, which joined with its tokens but are in the nodelist: pve-02. If its key was stolen, check that they are your machines"#]].assert_eq(&nodes.join("\n"));
     open.ended().await;
-    house.assert_serves(&honest).await;
+    fixture.assert_serves(&honest).await;
 
     // Create a token so that the enrolment listener opens.
-    house.token(1).await;
-    let refused = house.enrol_approved(&token, "pve-03").await.unwrap_err();
+    fixture.token(1).await;
+    let refused = fixture.enrol_approved(&token, "pve-03").await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    check_token_refused(&house, |id| NotEnrolled::RevokedToken { id }).await;
+    check_token_refused(&fixture, |id| NotEnrolled::RevokedToken { id }).await;
 }
 
 /// Each certificate and each token is a row in identity.db.
 #[tokio::test]
 async fn a_stolen_key_does_not_fill_the_disk() {
-    let house = House::whole().await;
-    let token = house.token(2).await;
-    let stolen = house.enrol(&token, "pve-01").await.unwrap();
-    let honest = house.enrol(&token, "pve-02").await.unwrap();
-    let mut fleet = FleetClient::new(house.connect(&stolen).await);
+    let fixture = Fixture::whole().await;
+    let token = fixture.token(2).await;
+    let stolen = fixture.enrol(&token, "pve-01").await.unwrap();
+    let honest = fixture.enrol(&token, "pve-02").await.unwrap();
+    let mut fleet = FleetClient::new(fixture.connect(&stolen).await);
     let nodelist: Vec<String> = (1..=512).map(|node| format!("pve-{node:02}")).collect();
     let key = rcgen::KeyPair::generate().unwrap();
     let renewal = v1::RenewRequest {
@@ -291,9 +297,9 @@ async fn a_stolen_key_does_not_fill_the_disk() {
         }
     }
     assert_eq!((renewed, tokens), (9, 20), "and the one of its enrolment");
-    house.log.refused(RefusalReason::TooOften).await;
+    fixture.log.refused(RefusalReason::TooOften).await;
 
-    let mut fleet = FleetClient::new(house.connect(&honest).await);
+    let mut fleet = FleetClient::new(fixture.connect(&honest).await);
     fleet.renew(renewal).await.unwrap();
     let nodelist = vec!["pve-02".to_owned()];
     let asked = fleet.cluster_token(v1::ClusterTokenRequest { nodelist });
@@ -302,8 +308,8 @@ async fn a_stolen_key_does_not_fill_the_disk() {
 
 #[tokio::test]
 async fn invalid_request_names_the_bad_field() {
-    let house = House::open().await;
-    let token = house.token(9).await;
+    let fixture = Fixture::open().await;
+    let token = fixture.token(9).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let good = request(&token, "pve-01", &key);
     let mut forged = good.certificate_request.clone();
@@ -362,53 +368,53 @@ async fn invalid_request_names_the_bad_field() {
         ),
     ];
     for (request, field) in cases {
-        let refused = house.ask_to_enrol(&token, request).await.unwrap_err();
+        let refused = fixture.ask_to_enrol(&token, request).await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
         assert!(refused.message().starts_with(field), "{refused:?}");
-        house.log.line(refused.message()).await;
+        fixture.log.line(refused.message()).await;
     }
 }
 
 #[tokio::test]
 async fn repeated_failures_are_rate_limited() {
-    let house = House::open().await;
-    let token = house.token(9).await;
+    let fixture = Fixture::open().await;
+    let token = fixture.token(9).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let good = request(&token, "pve-01", &key);
     let large = v1::EnrolRequest {
         nodelist: vec!["x".repeat(60); 2_000],
         ..good.clone()
     };
-    let refused = house.ask_to_enrol(&token, large).await.unwrap_err();
+    let refused = fixture.ask_to_enrol(&token, large).await.unwrap_err();
     assert_eq!(refused.code(), Code::OutOfRange);
-    house.log.refused(RefusalReason::TooLarge).await;
+    fixture.log.refused(RefusalReason::TooLarge).await;
     for _ in 0..40 {
         let bad = v1::EnrolRequest {
             cluster: None,
             ..good.clone()
         };
-        house.ask_to_enrol(&token, bad).await.unwrap_err();
+        fixture.ask_to_enrol(&token, bad).await.unwrap_err();
     }
-    let refused = house.ask_to_enrol(&token, good).await.unwrap_err();
+    let refused = fixture.ask_to_enrol(&token, good).await.unwrap_err();
     assert_eq!(refused.code(), Code::ResourceExhausted);
-    house.log.refused(RefusalReason::TooManyFailures).await;
+    fixture.log.refused(RefusalReason::TooManyFailures).await;
 }
 
 #[tokio::test]
 async fn revoking_ambiguous_node_requires_a_cluster() {
-    let house = House::open().await;
-    house.agent("pve-01").await;
-    let token = house.token(1).await;
+    let fixture = Fixture::open().await;
+    fixture.agent("pve-01").await;
+    let token = fixture.token(1).await;
     let key = rcgen::KeyPair::generate().unwrap();
     let mut of_other = request(&token, "pve-01", &key);
     of_other.cluster = Some(v1::Cluster {
         id: OTHER.to_owned(),
         name: "lab".to_owned(),
     });
-    house.ask_to_enrol(&token, of_other).await.unwrap();
+    fixture.ask_to_enrol(&token, of_other).await.unwrap();
 
     let dir = tempfile::tempdir().unwrap();
-    let config = place_of(house.state.path(), dir.path());
+    let config = place_of(fixture.state.path(), dir.path());
     let refused = collector(&config, &["node", "revoke", "pve-01"]);
     assert_eq!(refused.status.code(), Some(3));
     let why = complained(&refused);
@@ -421,16 +427,16 @@ async fn revoking_ambiguous_node_requires_a_cluster() {
 
 #[tokio::test]
 async fn a_cluster_has_512_nodes_at_most() {
-    let house = House::open().await;
-    let token = house.token(600).await;
+    let fixture = Fixture::open().await;
+    let token = fixture.token(600).await;
     let enrol = |number: u32| {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut request = request(&token, &format!("node-{number}"), &key);
         request.nodelist.clear();
         let applicant = quorate_collector::grpc::enrol::applicant(request).unwrap();
-        house
+        fixture
             .identities
-            .enrol(&applicant, house.enrolment, Timestamp::now())
+            .enrol(&applicant, fixture.enrolment, Timestamp::now())
     };
     (0..512).for_each(|number| drop(enrol(number).unwrap()));
     let refused = enrol(512).unwrap_err();

@@ -8,7 +8,7 @@ use quorate_collector::authorization::refusal::RefusalReason;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::house::{House, TIMEOUT};
+use crate::fixture::{Fixture, TIMEOUT};
 
 const HALF_OPEN: usize = 5_000;
 /// The start of a ClientHello that is never completed.
@@ -16,14 +16,14 @@ const SLOW: &[u8] = &[0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
 
 #[tokio::test]
 async fn slow_handshake_times_out() {
-    let house = House::open().await;
-    let good = house.agent("pve-01").await;
-    let mut slow = TcpStream::connect(house.fleet).await.unwrap();
+    let fixture = Fixture::open().await;
+    let good = fixture.agent("pve-01").await;
+    let mut slow = TcpStream::connect(fixture.fleet).await.unwrap();
     slow.write_all(SLOW).await.unwrap();
-    house.assert_serves(&good).await;
-    house.log.refused(RefusalReason::TooSlow).await;
+    fixture.assert_serves(&good).await;
+    fixture.log.refused(RefusalReason::TooSlow).await;
     assert!(is_over(&mut slow).await);
-    house.assert_serves(&good).await;
+    fixture.assert_serves(&good).await;
 }
 
 #[tokio::test]
@@ -31,67 +31,67 @@ async fn half_open_connections_lock_nobody_out() {
     // Raise the file limit, because both ends of each connection are in this process.
     let (_, hard_limit) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard_limit, hard_limit).unwrap();
-    let house = House::open().await;
-    let good = house.agent("pve-01").await;
-    let mut talk = house.stream(&good).await.unwrap();
+    let fixture = Fixture::open().await;
+    let good = fixture.agent("pve-01").await;
+    let mut opened = fixture.stream(&good).await.unwrap();
     let mut open = Vec::new();
     for number in 0..HALF_OPEN {
-        let mut tcp = TcpStream::connect(house.fleet).await.unwrap();
+        let mut tcp = TcpStream::connect(fixture.fleet).await.unwrap();
         if number % 2 == 0 {
             // The write fails if the connection was already evicted.
             let _ = tcp.write_all(SLOW).await;
         }
         open.push(tcp);
         if number % 1_000 == 999 {
-            house.assert_serves(&good).await;
+            fixture.assert_serves(&good).await;
         }
     }
-    house.assert_serves(&good).await;
-    talk.answers(2).await;
+    fixture.assert_serves(&good).await;
+    opened.answers(2).await;
     let line = RefusalReason::GaveWay.sentence();
-    house.log.line(line).await;
+    fixture.log.line(line).await;
     // All connections above the limit were dropped, without flooding the log.
-    let gone =
-        house.refusals.count(RefusalReason::GaveWay) + house.refusals.count(RefusalReason::TooSlow);
+    let gone = fixture.refusals.count(RefusalReason::GaveWay)
+        + fixture.refusals.count(RefusalReason::TooSlow);
     assert!(gone >= (HALF_OPEN - 3_072) as u64, "{gone}");
-    assert!(house.log.count("WARN") < 200);
+    assert!(fixture.log.count("WARN") < 200);
     assert!(is_over(&mut open[0]).await);
 }
 
 #[tokio::test]
 async fn handshake_rate_limit_spares_open_connections() {
-    let house = House::open().await;
-    let good = house.agent("pve-01").await;
-    let mut talk = house.stream(&good).await.unwrap();
-    while house.refusals.count(RefusalReason::TooManyHandshakes) == 0 {
-        let tcp = TcpStream::connect(house.fleet).await.unwrap();
+    let fixture = Fixture::open().await;
+    let good = fixture.agent("pve-01").await;
+    let mut opened = fixture.stream(&good).await.unwrap();
+    while fixture.refusals.count(RefusalReason::TooManyHandshakes) == 0 {
+        let tcp = TcpStream::connect(fixture.fleet).await.unwrap();
         // Avoid TIME_WAIT, which would use up this machine's ports.
         tcp.set_zero_linger().unwrap();
     }
     let line = RefusalReason::TooManyHandshakes.sentence();
-    house.log.line(line).await;
-    talk.answers(2).await;
+    fixture.log.line(line).await;
+    opened.answers(2).await;
 }
 
 /// An unauthenticated client can complete a handshake on the enrolment listener and then stay
 /// silent.
 #[tokio::test]
 async fn idle_enrolment_connection_is_closed() {
-    let house = House::open().await;
-    let token = house.token(1).await;
+    let fixture = Fixture::open().await;
+    let token = fixture.token(1).await;
     let tls = proto::tls::stranger(token.ca()).unwrap();
-    let tcp = TcpStream::connect(house.enrolment).await.unwrap();
+    let tcp = TcpStream::connect(fixture.enrolment).await.unwrap();
     let name = proto::tls::SERVER_NAME.try_into().unwrap();
     let mut silent = tokio_rustls::TlsConnector::from(Arc::new(tls))
         .connect(name, tcp)
         .await
         .unwrap();
-    house.log.refused(RefusalReason::TooLong).await;
+    fixture.log.refused(RefusalReason::TooLong).await;
     let mut rest = Vec::new();
     let _ = tokio::time::timeout(TIMEOUT, silent.read_to_end(&mut rest))
         .await
         .expect("it is still open");
-    house.enrol(&token, "pve-01").await.unwrap();
+    fixture.enrol(&token, "pve-01").await.unwrap();
 }
 
 async fn is_over(tcp: &mut TcpStream) -> bool {

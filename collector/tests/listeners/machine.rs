@@ -18,8 +18,8 @@ use rcgen::{
 };
 use tonic::{Code, Status};
 
-use crate::house::{Badge, CLUSTER, House, VERSION, request};
-use crate::speaking::{Line, hello};
+use crate::fixture::{CLUSTER, ClientCert, Fixture, VERSION, request};
+use crate::fleet::{Line, hello};
 
 /// The CA of a Proxmox VE cluster, which issues the node certificates.
 struct Pve {
@@ -59,8 +59,8 @@ impl Pve {
 type Announced = Arc<Mutex<String>>;
 
 /// Connects an agent that reports the announcement when asked.
-async fn witness(house: &House, badge: &Badge, node: &str, announced: &Announced) {
-    let mut line = Line::open(house, badge, hello(node, VERSION))
+async fn witness(fixture: &Fixture, cert: &ClientCert, node: &str, announced: &Announced) {
+    let mut line = Line::open(fixture, cert, hello(node, VERSION))
         .await
         .unwrap();
     let announced = Arc::clone(announced);
@@ -81,17 +81,17 @@ async fn witness(house: &House, badge: &Badge, node: &str, announced: &Announced
 
 /// Four nodes, three of them connected. pve-04 is lost, and a client claims its name.
 struct Stage {
-    house: House,
+    fixture: Fixture,
     pve: Pve,
     token: JoinToken,
-    lost: Badge,
+    lost: ClientCert,
     seen: Announced,
 }
 
 impl Stage {
     async fn set() -> Self {
-        let (house, pve) = (House::whole().await, Pve::new());
-        let token = house.token(20).await;
+        let (fixture, pve) = (Fixture::whole().await, Pve::new());
+        let token = fixture.token(20).await;
         let seen = Announced::default();
         let mut lost = None;
         for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
@@ -99,16 +99,16 @@ impl Stage {
             let mut request = request(&token, node, &key);
             request.nodelist.push("pve-04".to_owned());
             request.machine = Some(pve.prove(&token, node, &request.certificate_request));
-            let badge = Badge::of(house.ask_to_enrol(&token, request).await.unwrap(), &key);
+            let cert = ClientCert::of(fixture.ask_to_enrol(&token, request).await.unwrap(), &key);
             if node == "pve-04" {
-                lost = Some(badge);
+                lost = Some(cert);
             } else {
-                witness(&house, &badge, node, &seen).await;
+                witness(&fixture, &cert, node, &seen).await;
             }
         }
         let lost = lost.unwrap();
         Self {
-            house,
+            fixture,
             pve,
             token,
             lost,
@@ -121,12 +121,12 @@ impl Stage {
         &self,
         key: &KeyPair,
         show: impl FnOnce(&mut v1::EnrolRequest),
-    ) -> Result<Badge, Status> {
+    ) -> Result<ClientCert, Status> {
         let mut request = request(&self.token, "pve-04", key);
         request.nodelist.push("pve-04".to_owned());
         show(&mut request);
-        let answer = self.house.ask_to_enrol(&self.token, request).await?;
-        Ok(Badge::of(answer, key))
+        let answer = self.fixture.ask_to_enrol(&self.token, request).await?;
+        Ok(ClientCert::of(answer, key))
     }
 
     /// Builds the proof that the client holds the former certificate of pve-04.
@@ -150,7 +150,7 @@ impl Stage {
         let (_, key) = why
             .split_once("`quorate-collector node approve pve-04 --key ")
             .unwrap();
-        let lost = self.house.identities.certificate(&self.lost.chain[0]);
+        let lost = self.fixture.identities.certificate(&self.lost.chain[0]);
         assert_eq!(lost.unwrap().unwrap().revoked, None, "{why}");
         why.replace(key.split_once('`').unwrap().0, "KEY")
     }
@@ -167,7 +167,7 @@ async fn long_absent_node_rejoins_without_approval() {
     // A node that reported recently may just be rebooting.
     expect!["another machine is enrolled as pve-04: if that one stays silent, this one can join in 30 min at most. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(show).await);
 
-    let database = stage.house.state.path().join("identity.db");
+    let database = stage.fixture.state.path().join("identity.db");
     let database = rusqlite::Connection::open(database).unwrap();
     let sql =
         "UPDATE certificate SET not_after_unix_s = made_unix_s WHERE identity LIKE '%/pve-04'";
@@ -176,12 +176,12 @@ async fn long_absent_node_rejoins_without_approval() {
         .ask(&KeyPair::generate().unwrap(), show)
         .await
         .unwrap();
-    Line::open(&stage.house, &new, hello("pve-04", VERSION))
+    Line::open(&stage.fixture, &new, hello("pve-04", VERSION))
         .await
         .unwrap();
-    let old = stage.house.identities.certificate(&stage.lost.chain[0]);
+    let old = stage.fixture.identities.certificate(&stage.lost.chain[0]);
     assert!(old.unwrap().unwrap().revoked.is_some());
-    let endings = stage.house.identities.endings(Timestamp::now()).unwrap();
+    let endings = stage.fixture.identities.endings(Timestamp::now()).unwrap();
     let (news, _date) = endings[0].sentence.split_once(" on ").unwrap();
     expect!["pve-04 joined as a new machine"].assert_eq(news);
 }
@@ -191,7 +191,7 @@ async fn long_absent_node_rejoins_without_approval() {
 #[tokio::test]
 async fn former_holder_regains_its_name_immediately() {
     let stage = Stage::set().await;
-    let _thief = Line::open(&stage.house, &stage.lost, hello("pve-04", VERSION))
+    let _thief = Line::open(&stage.fixture, &stage.lost, hello("pve-04", VERSION))
         .await
         .unwrap();
     let show = |request: &mut v1::EnrolRequest| {
@@ -204,10 +204,10 @@ async fn former_holder_regains_its_name_immediately() {
         .ask(&KeyPair::generate().unwrap(), show)
         .await
         .unwrap();
-    Line::open(&stage.house, &new, hello("pve-04", VERSION))
+    Line::open(&stage.fixture, &new, hello("pve-04", VERSION))
         .await
         .unwrap();
-    let address = stage.house.fleet.to_string();
+    let address = stage.fixture.fleet.to_string();
     let refused = dial(&address, stage.lost.config()).await.unwrap_err();
     assert!(matches!(refused, DialError::Refused { .. }), "{refused:?}");
 }
@@ -216,7 +216,7 @@ async fn former_holder_regains_its_name_immediately() {
 async fn moved_machine_is_removed_from_old_cluster() {
     let stage = Stage::set().await;
     let other = "aaaaaaaa-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-    let token = stage.house.token(1).await;
+    let token = stage.fixture.token(1).await;
     let key = KeyPair::generate().unwrap();
     let mut request = request(&token, "pve-04", &key);
     request.cluster = Some(v1::Cluster {
@@ -225,8 +225,8 @@ async fn moved_machine_is_removed_from_old_cluster() {
     });
     request.nodelist = vec!["pve-04".to_owned()];
     request.former = stage.former(other, &request.certificate_request);
-    stage.house.ask_to_enrol(&token, request).await.unwrap();
-    let nodes = stage.house.identities.nodes(Timestamp::now()).unwrap();
+    stage.fixture.ask_to_enrol(&token, request).await.unwrap();
+    let nodes = stage.fixture.identities.nodes(Timestamp::now()).unwrap();
     let standings = nodes.iter().filter(|node| node.name.as_str() == "pve-04");
     let standings: Vec<_> = standings
         .map(|node| (&*node.cluster.name, node.standing))
@@ -287,8 +287,14 @@ async fn invented_nodes_are_not_witnesses() {
                 .pve
                 .prove(&stage.token, node, &request.certificate_request),
         );
-        let answer = stage.house.ask_to_enrol(&stage.token, request).await;
-        witness(&stage.house, &Badge::of(answer.unwrap(), &key), node, &seen).await;
+        let answer = stage.fixture.ask_to_enrol(&stage.token, request).await;
+        witness(
+            &stage.fixture,
+            &ClientCert::of(answer.unwrap(), &key),
+            node,
+            &seen,
+        )
+        .await;
     }
     let show = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
@@ -306,13 +312,13 @@ async fn approval_applies_to_one_key() {
     stage.ask(&other, |_| {}).await.unwrap_err();
     let approve = |key| {
         let now = Timestamp::now();
-        stage.house.identities.approve("pve-04", None, key, now)
+        stage.fixture.identities.approve("pve-04", None, key, now)
     };
     let several = approve(None).unwrap_err().to_string();
     let (_, key) = refused.message().split_once("--key ").unwrap();
     let (key, _) = key.split_once('`').unwrap();
     assert!(several.contains(key), "{several}");
-    let endings = stage.house.identities.endings(Timestamp::now()).unwrap();
+    let endings = stage.fixture.identities.endings(Timestamp::now()).unwrap();
     expect!["pve-04 needs your approval to join: `journalctl -u 'quorate-agent*'` there shows the reason and the command"].assert_eq(&endings[0].sentence);
     approve(Some(key)).unwrap();
     stage.ask(&other, |_| {}).await.unwrap_err();

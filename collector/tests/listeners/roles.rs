@@ -10,7 +10,7 @@ use quorate_collector::authorization::refusal::RefusalReason;
 use quorate_collector::authorization::role::{Caller, MATRIX};
 use tonic::{Code, Request};
 
-use crate::house::House;
+use crate::fixture::Fixture;
 
 const COLLECTOR: &str = include_str!("../../../docs/collector.md");
 const SECURITY: &str = include_str!("../../../docs/security.md");
@@ -118,9 +118,9 @@ fn begin(nodes: &[&str]) -> v1::BeginRequest {
 
 #[tokio::test]
 async fn node_root_checks_all_but_leases_only_itself() {
-    let house = House::open().await;
-    let badge = house.agent("pve-01").await;
-    let mut gate = house.gate(&badge).await;
+    let fixture = Fixture::open().await;
+    let cert = fixture.agent("pve-01").await;
+    let mut gate = fixture.gate(&cert).await;
 
     let verdict = gate.check(as_root(check(&["pve-02"]))).await.unwrap();
     let verdict = verdict.into_inner();
@@ -130,7 +130,7 @@ async fn node_root_checks_all_but_leases_only_itself() {
     let own = own.into_inner();
     assert_eq!(own.verdict.unwrap().answer(), v1::Answer::Unknown);
     assert_eq!(own.lease, None);
-    house.log.line("root@pve-01 at ").await;
+    fixture.log.line("root@pve-01 at ").await;
 
     let mut why = String::new();
     for nodes in [&["pve-02"][..], &["pve-01", "pve-02"]] {
@@ -139,7 +139,7 @@ async fn node_root_checks_all_but_leases_only_itself() {
         refused.message().clone_into(&mut why);
     }
     expect!["pve-01 can do this only for itself, not for pve-02"].assert_eq(&why);
-    house.log.line(&format!("root@pve-01: {why}")).await;
+    fixture.log.line(&format!("root@pve-01: {why}")).await;
     let end = v1::EndRequest {
         node: "pve-02".to_owned(),
         ..v1::EndRequest::default()
@@ -148,15 +148,15 @@ async fn node_root_checks_all_but_leases_only_itself() {
     assert_eq!(refused.code(), Code::PermissionDenied);
     let refused = gate.r#break(as_root(v1::BreakRequest::default())).await;
     assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
-    house.log.not_allowed("Gate/Break", "node-operator").await;
-    house.assert_serves(&badge).await;
+    fixture.log.not_allowed("Gate/Break", "node-operator").await;
+    fixture.assert_serves(&cert).await;
 }
 
 #[tokio::test]
 async fn agent_cannot_call_the_gate() {
-    let house = House::open().await;
-    let badge = house.agent("pve-01").await;
-    let mut gate = house.gate(&badge).await;
+    let fixture = Fixture::open().await;
+    let cert = fixture.agent("pve-01").await;
+    let mut gate = fixture.gate(&cert).await;
     let refused = gate.check(check(&["pve-01"])).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     let mut other = Request::new(check(&["pve-01"]));
@@ -164,35 +164,35 @@ async fn agent_cannot_call_the_gate() {
     other.metadata_mut().insert(ON_BEHALF_OF, somebody);
     let refused = gate.check(other).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    house.log.not_allowed("Gate/Check", "agent").await;
+    fixture.log.not_allowed("Gate/Check", "agent").await;
 }
 
 #[tokio::test]
 async fn viewer_is_read_only() {
-    let house = House::open().await;
-    let badge = house.agent("pve-01").await;
-    let viewer = house.person(Role::Viewer, "grafana");
-    let mut gate = house.gate(&viewer).await;
+    let fixture = Fixture::open().await;
+    let cert = fixture.agent("pve-01").await;
+    let viewer = fixture.person(Role::Viewer, "grafana");
+    let mut gate = fixture.gate(&viewer).await;
     gate.check(check(&["pve-01"])).await.unwrap();
     let leases = v1::ListLeasesRequest::default();
     gate.list_leases(leases).await.unwrap();
     let refused = gate.begin(begin(&["pve-01"])).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    let line = house.log.not_allowed("Gate/Begin", "viewer").await;
+    let line = fixture.log.not_allowed("Gate/Begin", "viewer").await;
     assert!(line.contains("quorate://all/viewer/grafana"), "{line}");
     let refused = gate.check(as_root(check(&["pve-01"]))).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    let refused = house.stream(&viewer).await.err().unwrap();
+    let refused = fixture.stream(&viewer).await.err().unwrap();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    house.assert_serves(&badge).await;
+    fixture.assert_serves(&cert).await;
 }
 
 #[tokio::test]
 async fn operator_can_break_leases_but_not_stream() {
-    let house = House::open().await;
-    let badge = house.agent("pve-01").await;
-    let operator = house.person(Role::Operator, "anna");
-    let mut gate = house.gate(&operator).await;
+    let fixture = Fixture::open().await;
+    let cert = fixture.agent("pve-01").await;
+    let operator = fixture.person(Role::Operator, "anna");
+    let mut gate = fixture.gate(&operator).await;
     let asked = v1::BreakRequest {
         node: "pve-01".to_owned(),
         reason: "gone for good".to_owned(),
@@ -203,8 +203,8 @@ async fn operator_can_break_leases_but_not_stream() {
     assert_eq!(answer.verdict, None);
     expect!["UNKNOWN - the collector knows no node pve-01 in this cluster"]
         .assert_eq(&answer.outcome.unwrap().to_string());
-    house.log.line("quorate://all/operator/anna at ").await;
-    let refused = house.stream(&operator).await.err().unwrap();
+    fixture.log.line("quorate://all/operator/anna at ").await;
+    let refused = fixture.stream(&operator).await.err().unwrap();
     assert_eq!(refused.code(), Code::PermissionDenied);
     let unknown = v1::CheckRequest {
         cluster: "elsewhere".to_owned(),
@@ -214,18 +214,18 @@ async fn operator_can_break_leases_but_not_stream() {
     assert_eq!(refused.code(), Code::NotFound);
     let nobody = gate.check(check(&[])).await.unwrap_err();
     assert_eq!(nobody.code(), Code::InvalidArgument);
-    house.assert_serves(&badge).await;
+    fixture.assert_serves(&cert).await;
 }
 
 #[tokio::test]
 async fn quota_limits_only_the_busy_viewer() {
-    let house = House::whole().await;
+    let fixture = Fixture::whole().await;
     let (viewer, other) = (
-        house.person(Role::Viewer, "grafana"),
-        house.person(Role::Viewer, "anna"),
+        fixture.person(Role::Viewer, "grafana"),
+        fixture.person(Role::Viewer, "anna"),
     );
-    let ask = async |badge| {
-        let channel = house.connect(badge).await;
+    let ask = async |cert| {
+        let channel = fixture.connect(cert).await;
         let request = v1::ListRisksRequest::default();
         QueryClient::new(channel).list_risks(request).await
     };
@@ -239,5 +239,5 @@ async fn quota_limits_only_the_busy_viewer() {
         ask(&other).await.unwrap_err().code(),
         Code::ResourceExhausted
     );
-    house.log.refused(RefusalReason::TooManyQuestions).await;
+    fixture.log.refused(RefusalReason::TooManyQuestions).await;
 }

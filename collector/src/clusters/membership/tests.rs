@@ -350,4 +350,4 @@ fn missing_majority_is_logged_once() {
     assert!(logged.count() <= 14, "once in ten minutes");
 }
 
-mod whole;
+mod end_to_end;

@@ -11,7 +11,7 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
 use crate::ca::renewed;
-use crate::house::{Badge, CLUSTER, House, OTHER, VERSION};
+use crate::fixture::{CLUSTER, ClientCert, Fixture, OTHER, VERSION};
 
 pub(crate) fn hello(node: &str, version: &str) -> v1::Hello {
     v1::Hello {
@@ -42,13 +42,13 @@ pub(crate) struct Line {
 
 impl Line {
     pub(crate) async fn open(
-        house: &House,
-        badge: &Badge,
+        fixture: &Fixture,
+        cert: &ClientCert,
         hello: v1::Hello,
     ) -> Result<Self, Status> {
         let (sender, outgoing) = mpsc::channel(8);
         let mut line = Self {
-            incoming: FleetClient::new(house.connect(badge).await)
+            incoming: FleetClient::new(fixture.connect(cert).await)
                 .stream(ReceiverStream::new(outgoing))
                 .await?
                 .into_inner(),
@@ -79,35 +79,35 @@ impl Line {
 
 /// Asserts that the Hello is refused with this code, and that the refusal is counted and logged.
 async fn refused(
-    house: &House,
-    badge: &Badge,
+    fixture: &Fixture,
+    cert: &ClientCert,
     hello: v1::Hello,
     code: Code,
     reason: RefusalReason,
 ) {
-    let before = house.refusals.count(reason);
-    let why = Line::open(house, badge, hello).await.err().unwrap();
+    let before = fixture.refusals.count(reason);
+    let why = Line::open(fixture, cert, hello).await.err().unwrap();
     assert_eq!(why.code(), code, "{why:?}");
-    let line = house.log.line(why.message()).await;
+    let line = fixture.log.line(why.message()).await;
     let begin = format!("{}: quorate://{CLUSTER}/node/", reason.sentence());
     assert!(
         line.contains(&begin) && line.contains("127.0.0.1:"),
         "{line}"
     );
-    assert_eq!(house.refusals.count(reason), before + 1);
+    assert_eq!(fixture.refusals.count(reason), before + 1);
 }
 
 #[tokio::test]
 async fn impersonating_a_node_or_cluster_is_refused() {
-    let house = House::whole().await;
-    let good = house.agent("pve-01").await;
-    let bad = house.agent("pve-02").await;
-    let mut open = Line::open(&house, &good, hello("pve-01", VERSION))
+    let fixture = Fixture::whole().await;
+    let good = fixture.agent("pve-01").await;
+    let bad = fixture.agent("pve-02").await;
+    let mut open = Line::open(&fixture, &good, hello("pve-01", VERSION))
         .await
         .unwrap();
     let hello_as = hello("pve-01", VERSION);
     refused(
-        &house,
+        &fixture,
         &bad,
         hello_as,
         Code::PermissionDenied,
@@ -117,7 +117,7 @@ async fn impersonating_a_node_or_cluster_is_refused() {
     let mut elsewhere = hello("pve-02", VERSION);
     elsewhere.cluster.as_mut().unwrap().id = OTHER.to_owned();
     refused(
-        &house,
+        &fixture,
         &bad,
         elsewhere,
         Code::PermissionDenied,
@@ -135,10 +135,10 @@ async fn impersonating_a_node_or_cluster_is_refused() {
 
 #[tokio::test]
 async fn incompatible_agent_versions_are_refused() {
-    let house = House::whole().await;
-    let badge = house.agent("pve-01").await;
+    let fixture = Fixture::whole().await;
+    let cert = fixture.agent("pve-01").await;
     for version in ["1.2.0", "1.3.9", "1.4.0", "1.5.0"] {
-        let open = Line::open(&house, &badge, hello("pve-01", version)).await;
+        let open = Line::open(&fixture, &cert, hello("pve-01", version)).await;
         assert!(open.is_ok(), "{version}: {:?}", open.err());
     }
     for (version, code, reason) in [
@@ -147,26 +147,26 @@ async fn incompatible_agent_versions_are_refused() {
         ("newest", Code::InvalidArgument, RefusalReason::BadRequest),
     ] {
         let hello = hello("pve-01", version);
-        refused(&house, &badge, hello, code, reason).await;
+        refused(&fixture, &cert, hello, code, reason).await;
     }
 }
 
 #[tokio::test]
 async fn invalid_or_oversized_message_ends_the_stream() {
-    let house = House::whole().await;
-    let badge = house.agent("pve-01").await;
-    let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
+    let fixture = Fixture::whole().await;
+    let cert = fixture.agent("pve-01").await;
+    let mut line = Line::open(&fixture, &cert, hello("pve-01", VERSION))
         .await
         .unwrap();
     line.send(Message::Hello(hello("pve-01", VERSION))).await;
     assert_eq!(line.ended().await.code(), Code::InvalidArgument);
-    house
+    fixture
         .log
         .line(&StreamRefusal::SecondHello.to_string())
         .await;
-    assert_eq!(house.refusals.count(RefusalReason::BadRequest), 1);
+    assert_eq!(fixture.refusals.count(RefusalReason::BadRequest), 1);
 
-    let mut line = Line::open(&house, &badge, hello("pve-01", VERSION))
+    let mut line = Line::open(&fixture, &cert, hello("pve-01", VERSION))
         .await
         .unwrap();
     line.send(Message::Events(v1::Events {
@@ -175,45 +175,45 @@ async fn invalid_or_oversized_message_ends_the_stream() {
     }))
     .await;
     assert_eq!(line.ended().await.code(), Code::OutOfRange);
-    let logged = house.log.refused(RefusalReason::TooLarge).await;
+    let logged = fixture.log.refused(RefusalReason::TooLarge).await;
     assert!(logged.contains("/node/pve-01"), "{logged}");
-    assert_eq!(house.refusals.count(RefusalReason::TooLarge), 1);
+    assert_eq!(fixture.refusals.count(RefusalReason::TooLarge), 1);
 }
 
 #[tokio::test]
 async fn enrolment_at_a_second_collector_is_refused() {
-    let house = House::whole().await;
-    let token = house.token(1).await;
+    let fixture = Fixture::whole().await;
+    let token = fixture.token(1).await;
     let key = rcgen::KeyPair::generate().unwrap();
-    let mut request = crate::house::request(&token, "pve-01", &key);
+    let mut request = crate::fixture::request(&token, "pve-01", &key);
     request.authority = Some(v1::Authority {
         collector: OTHER.to_owned(),
         epoch: 1,
     });
-    let why = house
+    let why = fixture
         .ask_to_enrol(&token, request.clone())
         .await
         .unwrap_err();
     assert_eq!(why.code(), Code::FailedPrecondition);
-    let logged = house.log.line(RefusalReason::Authority.sentence()).await;
+    let logged = fixture.log.line(RefusalReason::Authority.sentence()).await;
     for text in [why.message(), &logged] {
-        for word in [OTHER, house.identities.id(), "quorate-agent leave"] {
+        for word in [OTHER, fixture.identities.id(), "quorate-agent leave"] {
             assert!(text.contains(word), "{word:?} is not in: {text}");
         }
     }
     // The token was not used up: it works once the request names no other collector.
     request.authority = None;
-    house.ask_to_enrol(&token, request).await.unwrap();
+    fixture.ask_to_enrol(&token, request).await.unwrap();
 }
 
 #[tokio::test]
 async fn contested_gate_answers_unknown_until_settled() {
     use facts::identity::Role;
 
-    let house = House::whole().await;
-    let badge = house.agent("pve-01").await;
-    let operator = house.person(Role::Operator, "anna");
-    let mut gate = house.gate(&operator).await;
+    let fixture = Fixture::whole().await;
+    let cert = fixture.agent("pve-01").await;
+    let operator = fixture.person(Role::Operator, "anna");
+    let mut gate = fixture.gate(&operator).await;
     let check = || v1::CheckRequest {
         nodes: vec!["pve-01".to_owned()],
         ..v1::CheckRequest::default()
@@ -223,11 +223,11 @@ async fn contested_gate_answers_unknown_until_settled() {
         collector: OTHER.to_owned(),
         epoch: 7,
     });
-    let _open = Line::open(&house, &badge, message).await.unwrap();
+    let _open = Line::open(&fixture, &cert, message).await.unwrap();
     let verdict = gate.check(check()).await.unwrap().into_inner();
     assert_eq!(verdict.answer(), v1::Answer::Unknown);
     assert_eq!(verdict.reasons[0].kind, "authority");
-    let _again = Line::open(&house, &badge, hello("pve-01", VERSION))
+    let _again = Line::open(&fixture, &cert, hello("pve-01", VERSION))
         .await
         .unwrap();
     let verdict = gate.check(check()).await.unwrap().into_inner();
@@ -245,13 +245,13 @@ async fn contested_gate_answers_unknown_until_settled() {
 /// anything.
 #[tokio::test]
 async fn node_root_can_query_but_agent_cannot() {
-    let house = House::whole().await;
-    let badge = house.agent("pve-01").await;
-    let mut query = QueryClient::new(house.connect(&badge).await);
+    let fixture = Fixture::whole().await;
+    let cert = fixture.agent("pve-01").await;
+    let mut query = QueryClient::new(fixture.connect(&cert).await);
     let asked = v1::GetStatusRequest::default;
     let refused = query.get_status(asked()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    house.log.not_allowed("Query/GetStatus", "agent").await;
+    fixture.log.not_allowed("Query/GetStatus", "agent").await;
     let mut as_root = tonic::Request::new(asked());
     let root = "root".parse().unwrap();
     let header = proto::role::ON_BEHALF_OF;
@@ -261,18 +261,18 @@ async fn node_root_can_query_but_agent_cannot() {
 
 #[tokio::test]
 async fn using_renewed_certificate_revokes_the_old_one() {
-    let house = House::whole().await;
-    let old = house.agent("pve-01").await;
-    let stolen = house.connect(&old).await;
-    let new = renewed(&house, &old).await;
+    let fixture = Fixture::whole().await;
+    let old = fixture.agent("pve-01").await;
+    let stolen = fixture.connect(&old).await;
+    let new = renewed(&fixture, &old).await;
     // The old certificate still works, because the new one might not have reached the agent.
     let hello = || hello("pve-01", VERSION);
-    Line::open(&house, &old, hello()).await.unwrap();
-    Line::open(&house, &new, hello()).await.unwrap();
-    let refused = Line::open(&house, &old, hello()).await;
+    Line::open(&fixture, &old, hello()).await.unwrap();
+    Line::open(&fixture, &new, hello()).await.unwrap();
+    let refused = Line::open(&fixture, &old, hello()).await;
     assert!(refused.is_err(), "it is good still");
-    house.log.refused(RefusalReason::Revoked).await;
+    fixture.log.refused(RefusalReason::Revoked).await;
     let renewal = v1::RenewRequest::default();
     FleetClient::new(stolen).renew(renewal).await.unwrap_err();
-    Line::open(&house, &new, hello()).await.unwrap();
+    Line::open(&fixture, &new, hello()).await.unwrap();
 }

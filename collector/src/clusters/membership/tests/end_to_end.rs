@@ -221,32 +221,32 @@ impl Counting {
 
 #[tokio::test(start_paused = true)]
 async fn removed_node_is_revoked_despite_a_liar() {
-    let (mut house, _) = Counting::begin(&FIVE).await;
+    let (mut fixture, _) = Counting::begin(&FIVE).await;
     // The name comes from enrolment: no agent has connected yet.
-    let mut views = house.keeper.views();
+    let mut views = fixture.keeper.views();
     views.wait_for(|view| view.name == "pve").await.unwrap();
 
     // pve-01 lies, or has an outdated configuration.
     let liar = node_report(99, &["pve-01", "pve-02"]);
     let honest = node_report(3, &FIVE);
-    let mut agents = house.agents(&FIVE.map(|node| (node, &honest))).await;
+    let mut agents = fixture.agents(&FIVE.map(|node| (node, &honest))).await;
     agents[0].1 = liar;
-    pass(180, &house.keeper, &mut agents).await;
+    pass(180, &fixture.keeper, &mut agents).await;
     let all = FIVE.map(|node| (node.to_owned(), NodeStanding::Enrolled));
-    assert_eq!(house.standings(), all);
+    assert_eq!(fixture.standings(), all);
 
     for (_, reported) in &mut agents[1..4] {
         *reported = node_report(4, &FOUR);
     }
     // The new list has not settled yet.
-    pass(45, &house.keeper, &mut agents).await;
-    assert_eq!(house.standings(), all);
-    pass(60, &house.keeper, &mut agents).await;
+    pass(45, &fixture.keeper, &mut agents).await;
+    assert_eq!(fixture.standings(), all);
+    pass(60, &fixture.keeper, &mut agents).await;
     let mut expect = all.clone();
     expect[4].1 = NodeStanding::Left;
-    assert_eq!(house.standings(), expect);
+    assert_eq!(fixture.standings(), expect);
 
-    house.roster.update_keepers().await.unwrap();
+    fixture.roster.update_keepers().await.unwrap();
     let (mut gone, _) = agents.pop().unwrap();
     let why = loop {
         match gone.received.recv().await.unwrap() {
@@ -255,26 +255,26 @@ async fn removed_node_is_revoked_despite_a_liar() {
         }
     };
     expect!["most nodes of the cluster no longer have pve-05 in their nodelist: if this is a mistake, put it back into /etc/pve/corosync.conf"].assert_eq(why.message());
-    pass(10, &house.keeper, &mut agents).await;
-    assert_eq!(house.keeper.view().nodes.len(), 4);
-    assert_eq!(house.keeper.view().findings, []);
+    pass(10, &fixture.keeper, &mut agents).await;
+    assert_eq!(fixture.keeper.view().nodes.len(), 4);
+    assert_eq!(fixture.keeper.view().findings, []);
 
     // The removal was a mistake and is undone.
     for (_, reported) in &mut agents[1..4] {
         *reported = node_report(5, &FIVE);
     }
-    pass(20, &house.keeper, &mut agents).await;
-    assert_eq!(house.standings(), all);
+    pass(20, &fixture.keeper, &mut agents).await;
+    assert_eq!(fixture.standings(), all);
 
     for (_, reported) in &mut agents[1..4] {
         *reported = node_report(6, &FOUR);
     }
-    pass(80, &house.keeper, &mut agents).await;
+    pass(80, &fixture.keeper, &mut agents).await;
     let in_hours = |hours: u64| Timestamp::now() + Duration::from_secs(hours * 3_600);
-    assert_eq!(house.identities.revoke_left(in_hours(23)).unwrap(), []);
-    house.identities.revoke_left(in_hours(25)).unwrap();
+    assert_eq!(fixture.identities.revoke_left(in_hours(23)).unwrap(), []);
+    fixture.identities.revoke_left(in_hours(25)).unwrap();
     expect[4].1 = NodeStanding::Removed;
-    assert_eq!(house.standings(), expect);
+    assert_eq!(fixture.standings(), expect);
 }
 
 /// An attacker with the key of pve-01 invents nodes to outvote the others, and claims the name of
@@ -282,7 +282,7 @@ async fn removed_node_is_revoked_despite_a_liar() {
 #[tokio::test(start_paused = true)]
 async fn stolen_key_cannot_invent_or_impersonate_nodes() {
     const INVENTED: [&str; 6] = ["pve-01", "pve-81", "pve-82", "pve-83", "pve-84", "pve-85"];
-    let (house, peers) = Counting::begin(&FIVE).await;
+    let (fixture, peers) = Counting::begin(&FIVE).await;
     let ask = |names: &[&str]| {
         let nodelist = names.iter().map(|name| (*name).to_owned()).collect();
         let request = v1::ClusterTokenRequest { nodelist };
@@ -291,11 +291,11 @@ async fn stolen_key_cannot_invent_or_impersonate_nodes() {
             enrolment: Vec::new(),
         };
         let now = Timestamp::now();
-        let answer = renew::cluster_token(&house.identities, &addresses, &peers[0], request, now);
+        let answer = renew::cluster_token(&fixture.identities, &addresses, &peers[0], request, now);
         answer.unwrap().token.parse::<JoinToken>().unwrap()
     };
     let refused = |token: &JoinToken, node: &str| {
-        let asked = ask_to_enrol(&house.identities, token, node, Timestamp::now());
+        let asked = ask_to_enrol(&fixture.identities, token, node, Timestamp::now());
         asked.unwrap_err().to_string()
     };
     let token = ask(&INVENTED);
@@ -306,13 +306,13 @@ async fn stolen_key_cannot_invent_or_impersonate_nodes() {
     }
 
     // Even with an operator's token, the invented nodes have no vote.
-    enrol(&house.identities, &INVENTED[1..]);
+    enrol(&fixture.identities, &INVENTED[1..]);
     let (lie, honest) = (node_report(99, &INVENTED), node_report(3, &FIVE));
     let mut reported: Vec<(&str, &NodeReport)> =
         INVENTED.iter().map(|node| (*node, &lie)).collect();
     reported.extend(["pve-03", "pve-04", "pve-05"].map(|node| (node, &honest)));
-    let mut agents = house.agents(&reported).await;
-    pass(180, &house.keeper, &mut agents).await;
+    let mut agents = fixture.agents(&reported).await;
+    pass(180, &fixture.keeper, &mut agents).await;
     let mut expect = FIVE
         .map(|node| (node.to_owned(), NodeStanding::Enrolled))
         .to_vec();
@@ -321,7 +321,7 @@ async fn stolen_key_cannot_invent_or_impersonate_nodes() {
             .iter()
             .map(|node| ((*node).to_owned(), NodeStanding::Left)),
     );
-    assert_eq!(house.standings(), expect);
+    assert_eq!(fixture.standings(), expect);
 
     let why = refused(&ask(&["pve-01", "pve-02"]), "pve-02");
     let (reason, _key) = why.split_once(" --key ").unwrap();

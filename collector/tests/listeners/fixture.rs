@@ -1,4 +1,4 @@
-//! The test fixture `House`: an in-process collector, and clients that connect over real TLS.
+//! The test fixture: an in-process collector, and clients that connect over real TLS.
 
 use std::fmt::Write as _;
 use std::io;
@@ -124,7 +124,7 @@ impl Log {
     }
 }
 
-pub(crate) struct House {
+pub(crate) struct Fixture {
     pub(crate) state: tempfile::TempDir,
     pub(crate) fleet: SocketAddr,
     pub(crate) enrolment: SocketAddr,
@@ -136,7 +136,7 @@ pub(crate) struct House {
     _logging: tracing::subscriber::DefaultGuard,
 }
 
-impl Drop for House {
+impl Drop for Fixture {
     fn drop(&mut self) {
         self.serving.abort();
     }
@@ -144,13 +144,13 @@ impl Drop for House {
 
 /// A client's credentials: certificate chain, key and trusted CAs.
 #[derive(Debug, Clone)]
-pub(crate) struct Badge {
+pub(crate) struct ClientCert {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: Vec<u8>,
     pub(crate) trust: Vec<CertificateDer<'static>>,
 }
 
-impl Badge {
+impl ClientCert {
     pub(crate) fn of(answer: v1::EnrolResponse, key: &rcgen::KeyPair) -> Self {
         let credentials = answer.credentials.unwrap();
         Self {
@@ -166,7 +166,7 @@ impl Badge {
     }
 }
 
-impl House {
+impl Fixture {
     /// Starts a collector with a stub Fleet service that answers heartbeats.
     pub(crate) async fn open() -> Self {
         Self::with_services(async |collector: &Collector| {
@@ -265,11 +265,11 @@ impl House {
         new.token
     }
 
-    pub(crate) async fn enrol(&self, token: &JoinToken, node: &str) -> Result<Badge, Status> {
+    pub(crate) async fn enrol(&self, token: &JoinToken, node: &str) -> Result<ClientCert, Status> {
         let key = rcgen::KeyPair::generate().unwrap();
         let request = request(token, node, &key);
         let answer = self.ask_to_enrol(token, request).await?;
-        Ok(Badge::of(answer, &key))
+        Ok(ClientCert::of(answer, &key))
     }
 
     /// Enrols a node and approves it if necessary, like an operator who suspects nothing.
@@ -277,7 +277,7 @@ impl House {
         &self,
         token: &JoinToken,
         node: &str,
-    ) -> Result<Badge, Status> {
+    ) -> Result<ClientCert, Status> {
         let key = rcgen::KeyPair::generate().unwrap();
         loop {
             match self.ask_to_enrol(token, request(token, node, &key)).await {
@@ -287,7 +287,7 @@ impl House {
                     let now = Timestamp::now();
                     self.identities.approve(node, None, None, now).unwrap();
                 }
-                answer => return Ok(Badge::of(answer?, &key)),
+                answer => return Ok(ClientCert::of(answer?, &key)),
             }
         }
     }
@@ -306,18 +306,18 @@ impl House {
     }
 
     /// Enrols a node and returns its credentials.
-    pub(crate) async fn agent(&self, node: &str) -> Badge {
+    pub(crate) async fn agent(&self, node: &str) -> ClientCert {
         let token = self.token(1).await;
         self.enrol(&token, node).await.unwrap()
     }
 
-    pub(crate) fn person(&self, role: Role, name: &str) -> Badge {
+    pub(crate) fn person(&self, role: Role, name: &str) -> ClientCert {
         let identity = Identity::person(None, role, NodeName::new(name).unwrap()).unwrap();
         let (issued, key) = self
             .identities
             .add_person(&identity, Timestamp::now())
             .unwrap();
-        Badge {
+        ClientCert {
             chain: vec![CertificateDer::from(issued.der)],
             key: key.serialize_der(),
             trust: self.identities.trust().unwrap().cas,
@@ -325,8 +325,8 @@ impl House {
     }
 
     /// Records the node as if it had opened a stream.
-    pub(crate) fn mark_connected(&self, badge: &Badge) {
-        let certificate = self.identities.certificate(&badge.chain[0]).unwrap();
+    pub(crate) fn mark_connected(&self, cert: &ClientCert) {
+        let certificate = self.identities.certificate(&cert.chain[0]).unwrap();
         let certificate = certificate.unwrap();
         let peer = Peer {
             identity: certificate.identity,
@@ -338,8 +338,8 @@ impl House {
     }
 
     /// In TLS 1.3 a refusal arrives after the handshake, before the first call or during it. Here it is always the call that fails.
-    pub(crate) async fn connect(&self, badge: &Badge) -> Channel {
-        match dial(&self.fleet.to_string(), badge.config()).await {
+    pub(crate) async fn connect(&self, cert: &ClientCert) -> Channel {
+        match dial(&self.fleet.to_string(), cert.config()).await {
             Err(proto::dial::DialError::Refused { .. }) => {
                 Channel::from_static("http://127.0.0.1:0").connect_lazy()
             }
@@ -347,31 +347,31 @@ impl House {
         }
     }
 
-    pub(crate) async fn gate(&self, badge: &Badge) -> GateClient<Channel> {
-        GateClient::new(self.connect(badge).await)
+    pub(crate) async fn gate(&self, cert: &ClientCert) -> GateClient<Channel> {
+        GateClient::new(self.connect(cert).await)
     }
 
     /// Opens a stream and waits for its first response.
-    pub(crate) async fn stream(&self, badge: &Badge) -> Result<Talk, Status> {
-        let mut client = FleetClient::new(self.connect(badge).await);
+    pub(crate) async fn stream(&self, cert: &ClientCert) -> Result<OpenStream, Status> {
+        let mut client = FleetClient::new(self.connect(cert).await);
         let (sender, outgoing) = mpsc::channel(4);
         sender.send(heartbeat(1)).await.unwrap();
         let answer = client.stream(ReceiverStream::new(outgoing)).await?;
-        let mut talk = Talk {
+        let mut opened = OpenStream {
             sender,
             incoming: answer.into_inner(),
         };
-        talk.incoming.message().await?;
-        Ok(talk)
+        opened.incoming.message().await?;
+        Ok(opened)
     }
 
     /// Asserts that this client can still open a stream and get answers.
-    pub(crate) async fn assert_serves(&self, badge: &Badge) {
-        let mut talk = timeout(TIMEOUT, self.stream(badge))
+    pub(crate) async fn assert_serves(&self, cert: &ClientCert) {
+        let mut opened = timeout(TIMEOUT, self.stream(cert))
             .await
             .expect("a good client is kept waiting")
             .unwrap();
-        talk.answers(2).await;
+        opened.answers(2).await;
     }
 }
 
@@ -402,12 +402,12 @@ fn keepers(collector: &Collector) -> Keepers {
 }
 
 /// An open stream.
-pub(crate) struct Talk {
+pub(crate) struct OpenStream {
     pub(crate) sender: mpsc::Sender<v1::AgentMessage>,
     pub(crate) incoming: Streaming<v1::CollectorMessage>,
 }
 
-impl Talk {
+impl OpenStream {
     pub(crate) async fn answers(&mut self, number: u64) {
         self.sender.send(heartbeat(number)).await.unwrap();
         let answer = self.incoming.message().await.unwrap().unwrap();
