@@ -52,7 +52,7 @@ struct CollectorCli {
 enum CollectorCommand {
     Run(run::Args),
     Init(init::Args),
-    /// Tokens with which nodes join
+    /// Tokens that let nodes join
     #[command(subcommand)]
     Token(token::TokenCommand),
     /// Certificates for operators and viewers
@@ -61,7 +61,7 @@ enum CollectorCommand {
     /// Keys for screens and programs, which open the page without a login
     #[command(subcommand)]
     Key(key::KeyCommand),
-    /// The nodes that are enrolled
+    /// Enrolled nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
     Audit(command::audit::Args),
@@ -71,7 +71,7 @@ enum CollectorCommand {
     #[command(subcommand)]
     Ca(command::ca::CaCommand),
     Move(command::move_store::Args),
-    /// Several collectors as one, on PostgreSQL
+    /// Several collectors that share one PostgreSQL database
     #[command(subcommand)]
     Member(command::member::MemberCommand),
     CheckConfig(check_config::Args),
