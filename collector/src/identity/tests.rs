@@ -15,7 +15,7 @@ fn at(hours: u64) -> Timestamp {
     Timestamp::from_second(1_800_000_000).unwrap() + Duration::from_secs(hours * 3_600)
 }
 
-fn house() -> (tempfile::TempDir, Identities) {
+fn new_identities() -> (tempfile::TempDir, Identities) {
     let dir = tempfile::tempdir().unwrap();
     let identities = Identities::init(dir.path(), &[], at(0)).unwrap();
     (dir, identities)
@@ -89,7 +89,7 @@ fn an_id_is_a_uuid() {
 #[test]
 fn database_is_private_and_survives_a_restart() {
     use std::os::unix::fs::PermissionsExt as _;
-    let (dir, identities) = house();
+    let (dir, identities) = new_identities();
     let (id, ca) = (identities.authority(), identities.signs().unwrap());
     let path = dir.path().join(DATABASE);
     let mode = path.metadata().unwrap().permissions().mode();
@@ -103,7 +103,7 @@ fn database_is_private_and_survives_a_restart() {
 
 #[test]
 fn a_database_of_a_newer_version_is_refused() {
-    let (dir, identities) = house();
+    let (dir, identities) = new_identities();
     drop(identities);
     let database = Connection::open(dir.path().join(DATABASE)).unwrap();
     database.execute_batch("PRAGMA user_version = 99").unwrap();
@@ -123,7 +123,7 @@ fn a_database_of_a_newer_version_is_refused() {
 
 #[test]
 fn no_secret_is_in_the_database() {
-    let (dir, identities) = house();
+    let (dir, identities) = new_identities();
     let new = identities.make_token(None, 1, HOUR, at(0)).unwrap();
     let (_, key) = identities
         .add_person(
@@ -144,7 +144,7 @@ fn no_secret_is_in_the_database() {
 
 #[test]
 fn enrolment_is_open_while_a_token_is_valid() {
-    let (_dir, identities) = house();
+    let (_dir, identities) = new_identities();
     let is_open = |hours| identities.is_enrolment_open(at(hours)).unwrap();
     assert!(!is_open(0));
     let short = identities.make_token(None, 2, HOUR, at(0)).unwrap();
@@ -163,7 +163,7 @@ fn enrolment_is_open_while_a_token_is_valid() {
 
 #[test]
 fn revoked_node_cannot_renew_or_get_tokens() {
-    let (_dir, identities) = house();
+    let (_dir, identities) = new_identities();
     let token = identities.make_token(None, 2, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
     identities.revoke_node("pve-01", None, at(0)).unwrap();
@@ -180,7 +180,7 @@ fn revoked_node_cannot_renew_or_get_tokens() {
 
 #[test]
 fn excess_cluster_tokens_are_revoked() {
-    let (_dir, identities) = house();
+    let (_dir, identities) = new_identities();
     let token = identities.make_token(None, 1, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
     for hour in 0..70 {

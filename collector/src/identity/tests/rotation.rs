@@ -31,7 +31,7 @@ fn refused(step: Result<RotationOutcome, RotationError>, names: &[&str]) {
 
 #[test]
 fn step_is_refused_until_all_are_ready() {
-    let (dir, identities) = house();
+    let (dir, identities) = new_identities();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let first = enrol(&identities, &token, "pve-01", at(0)).unwrap();
     enrol(&identities, &token, "pve-02", at(0)).unwrap();
@@ -112,7 +112,7 @@ fn step_is_refused_until_all_are_ready() {
 
 #[test]
 fn forced_rotation_lists_locked_out_nodes() {
-    let (_dir, identities) = house();
+    let (_dir, identities) = new_identities();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
     identities.rotate(at(0)).unwrap();
@@ -131,7 +131,7 @@ fn forced_rotation_lists_locked_out_nodes() {
 /// The older stream was opened with the previous certificate.
 #[test]
 fn late_report_from_older_stream_is_ignored() {
-    let (_dir, identities) = house();
+    let (_dir, identities) = new_identities();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let first = peer(
         &identities,
@@ -149,7 +149,7 @@ fn late_report_from_older_stream_is_ignored() {
 
 #[test]
 fn person_needs_one_new_file_per_rotation() {
-    let (_dir, identities) = house();
+    let (_dir, identities) = new_identities();
     anna(&identities);
     let new = identities.rotate(at(0)).unwrap().ca;
     refused(identities.switch(false, at(0)), &["anna"]);
@@ -169,7 +169,7 @@ fn person_needs_one_new_file_per_rotation() {
 /// Schema version 1 had no room for a second CA.
 #[test]
 fn migration_keeps_the_only_ca() {
-    let (dir, identities) = house();
+    let (dir, identities) = new_identities();
     let token = identities.make_token(None, 9, HOUR, at(0)).unwrap();
     let issued = enrol(&identities, &token, "pve-01", at(0)).unwrap();
     let ca = identities.signs().unwrap();
