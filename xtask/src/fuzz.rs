@@ -21,19 +21,19 @@ const MAX_LEN: &str = "65536";
 /// Using more memory for a 64 KiB input counts as unbounded growth.
 const MEMORY_MB: u32 = 512;
 
-/// Throws bytes at every parser of facts, and at what reads the messages of strangers and agents
+/// Fuzz the fact parsers and the collector's message decoders
 #[derive(Debug, Clone, clap::Args)]
 pub struct Fuzz {
-    /// How long each of them is fed
+    /// Time to spend on each target
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Draws the bytes; random if it is not named
+    /// Seed for the fuzzer [default: random]
     #[arg(long)]
     seed: Option<u32>,
-    /// Builds them without optimisation: sooner done, and overflows are found, but far fewer bytes are thrown
+    /// Use a debug build: it compiles faster and detects overflows, but runs far fewer inputs
     #[arg(long)]
     debug: bool,
-    /// Only this one, by its name in tests/fuzz/src/main.rs
+    /// Run only this target; see tests/fuzz/src/main.rs for the names
     #[arg(long)]
     parser: Option<String>,
 }
@@ -57,7 +57,7 @@ pub(crate) fn run(args: &Fuzz) -> Result<()> {
     build
         .args(["--target", host.trim()])
         .env("RUSTFLAGS", COVERAGE);
-    shell::run(&mut build).context("the fuzzer cannot be built")?;
+    shell::run(&mut build).context("cannot build the fuzzer")?;
     // Without a parser name, the program lists all parsers.
     let parsers = shell::output(&mut Command::new(&program))?;
     let parsers = parsers.lines().map(str::to_owned);
@@ -125,7 +125,7 @@ fn feed(program: &Path, parser: &str, args: &Fuzz) -> Result<Fuzzed> {
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(
         output.status.success(),
-        "{parser} failed; the bytes are in {}:\n{}",
+        "{parser} failed; the input is in {}:\n{}",
         findings.display(),
         said.lines()
             .rev()
@@ -138,7 +138,8 @@ fn feed(program: &Path, parser: &str, args: &Fuzz) -> Result<Fuzzed> {
     );
     let stat = |name: &str| {
         let value = said.lines().find_map(|line| line.strip_prefix(name));
-        let value = value.with_context(|| format!("{parser} does not say {name}"))?;
+        let value =
+            value.with_context(|| format!("{name} is missing from the output of {parser}"))?;
         value.trim().parse::<u64>().context("no number")
     };
     let fuzzed = Fuzzed {

@@ -13,12 +13,12 @@ use clap::builder::PossibleValuesParser;
 
 use crate::record;
 
-/// Plays one long check for a while, and adds what comes out to docs/measured
+/// Continue a long-running check, and append the results to docs/measured
 #[derive(Debug, clap::Args)]
 pub struct Gather {
     #[arg(value_parser = PossibleValuesParser::new(FIGURES.iter().map(|figure| figure.name)))]
     name: String,
-    /// No part begins that would not end within this
+    /// Time limit; a part is started only if it can finish in time
     #[arg(long, default_value_t = 20)]
     minutes: u64,
 }
@@ -119,7 +119,7 @@ const FIGURES: [Figure; 13] = [
 
 pub(crate) fn run(args: &Gather) -> Result<()> {
     let Some(figure) = FIGURES.iter().find(|figure| figure.name == args.name) else {
-        bail!("there is no figure of this name");
+        bail!("unknown check");
     };
     let path = PathBuf::from(format!("docs/measured/{}.txt", figure.name));
     let (begun, mut longest) = (Instant::now(), Duration::ZERO);
@@ -138,7 +138,7 @@ pub(crate) fn run(args: &Gather) -> Result<()> {
         gathered.parts.push(line);
         gathered.write(&path, figure)?;
         if result.is_err() {
-            bail!("seed {seed} failed; it is kept in {}", path.display());
+            bail!("seed {seed} failed; recorded in {}", path.display());
         }
         longest = longest.max(part.elapsed());
     }
@@ -155,19 +155,19 @@ fn play(figure: &Figure, seed: u64) -> Result<Result<String, String>> {
     println!("$ {words}");
     let mut shell = Command::new("sh");
     let output = shell.args(["-c", &format!("{words} 2>&1")]).output()?;
-    let said = String::from_utf8_lossy(&output.stdout);
+    let stdout = String::from_utf8_lossy(&output.stdout);
     if !output.status.success() {
-        println!("{said}");
-        let last = said.lines().rfind(|line| !line.trim().is_empty());
-        return Ok(Err(format!("FAILED: {}", last.unwrap_or("without a word"))));
+        println!("{stdout}");
+        let last = stdout.lines().rfind(|line| !line.trim().is_empty());
+        return Ok(Err(format!("FAILED: {}", last.unwrap_or("no output"))));
     }
     let begins = format!("{many} ");
-    let results: Vec<&str> = said
+    let results: Vec<&str> = stdout
         .lines()
         .filter(|line| line.starts_with(&begins))
         .collect();
     if results.is_empty() {
-        bail!("it passed, but no line of it begins with {many}:\n{said}");
+        bail!("the check passed, but no output line begins with {many}:\n{stdout}");
     }
     Ok(Ok(results.join("; ")))
 }

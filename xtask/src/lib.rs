@@ -1,8 +1,8 @@
-//! `cargo xtask`: the project's own commands. `cargo xtask test` is the test command.
+//! `cargo xtask`: development commands, such as `cargo xtask test`.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "it talks to a developer at a terminal"
+    reason = "this is a command-line tool"
 )]
 
 mod apt;

@@ -1,5 +1,5 @@
 //! `cargo xtask`.
-#![allow(clippy::print_stderr, reason = "it talks to a developer at a terminal")]
+#![allow(clippy::print_stderr, reason = "this is a command-line tool")]
 
 use std::process::ExitCode;
 

@@ -19,7 +19,7 @@ pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {
     let path = PathBuf::from("docs/measured").join(format!("{name}.txt"));
     std::fs::create_dir_all("docs/measured")?;
     std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
-    println!("kept in {}", path.display());
+    println!("saved to {}", path.display());
     Ok(())
 }
 

@@ -40,7 +40,7 @@ impl Release {
         let name = &self.name;
         match self.number {
             None => bail!(
-                "packages are built on Debian {OLDEST} or later, and this is {name}: take a Debian {OLDEST} (a container will do)"
+                "packages are built on Debian {OLDEST} or later, and this is {name}: use Debian {OLDEST}, for example in a container"
             ),
             Some(number) if number < OLDEST => bail!(
                 "packages are built on Debian {OLDEST} or later, and this is {name}: corosync's libraries are too old there"
@@ -49,7 +49,7 @@ impl Release {
                 Ok("built on Debian 12: for Debian 12 and 13, Proxmox VE 8 and 9".to_owned())
             }
             Some(number) => Ok(format!(
-                "built on Debian {number}: for that release and later ones alone; build on Debian {OLDEST} for Proxmox VE 8 as well"
+                "built on Debian {number}: for that release and later ones only; build on Debian {OLDEST} for Proxmox VE 8 as well"
             )),
         }
     }
@@ -86,7 +86,7 @@ mod tests {
         assert!(fits.contains("for Debian 12 and 13"), "{fits}");
         let thirteen = TWELVE.replace("12", "13");
         let fits = Release::read(&thirteen).fits().unwrap();
-        assert!(fits.contains("later ones alone"), "{fits}");
+        assert!(fits.contains("later ones only"), "{fits}");
         let of = |text| Release::read(text).runners().len();
         assert_eq!((of(TWELVE), of(&thirteen), of(FEDORA)), (2, 1, 0));
         let eleven = TWELVE.replace("12", "11");
@@ -94,8 +94,8 @@ mod tests {
             (eleven.as_str(), "Debian GNU/Linux 11"),
             (FEDORA, "Fedora Linux 41"),
         ] {
-            let said = Release::read(text).fits().unwrap_err().to_string();
-            assert!(said.contains(&format!("this is {name}")), "{said}");
+            let message = Release::read(text).fits().unwrap_err().to_string();
+            assert!(message.contains(&format!("this is {name}")), "{message}");
         }
     }
 

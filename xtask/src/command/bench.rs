@@ -2,38 +2,39 @@
 
 use std::path::PathBuf;
 
-/// Measures Quorate beside its peers from Debian. Needs root, and a machine with nothing else to do
+/// Benchmark Quorate against similar tools from Debian (needs root and an idle machine)
 #[derive(Debug, clap::Args)]
 pub struct Bench {
-    /// Only these parts
+    /// Run only these benchmarks
     pub parts: Vec<BenchPart>,
-    /// Writes the results into docs
+    /// Write the results to docs
     #[arg(long)]
     pub record: bool,
-    /// fleet: the numbers of agents, rising
+    /// fleet: the numbers of agents, in ascending order
     #[arg(long, value_delimiter = ',', default_value = "8,808,9200,10000")]
     pub agents: Vec<usize>,
-    /// footprint: how long it is measured
+    /// footprint: the duration of the measurement
     #[arg(long, default_value_t = 240)]
     pub seconds: u64,
-    /// footprint: another agent than one of this tree, built as it is shipped
+    /// footprint: the agent binary to measure, instead of a release build of this tree
     #[arg(long, value_name = "PATH")]
     pub agent: Option<PathBuf>,
-    /// commands: how often each is run
+    /// commands: the number of runs of each command
     #[arg(long, default_value_t = 50)]
     pub runs: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum BenchPart {
-    /// From a dead switch to the webhook, beside Prometheus with Alertmanager (6 min)
+    /// Time from a switch failure to the webhook, compared with Prometheus and Alertmanager (6 min)
     Detect,
-    /// One agent beside node_exporter, netdata, zabbix-agent2 and collectd (6 min)
+    /// Resource usage of an agent, compared with node_exporter, netdata, zabbix-agent2 and collectd
+    /// (6 min)
     Footprint,
-    /// Durable events a second, beside two sinks (3 min)
+    /// Events written to disk per second, compared with two other sinks (3 min)
     Ingest,
-    /// Memory and processor of a collector with 8 to 10,000 agents (18 min)
+    /// Memory and CPU usage of a collector with 8 to 10,000 agents (18 min)
     Fleet,
-    /// The commands and rules that people wait for
+    /// Latency of interactive commands and of the rules
     Commands,
 }

@@ -1,13 +1,13 @@
 //! `cargo xtask demo`: runs a local cluster with agents and a collector, and shows one incident
 //! from start to finish.
 
-/// Shows Quorate on a cluster of eight nodes on this machine, while you look on; Ctrl-C ends it at any time
+/// Run a demo with an eight-node cluster on this machine (Ctrl-C stops it)
 #[derive(Debug, clap::Args)]
 pub struct Demo {
     /// Seconds between two steps
     #[arg(long, default_value_t = 4, value_name = "SECONDS")]
     pub pause: u64,
-    /// Plays recorded nodes instead of real ones; so it is without root
+    /// Replay recorded nodes instead of starting real ones; does not need root
     #[arg(long)]
     pub recorded: bool,
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask lab`: real kernels, systemds and packages.
+//! `cargo xtask lab`: tests against a real kernel, systemd and the Debian packages.
 
 use std::path::PathBuf;
 
@@ -12,14 +12,14 @@ pub struct Lab {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum LabTask {
-    /// Make the captures of crates/facts/fixtures/ anew: bonds in every state, and whole trees of a node.
+    /// Capture the bonding and node fixtures in crates/facts/fixtures again
     Captures {
-        /// Where they go [default: crates/facts/fixtures]
+        /// Output directory [default: crates/facts/fixtures]
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
     },
     Agent(Agent),
-    /// Reboot the machine below the agent: is it announced, and kept, before the agent is stopped?
+    /// Reboot the machine, and check that the agent records the shutdown before it stops
     Shutdown,
     Packages(Packages),
     Power(Power),
@@ -27,57 +27,57 @@ pub enum LabTask {
     Units(Units),
 }
 
-/// Run agent and collector by the units that are shipped: does the agent see all that it sees without a sandbox?
+/// Run the shipped systemd units, and check that the sandbox hides nothing from the agent
 #[derive(Debug, clap::Args)]
 pub struct Units {
-    /// On the emulated machine, with bonds and LACP: minutes instead of seconds
+    /// Use the emulated machine, which has bonds and LACP but takes minutes
     #[arg(long)]
     pub emulated: bool,
 }
 
-/// Put the agent before real bonds, bridges, corosync and a journal, and look whether it sees what changes
+/// Change real bonds, bridges, corosync and the journal, and check that the agent reports it
 #[derive(Debug, Default, clap::Args)]
 pub struct Agent {
-    /// Another binary than a debug build of this tree
+    /// The agent binary to test, instead of a debug build of this tree
     #[arg(long, value_name = "PATH")]
     pub agent: Option<PathBuf>,
-    /// Where the snapshots of cases that were not seen go [default: target/lab]
+    /// Directory for the snapshots of failed cases [default: target/lab]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
 }
 
-/// Install the packages on a whole site, let it fail, upgrade it in the middle, and purge it
+/// Install the packages on a cluster, inject failures, upgrade and purge
 #[derive(Debug, clap::Args)]
 pub struct Packages {
-    /// Nodes of the cluster, the collector's machine not counted
+    /// Number of nodes, not counting the collector's machine
     #[arg(long, value_name = "N", default_value_t = DEFAULT_NODES, value_parser = clap::value_parser!(u8).range(3..=8))]
     pub nodes: u8,
-    /// Keep the result in docs/measured/lab-packages.txt
+    /// Write the result to docs/measured/lab-packages.txt
     #[arg(long)]
     pub record: bool,
 }
 
-/// Cut the power of a machine with a collector, again and again, and look whether it kept what it promised
+/// Cut a collector's power repeatedly, and check that no acknowledged data is lost
 #[derive(Debug, clap::Args)]
 pub struct Power {
-    /// How often
+    /// Number of power cuts
     #[arg(long, default_value_t = 20)]
     pub cuts: u32,
-    /// The same seed cuts after the same times
+    /// Seed for the timing of the cuts
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 }
 
-/// Play failures on a cluster with real bonds, VLANs and corosyncs, and look whether each is told as one incident
+/// Inject failures into a cluster with real bonds and VLANs, and check that each opens one incident
 #[derive(Debug, clap::Args)]
 pub struct Stories {
-    /// Other binaries than a debug build of this tree: a directory with all three
+    /// Directory with the three binaries to test, instead of a debug build of this tree
     #[arg(long, value_name = "DIR")]
     pub binaries: Option<PathBuf>,
-    /// Where the incidents of stories that were told otherwise go [default: target/lab]
+    /// Directory for the incidents of failed scenarios [default: target/lab]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Keep the result in docs/measured/lab-stories.txt
+    /// Write the result to docs/measured/lab-stories.txt
     #[arg(long)]
     pub record: bool,
 }

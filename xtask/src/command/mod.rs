@@ -9,7 +9,7 @@ pub mod rack;
 
 use crate::{deb, fuzz, gather, test};
 
-/// The project's own commands
+/// Development commands for Quorate
 #[derive(Debug, clap::Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 pub struct Cli {
@@ -21,11 +21,11 @@ pub struct Cli {
 pub enum Command {
     Demo(demo::Demo),
     Test(test::Test),
-    /// Checks what can be read: format, links, dependencies, clippy, documentation, generated code
+    /// Run the static checks, such as rustfmt, clippy, rustdoc and shellcheck
     Lint,
     Deb(deb::Deb),
     Fuzz(fuzz::Fuzz),
-    /// Makes the code of the wire from the .proto files
+    /// Generate the Rust code for the .proto files
     Gen,
     Oracle(oracle::Oracle),
     Rack(rack::Rack),

@@ -1,18 +1,18 @@
-//! `cargo xtask oracle`: the model's quorum machine against corosync's own votequorum.
+//! `cargo xtask oracle`: compares the quorum crate with corosync's votequorum.
 
-/// Plays random stories in corosync-vqsim and in the model, and compares (needs root)
+/// Compare the quorum crate with corosync-vqsim on random scenarios (needs root)
 #[derive(Debug, Clone, clap::Args)]
 pub struct Oracle {
-    /// How many clusters are drawn
+    /// Number of random clusters
     #[arg(long, default_value_t = 500)]
     pub cases: u64,
-    /// Where drawing begins; the same seed draws the same clusters and stories
+    /// Seed for the clusters and scenarios
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// How many simulators run at once: each mostly sleeps
+    /// Number of simulators to run in parallel; they are mostly idle
     #[arg(long, default_value_t = 16)]
     pub jobs: usize,
-    /// Plays only the case of this number, and prints every act
+    /// Run only the case with this number, and print every step
     #[arg(long)]
     pub only: Option<u64>,
 }

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
-/// Takes a picture of every page in Debian's Chromium: light, dark, and as wide as a phone. Needs root
+/// Take light, dark and phone-sized screenshots of every page with Chromium (needs root)
 #[derive(Debug, clap::Args)]
 pub struct Pictures {
-    /// The folder they are written to
+    /// Output directory
     #[arg(default_value = "target/pictures")]
     pub out: PathBuf,
-    /// The made-up cluster whose pages are shown; `crates/web-ui/tests/pages` has all
+    /// The example cluster to show; see `crates/web-ui/tests/pages`
     #[arg(long, value_name = "NAME", default_value = "dead-switch")]
     pub of: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask rack`: failures on a rack of real corosyncs.
+//! `cargo xtask rack`: injects failures into real corosync clusters.
 
 #[derive(Debug, clap::Args)]
 pub struct Rack {
@@ -13,42 +13,42 @@ pub enum RackTask {
     Messages(Messages),
 }
 
-/// Asks what-if about failures, does them to real clusters, and compares
+/// Compare what-if predictions with real failures
 #[derive(Debug, clap::Args)]
 pub struct Truth {
     #[arg(long, default_value_t = 300)]
     pub failures: usize,
-    /// Draws the failures; random if it is not named
+    /// Seed for the failures [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Racks that stand at the same time; a core carries about eight nodes
+    /// Number of clusters to run in parallel; allow one core per eight nodes
     #[arg(long, default_value_t = 2)]
     pub racks: usize,
 }
 
-/// Asks the gate in random situations, then stops the node, and looks whether the others stay quorate
+/// Request verdicts in random situations, then stop the node and check quorum
 #[derive(Debug, clap::Args)]
 pub struct Gate {
     #[arg(long, default_value_t = 60)]
     pub situations: usize,
-    /// Draws the situations; random if it is not named
+    /// Seed for the situations [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
 }
 
-/// Plays each kind of failure on real clusters, and shows what people are told: when, how often, and in which words
+/// Inject each kind of failure, and show the timing, number and text of the alerts
 #[derive(Debug, clap::Args)]
 pub struct Messages {
-    /// So many drawn failures in the place of one of each kind
+    /// Inject this many random failures instead of one of each kind
     #[arg(long, default_value_t = 0)]
     pub drawn: usize,
-    /// Draws the failures; random if it is not named
+    /// Seed for the failures [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Clusters of four nodes that stand at the same time
+    /// Number of four-node clusters to run in parallel
     #[arg(long, default_value_t = 4)]
     pub racks: usize,
-    /// Keeps the result in docs/measured
+    /// Write the result to docs/measured
     #[arg(long)]
     pub record: bool,
 }

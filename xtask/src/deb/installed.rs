@@ -20,15 +20,14 @@ const STEPS: &str = "tests/packages/installed.sh";
 pub(super) fn check(this: &Path, next: &Path) -> Result<String> {
     ensure!(
         shell::is_root(),
-        "only root can make the root of a Debian to install the packages in: run this with sudo"
+        "testing the installation needs root: run this with sudo"
     );
     shell::need(&[("mmdebstrap", "mmdebstrap"), ("unshare", "util-linux")])?;
     let runners = Release::of_this_machine().runners();
-    let newest =
-        "these packages are for a Debian that is newer than all that there is a plain one of here";
+    let newest = "these packages need a newer Debian than any supported test image";
     ensure!(!runners.is_empty(), newest);
     for (_, suite) in &runners {
-        println!("installing them on {suite}");
+        println!("installing the packages on {suite}");
         let base = base(suite)?;
         let root = &this.join(suite);
         remove(root)?;

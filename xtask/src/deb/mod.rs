@@ -31,22 +31,22 @@ pub(crate) const TOOLS: &[(&str, &str)] = &[
     ("pkg-config", "pkg-config"),
 ];
 
-/// Builds the Debian packages, and has lintian look at them
+/// Build the Debian packages and check them with lintian
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Deb {
-    /// Packs the programs of the debug build: soon done, and not to be shipped
+    /// Package the debug build, which is faster but not for release
     #[arg(long)]
     debug: bool,
-    /// Gives the packages another version than that of the changelog
+    /// Override the version in the changelog
     #[arg(long, value_name = "VERSION")]
     version: Option<String>,
-    /// Installs, upgrades, removes and purges them in a plain Debian 12 and 13; of those built on 13 in that alone
+    /// Test install, upgrade, removal and purge on Debian 12 and 13 (only 13 if built on 13)
     #[arg(long)]
     install: bool,
-    /// Builds everything twice, in two folders, and compares the bytes
+    /// Build twice in different directories, and check that the packages are identical
     #[arg(long, conflicts_with = "debug")]
     twice: bool,
-    /// Keeps sizes and results in docs/measured
+    /// Write sizes and results to docs/measured
     #[arg(long, conflicts_with = "debug")]
     record: bool,
 }

@@ -33,7 +33,10 @@ pub(super) fn take(from: &Path, to: &Path) -> Result<Vec<Packed>> {
         fs::rename(&path, &to)?;
         packed.push(Packed::of(to)?);
     }
-    ensure!(packed.len() == LIMITS.len(), "dpkg made {packed:?}");
+    ensure!(
+        packed.len() == LIMITS.len(),
+        "unexpected set of packages: {packed:?}"
+    );
     Ok(packed)
 }
 
@@ -52,7 +55,7 @@ impl Packed {
         let name = file.and_then(|file| file.split('_').next());
         let row = LIMITS.iter().find(|(known, _)| Some(*known) == name);
         let Some((name, limit)) = row else {
-            bail!("{} is no package of ours", path.display());
+            bail!("{} is not a Quorate package", path.display());
         };
         let bytes = fs::metadata(&path)?.len();
         Ok(Self {
@@ -88,7 +91,7 @@ pub(super) fn compare(one: &[Packed], other: &[Packed]) -> Result<String> {
         let is_same = fs::read(&one.path)? == fs::read(&other.path)?;
         ensure!(
             is_same,
-            "{} and {} differ: diffoscope shows where",
+            "{} and {} differ: compare them with diffoscope",
             one.path.display(),
             other.path.display()
         );

@@ -62,7 +62,7 @@ fn shipped(target: &Path) -> Result<PathBuf> {
     let programs = target.join("programs");
     std::fs::create_dir_all(&programs)?;
     for (package, profile) in SHIPPED {
-        println!("building {package} as it is shipped");
+        println!("building {package} for release");
         let mut build = Command::new("cargo");
         build
             .args([
@@ -80,7 +80,7 @@ fn shipped(target: &Path) -> Result<PathBuf> {
         shell::run(&mut build)?;
         let built = target.join(profile).join(package);
         std::fs::copy(&built, programs.join(package))
-            .with_context(|| format!("there is no {}", built.display()))?;
+            .with_context(|| format!("cannot find {}", built.display()))?;
     }
     Ok(programs)
 }

@@ -34,12 +34,12 @@ fn bill(program: &str, tree: &str) -> Result<Value> {
     let components = crates.into_iter().map(|line| {
         let (package, licence) = line
             .split_once('|')
-            .context("cargo tree names no licence")?;
+            .context("cargo tree printed no licence")?;
         let mut words = package.split(' ');
         let (name, version) = (words.next(), words.next());
-        let name = name.context("cargo tree names no crate")?;
+        let name = name.context("cargo tree printed no crate")?;
         let version = version.and_then(|version| version.strip_prefix('v'));
-        let version = version.context("cargo tree names no version")?;
+        let version = version.context("cargo tree printed no version")?;
         Ok(json!({
             "type": "library",
             "name": name,
