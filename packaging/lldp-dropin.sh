@@ -1,10 +1,9 @@
 #!/bin/sh
-# Lets the agent read what lldpd hears, where lldpd is installed: writes the unit's addition, or removes it. It can be run at any
-# time, any number of times; for postinst, postrm and a trigger on lldpd's files.
+# Adds the drop-in that gives the agent access to lldpd, or removes it if lldpd is not installed.
+# Idempotent; called by postinst, postrm and a trigger on lldpd's files.
 #
-# Below /usr/local/lib and /usr/lib a file would be dpkg's, in /etc the admin's; what a package decides while it runs belongs to /run
-# or /var. /run is empty after a boot, so it is /etc, as for what postinst enables, with a name that says whose it is. An admin
-# who wants another one makes a file of the same name with other words: what does not begin as ours is left alone.
+# The drop-in is in /etc because /usr belongs to dpkg and /run is empty after a boot. An admin can
+# replace it: a file with a different first line is left alone.
 set -eu
 
 root=${QUORATE_ROOT:-}
@@ -31,9 +30,9 @@ elif is_ours; then
   changed=yes
 fi
 
-# It holds from the agent's next start; nothing that happens meanwhile is lost. One that does not run stays as it is.
+# Restart a running agent to apply the change. No events are lost.
 if [ "$changed" = yes ] && [ -z "$root" ] && [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
-  # An agent that cannot be started is no reason to leave a package half configured.
+  # A failed restart must not leave the package half configured.
   systemctl try-restart quorate-agent.service || true
 fi

@@ -1,17 +1,18 @@
 #!/bin/sh
-# Lets the agent start where pmxcfs has died: /etc/pve is mounted then, and every look at it fails. systemd cannot set up a unit that
-# names such a path in ReadWritePaths= (226/NAMESPACE, whatever "-" stands before it), so that the setting is taken back as long as it
-# is so. It is run before each start of the agent (quorate-agent-pve.service), and can be run at any time, any number of times.
+# Lets the agent start after pmxcfs has died. /etc/pve is then still mounted, but every access
+# fails. systemd cannot start a unit with such a path in ReadWritePaths= (226/NAMESPACE, even with
+# the "-" prefix), so a drop-in resets the setting while that lasts. Idempotent;
+# quorate-agent-pve.service runs it before each start of the agent.
 #
-# A /etc/pve that is mounted anew below an agent that runs is seen and written without the setting, too.
+# If /etc/pve is mounted again while the agent runs, it is writable without the setting.
 set -eu
 
 root=${QUORATE_ROOT:-}
 dir=$root/run/systemd/system/quorate-agent.service.d
-# Before what an admin adds: his own ReadWritePaths= stay.
+# Sorts before the admin's drop-ins, so that their ReadWritePaths= still apply.
 file=$dir/00-quorate-pve.conf
 
-# That there is none is no matter: systemd leaves out what "-" stands before.
+# A missing /etc/pve is fine: systemd skips paths with the "-" prefix.
 is_dead() {
   said=$(LC_ALL=C stat -L "$root/etc/pve" 2>&1 >/dev/null) && return 1
   case $said in *'No such file or directory'*) return 1 ;; esac
