@@ -1,19 +1,19 @@
-// Keeps an open page true: takes regions as they change, and lets no verdict stand that the collector did not confirm.
-// Without it every page works too, and is loaded anew by the browser.
+// Updates the regions of an open page live, and marks verdicts as unknown when the collector stops
+// confirming them. Without JavaScript, the browser reloads the page periodically instead.
 "use strict";
 (() => {
   const root = document.documentElement;
   const find = (id) => document.getElementById(id);
 
-  // Before the first paint.
+  // Apply the theme before the first paint.
   const theme = "quorate-theme";
   try {
     const chosen = localStorage.getItem(theme);
     if (chosen) root.dataset.theme = chosen;
-  } catch { /* Nothing is kept here: the system's colours it is. */ }
+  } catch { /* Storage is unavailable: use the system theme. */ }
 
   const silentMs = Number(root.dataset.silent);
-  // What the collector's clock is ahead of this one.
+  // The offset of the collector's clock from the browser's.
   let ahead = Number(root.dataset.now) - Date.now();
   const now = () => Date.now() + ahead;
 
@@ -36,8 +36,8 @@
     moment: (at) => day(at) + minute(at),
     second: (at) => day(at) + clock(at),
   };
-  // Times of the collector, on the reader's clock.
-  const tellTimes = (which) => {
+  // Displays the collector's timestamps in the browser's time.
+  const renderTimes = (which) => {
     for (const time of document.querySelectorAll(which)) {
       const text = words[time.dataset.as]?.(new Date(time.dateTime));
       if (text && time.textContent !== text) time.textContent = text;
@@ -52,7 +52,7 @@
     if (icon.getAttribute("href") !== address) icon.href = address;
   };
   const dress = () => {
-    tellTimes("time[data-as]");
+    renderTimes("time[data-as]");
     mark(document.querySelector("[data-mark]")?.dataset.mark);
   };
 
@@ -62,7 +62,7 @@
     window.Idiomorph.morph(old, region, {
       ignoreActiveValue: true,
       callbacks: {
-        // What somebody opened stays open, and what he typed stays there.
+        // Preserve expanded sections and typed input.
         beforeAttributeUpdated: (name, node) => !(name === "open" && node.localName === "details"),
         beforeNodeMorphed: (node) => !(node.localName === "form" && "touched" in node.dataset),
       },
@@ -70,10 +70,10 @@
   };
   const parse = (html) => new DOMParser().parseFromString(html, "text/html");
 
-  // The validator of the page that was loaded, as long as nothing else stands here.
+  // The ETag of the loaded page, until its content changes.
   let known = null;
   let stream;
-  // When the collector was last heard.
+  // The time of the collector's last message.
   let heard = { at: Date.now(), tick: performance.now() };
   const silence = () => Math.max(Date.now() - heard.at, performance.now() - heard.tick);
   const hear = () => {
@@ -89,7 +89,7 @@
     if ("stale" in root.dataset) return;
     root.dataset.stale = "";
     known = null;
-    // What it did not send anew would stay UNKNOWN.
+    // Regions that the stream does not resend would stay UNKNOWN.
     if (stream) stream.isTrue = false;
     const since = `ot live since ${clock(new Date(heard.at))}`;
     const live = find("live");
@@ -108,7 +108,7 @@
     mark("?");
   };
 
-  // A new stream begins with every region.
+  // A new stream starts by sending every region.
   const listen = () => {
     stream?.close();
     if (document.hidden) return;
@@ -117,7 +117,7 @@
     stream.addEventListener("region", (event) => {
       const region = parse(event.data).body.firstElementChild;
       if (region && !find(region.id)) {
-        // Another page stands at this address now, such as an error: nothing of the old one holds.
+        // The URL now serves a different page, such as an error, so the old content is invalid.
         event.target.close();
         doubt();
         return location.reload();
@@ -127,7 +127,7 @@
       dress();
     });
     stream.addEventListener("alive", (event) => {
-      // A late stream tells what was true.
+      // A delayed stream delivers stale data.
       const at = Number(event.data) - performance.now();
       event.target.newest = Math.max(at, event.target.newest ?? at);
       if (event.target.newest - at > silentMs) {
@@ -140,7 +140,8 @@
     });
   };
 
-  // The whole page as it is now: for links that only change what is shown, and where no stream comes through.
+  // Fetches the whole page. Used for links that only change the view, and when streaming is
+  // blocked.
   let loaded = 0;
   const load = async (address) => {
     loaded = Date.now();
@@ -171,14 +172,14 @@
       const isDark = getComputedStyle(root).colorScheme === "dark"
         || (!root.dataset.theme && matchMedia("(prefers-color-scheme: dark)").matches);
       root.dataset.theme = isDark ? "light" : "dark";
-      try { localStorage.setItem(theme, root.dataset.theme); } catch { /* Only for this page, then. */ }
+      try { localStorage.setItem(theme, root.dataset.theme); } catch { /* The theme then applies to this page only. */ }
     });
     document.addEventListener("click", (event) => {
       for (const menu of document.querySelectorAll(".menu[open]")) if (!menu.contains(event.target)) menu.open = false;
     });
     if (!root.dataset.live) return;
 
-    // Each choice of a what-if is an address; only the regions change.
+    // Each what-if selection has its own URL. Update the regions instead of navigating.
     document.addEventListener("click", (event) => {
       const link = event.target.closest?.("a[data-stay]");
       if (!link || event.button || event.ctrlKey || event.metaKey || event.shiftKey) return;
@@ -190,9 +191,9 @@
 
     listen();
     setInterval(watch, 250);
-    setInterval(() => tellTimes("time[data-as=age]"), 1000);
+    setInterval(() => renderTimes("time[data-as=age]"), 1000);
     document.addEventListener("input", (event) => { if (event.target.form) event.target.form.dataset.touched = ""; });
-    // A browser has few connections for all tabs.
+    // Browsers share a small connection limit among all tabs.
     document.addEventListener("visibilitychange", () => { watch(); listen(); });
     addEventListener("pageshow", (event) => { if (event.persisted) { doubt(); watch(); } });
   });
