@@ -1,4 +1,4 @@
-"""An agent and an operator that nobody here wrote: gRPC's own Python, with code generated from the .proto files.
+"""An independent agent and operator client, using grpcio and code generated from the .proto files.
 
 It enrols as a node, streams a small report and a heartbeat, then asks as an operator for the status, the health and the
 list of services. It prints one line of JSON: what it saw.
@@ -29,7 +29,7 @@ DEADLINE_S = 60
 
 
 def generate(protos, out):
-    """Makes Python of the .proto files."""
+    """Generates Python modules from the .proto files."""
     files = [
         os.path.join(folder, name)
         for folder, _, names in os.walk(protos)
@@ -44,7 +44,7 @@ def generate(protos, out):
 
 def channel(address, trust, key=None, chain=None):
     credentials = grpc.ssl_channel_credentials(root_certificates=trust, private_key=key, certificate_chain=chain)
-    # A collector is known by a fixed name, wherever it runs.
+    # The collector's certificate has a fixed name, whatever its address is.
     return grpc.secure_channel(address, credentials, [("grpc.ssl_target_name_override", SERVER_NAME)])
 
 
@@ -53,14 +53,15 @@ def pem(der):
 
 
 def trust_of_token(address, token):
-    """The CA that the token speaks of, as the collector shows it behind its own certificate."""
+    """Returns the CA in the collector's certificate chain that matches the token's fingerprint."""
     prefix = "quorate1_"
     assert token.startswith(prefix), "not a token"
     text = token[len(prefix) :]
     wanted = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))[:32]
     host, port = address.rsplit(":", 1)
     context = ssl.create_default_context()
-    # Nothing is trusted here, and nothing secret is said: only the CA with the right fingerprint is taken along.
+    # This connection is unverified and carries no secret. Only the CA with the token's fingerprint
+    # is used.
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
     context.minimum_version = ssl.TLSVersion.TLSv1_3
@@ -79,7 +80,7 @@ def trust_of_token(address, token):
 def unverified_chain(tls):
     if hasattr(tls, "get_unverified_chain"):
         return tls.get_unverified_chain()
-    # Python 3.11 and 3.12 have it one layer below.
+    # Python 3.11 and 3.12 expose this only in the private module.
     import _ssl
 
     return [shown.public_bytes(_ssl.ENCODING_DER) for shown in tls._sslobj.get_unverified_chain()]
@@ -117,7 +118,7 @@ def message(pb, **said):
 
 
 def stream(args, pb, address, key, chain, trust, ask):
-    """Opens the stream, tells a report and an event, and calls `ask` while it is open."""
+    """Opens the stream, sends a report and an event, and calls `ask` while it is open."""
     outgoing = queue.Queue()
     spool = secrets.token_bytes(16)
     hello = pb.fleet.Hello(
@@ -185,7 +186,7 @@ def query(args, pb):
 
 
 class Generated:
-    """The generated modules, once they are made."""
+    """Holds the generated modules."""
 
     def __init__(self):
         from quorate.v1 import enrolment_pb2, enrolment_pb2_grpc, fact_pb2, fleet_pb2, fleet_pb2_grpc

@@ -1,4 +1,4 @@
-"""A mail server that takes mail by STARTTLS or TLS and only with a login, and writes each one into a folder.
+"""An SMTP server that requires a login over STARTTLS or TLS, and writes each mail to a directory.
 
 mail_server.py PORT starttls|tls CERTIFICATE KEY USER PASSWORD FOLDER
 """

@@ -1,10 +1,11 @@
-# What testing.rs does to its three instances. It runs in their folder, as the user postgres.
+# Manages three PostgreSQL instances for testing.rs. Runs in their directory, as the user postgres.
+# shellcheck shell=sh disable=SC2012,SC2154 # testing.rs sets $address
 PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -1):$PATH
 export HOME="$PWD" LC_ALL=C PGHOST="$PWD" PGCTLTIMEOUT=300
 
 sql() { psql -XAtq -p "544$1" -d "${3:-quorate}" -c "$2"; }
 start() { pg_ctl -s -D "$1" -l "$1.log" -o "-p 544$1 -c cluster_name=pg$1" start >/dev/null; }
-# Without a checkpoint, and without a word to the standbys.
+# Stops an instance without a checkpoint and without notifying the standbys.
 crash() { pg_ctl -s -D "$1" -m immediate stop; }
 primary() { cat primary; }
 standbys() { printf '1\n2\n3\n' | grep -v "$(primary)"; }
@@ -38,10 +39,12 @@ clone() {
     start "$1"
 }
 
-# Promotes the standby that has more of the log, as Patroni does. Prints the old primary, which must be cloned again.
+# Promotes the standby with the most WAL, as Patroni does. Prints the old primary, which must be
+# cloned again.
 fail_over() {
     old=$(primary)
     crash "$old"
+    # shellcheck disable=SC2046 # one argument per standby
     set -- $(for one in $(standbys); do
         while [ "$(sql "$one" "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'")" = 1 ]; do sleep 0.1; done
         sql "$one" "SELECT greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', $one"

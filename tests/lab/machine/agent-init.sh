@@ -1,11 +1,11 @@
 #!/bin/bash
-# Runs inside the lab machine: puts the agent before real bonds, bridges, a real corosync and a real journal, changes
-# something, and looks whether the agent sees it.
+# Runs inside the lab machine. Changes real bonds, bridges, corosync and the journal, and checks
+# that the agent reports each change.
 #
 #   init RESULTS
 #
-# A case that is not seen within a generous time costs the exit code, not the other cases. RESULTS gets the last
-# snapshot of each case that was not seen.
+# A case that times out fails the run, but the other cases continue. Its last snapshot is saved in
+# RESULTS.
 set -eu
 
 results=${1:?usage: init RESULTS}
@@ -22,34 +22,34 @@ here=$(dirname "$0")
 # shellcheck source=agent-node.sh
 . "$here/agent-node.sh"
 
-# An emulated machine needs some seconds for one look, and minutes beside other tests on a slow one.
-patience_s=600
+# Under emulation one snapshot takes seconds, or minutes on a busy host.
+timeout_s=600
 agent=/usr/local/bin/quorate-agent
 install -m 755 "$here/quorate-agent" "$agent"
 now=$results/now.json
 lines=/run/lab-watch.lines
 watcher=
 
-# An agent that does not know the word answers with the exit code of wrong usage.
+# An agent without the `watch` command exits with a usage error.
 has_watch=yes
 status=0
 "$agent" watch --help >/dev/null 2>&1 || status=$?
 if [ "$status" = 64 ]; then
   has_watch=no
-  say "this agent has no watch: what it tells is not checked, only what it sees"
+  log "this agent has no watch: what it tells is not checked, only what it sees"
 fi
 
-# Where the agent looks from: nothing is the machine itself.
+# The command prefix that enters the agent's namespace. Empty for the machine itself.
 from=()
-look_from() { from=("$@"); }
+observe_from() { from=("$@"); }
 
 snapshot() { "${from[@]}" "$agent" snapshot --json > "$now" 2>/run/lab-snapshot.errors; }
 
-seen() { # WHAT FILTER: jq finds it in a snapshot
-  local end=$((SECONDS + patience_s))
+expect_fact() { # WHAT FILTER: jq finds it in a snapshot
+  local end=$((SECONDS + timeout_s))
   until snapshot && jq -e "$2" "$now" >/dev/null; do
     if [ "$SECONDS" -ge "$end" ]; then
-      say "NOT SEEN: $1"
+      log "NOT SEEN: $1"
       cp "$now" "$results/$(printf '%s' "$1" | tr -c 'A-Za-z0-9' '-').json"
       cat /run/lab-snapshot.errors
       failed=1
@@ -57,7 +57,7 @@ seen() { # WHAT FILTER: jq finds it in a snapshot
     fi
     sleep 0.5
   done
-  say "seen: $1"
+  log "seen: $1"
 }
 
 start_watch() {
@@ -65,11 +65,11 @@ start_watch() {
   : > "$lines"
   "${from[@]}" "$agent" watch --json > "$lines" 2>/run/lab-watch.errors &
   watcher=$!
-  # Its first sign of life is that it tells of this one.
-  local end=$((SECONDS + patience_s))
+  # The watch is ready once it reports the probe interface.
+  local end=$((SECONDS + timeout_s))
   until [ -s "$lines" ]; do
     if [ "$SECONDS" -ge "$end" ]; then
-      say "NOT TOLD: anything"
+      log "NOT REPORTED: the probe interface"
       cat /run/lab-watch.errors
       failed=1
       return 0
@@ -88,22 +88,22 @@ stop_watch() {
   watcher=
 }
 
-# The last line may be half written: it counts at the next look.
-says_line() { sed '$!b; /}$/!d' "$lines" | jq -se "any(.[]; $1)"; }
+# Skips an incomplete last line. The next poll reads it.
+has_line() { sed '$!b; /}$/!d' "$lines" | jq -se "any(.[]; $1)"; }
 
-told() { # WHAT FILTER: jq finds it in a line of the watch
+expect_event() { # WHAT FILTER: jq finds it in a line of the watch
   [ "$has_watch" = yes ] || return 0
-  local end=$((SECONDS + patience_s))
-  until says_line "$2" >/dev/null 2>&1; do
+  local end=$((SECONDS + timeout_s))
+  until has_line "$2" >/dev/null 2>&1; do
     if [ "$SECONDS" -ge "$end" ]; then
-      say "NOT TOLD: $1; the last lines were:"
+      log "NOT REPORTED: $1; the last lines were:"
       tail -n 5 "$lines"
       failed=1
       return 0
     fi
     sleep 0.5
   done
-  say "told: $1"
+  log "reported: $1"
 }
 
 start_slow_bond_cases
@@ -113,5 +113,5 @@ check_node
 check_slow_bond_cases
 
 rm -f "$now"
-say "end, failed=$failed"
+log "end, failed=$failed"
 exit "$failed"

@@ -1,11 +1,11 @@
 #!/bin/bash
-# Builds the lab machine: a Debian 13 (trixie, the base of Proxmox VE 9) as root.img, vmlinuz and initrd in a directory.
+# Builds the lab machine, a Debian 13 (the base of Proxmox VE 9), as root.img, vmlinuz and initrd.
 #
 #   build-machine.sh DIR
 #
-# The machine knows nothing of what it is used for: at boot it unpacks /dev/vdb (a tar), runs the file `init` of it,
-# and writes what that left in its results directory to /dev/vdc (a tar, with the exit code in `status`).
-# Whoever calls this keys DIR by the hash of this file. Needs root, because a root file system is made.
+# At boot, the machine unpacks the tar on /dev/vdb and runs its `init`. It then writes the results
+# directory to /dev/vdc as a tar, with the exit code in `status`. The caller caches DIR by the hash
+# of this file. Needs root.
 set -eu
 
 dir=${1:?usage: build-machine.sh DIR}
@@ -39,7 +39,7 @@ trap 'rm -rf --one-file-system "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 root=$work/root
 
-# In a mount namespace of its own: whatever is mounted into the root goes away with it, also when it is killed.
+# A private mount namespace removes all mounts on exit, even after a kill.
 unshare --mount --propagation private mmdebstrap --quiet --variant=minbase --include="$packages" \
   --aptopt='Acquire::Languages "none"' \
   --dpkgopt='path-exclude=/usr/share/doc/*' \
@@ -47,14 +47,15 @@ unshare --mount --propagation private mmdebstrap --quiet --variant=minbase --inc
   --dpkgopt='path-exclude=/usr/share/locale/*' \
   trixie "$root" >&2
 
-# Only what the root disk needs: reading a whole driver collection costs an emulated machine half a minute.
+# Include only the drivers for the root disk. Loading all of them takes half a minute under
+# emulation.
 echo 'MODULES=list' > "$root/etc/initramfs-tools/conf.d/lab"
 printf '%s\n' virtio_pci virtio_blk ext4 crc32c_generic > "$root/etc/initramfs-tools/modules"
 unshare --mount --propagation private chroot "$root" update-initramfs -u >&2
 
 cat > "$root/usr/local/sbin/lab-run" <<'RUN'
 #!/bin/bash
-# ttyS0 is the console; what the script says goes to the second port.
+# ttyS0 is the console. The script's output goes to the second port.
 exec >/dev/ttyS1 2>&1
 mkdir -p /run/lab /results
 if tar -xf /dev/vdb -C /run/lab; then
@@ -76,7 +77,7 @@ After=basic.target
 
 [Service]
 ExecStart=/usr/local/sbin/lab-run
-# It starts daemons of its own in namespaces.
+# The script starts its own daemons in namespaces.
 TasksMax=infinity
 
 [Install]

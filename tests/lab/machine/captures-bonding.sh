@@ -1,11 +1,11 @@
-# /proc/net/bonding of every mode, healthy and broken; sourced by captures-init.sh.
-# shellcheck shell=bash disable=SC2154 # results, kernel: of captures-init.sh
+# Captures /proc/net/bonding in every mode, healthy and broken. Sourced by captures-init.sh.
 #
-# A case is a pair of network namespaces: CASE holds the ports eno1, eno2, …, cabled to p1, p2, … in CASE-far. All
-# cases use the same addresses: 02:00:00:00:00:0N for port N, 02:00:00:00:fa:0N for its far end.
+# Each case is a pair of network namespaces. CASE has the ports eno1, eno2, …, connected to p1, p2,
+# … in CASE-far. Port N has the address 02:00:00:00:00:0N, and its peer 02:00:00:00:fa:0N.
+# shellcheck shell=bash disable=SC2154 # results, kernel: set by captures-init.sh
 
-# One case at a time is the current one.
-at= far= bond=
+# The current case.
+at='' far='' bond=''
 
 new_case() { # CASE PORTS
   at=$1 far=$1-far bond=bond0
@@ -53,7 +53,7 @@ plug() { local port; for port in "$@"; do ip -n "$far" link set "$port" up; done
 
 text() { nsenter "--net=/run/netns/$at" cat "/proc/net/bonding/$bond"; }
 
-says() { # COUNT PATTERN: exactly so many lines of the bond match
+line_count_is() { # COUNT PATTERN: exactly COUNT lines of the bond match
   [ "$(text | grep -cE -- "$2")" = "$1" ]
 }
 
@@ -62,15 +62,16 @@ at_least() { # COUNT PATTERN
 }
 
 reach() { # COUNT PATTERN
-  poll 60 "$at: $2 ($1 times)" says "$@"
+  poll 60 "$at: $2 ($1 times)" line_count_is "$@"
 }
 
 shot() { # NAME
   text > "$results/bonding/lab-$kernel-$1.txt"
-  say "bonding: $1"
+  log "bonding: $1"
 }
 
-# 63: active, short timeout, aggregation, in sync, collecting, distributing. Twice a port: actor and partner.
+# State 63 is active, short timeout, aggregation, in sync, collecting and distributing. It appears
+# twice per port, for actor and partner.
 lacp_settled() { reach "$1" '^    port state: 63$'; }
 
 capture_every_mode() {
@@ -81,7 +82,7 @@ capture_every_mode() {
       far_bond b0 'p1 p2' lacp_rate fast
       add_bond mode "$mode" miimon 100 lacp_rate fast
       lacp_settled 4
-      # The LACP details are for CAP_NET_ADMIN only.
+      # The kernel shows LACP details only with CAP_NET_ADMIN.
       setpriv --bounding-set -net_admin --inh-caps -net_admin \
         nsenter "--net=/run/netns/$at" cat "/proc/net/bonding/$bond" 2>/dev/null \
         > "$results/bonding/lab-$kernel-$mode-without-cap-net-admin.txt" || true
@@ -141,11 +142,12 @@ capture_active_backup() {
   ip -n "$at" addr add 10.9.0.1/24 dev bond0
   reach 3 '^MII Status: up'
   shot active-backup-arp
-  # The targets are gone, but each port hears the other's requests: the bond takes them in turn, for ever.
+  # The ARP targets are gone, but each port receives the other's requests, so the bond keeps
+  # switching ports.
   ip -n "$far" addr flush dev br0
   reach 2 '^Link Failure Count: [3-9]'
   shot active-backup-arp-targets-gone-flapping
-  # Nothing is heard at all, though both carriers are there.
+  # Both carriers are up, but no traffic arrives.
   ip -n "$far" link set br0 down
   reach 1 '^Currently Active Slave: None'
   shot active-backup-arp-silence
@@ -177,7 +179,7 @@ capture_active_backup() {
   shot active-backup-going-down
   end_case
 
-  # Nobody looks at the carrier: everything is "up" for ever.
+  # Without link monitoring, all ports stay "up".
   new_case blind 2
   add_bond mode active-backup miimon 0
   reach 3 '^MII Status: up'
@@ -223,13 +225,13 @@ capture_lacp() {
   shot 802.3ad-min-links-not-met
   end_case
 
-  # The far end of p2 no longer speaks, but its carrier stays.
+  # The peer stops sending on p2, but the carrier stays up.
   new_case mute 2
   far_bond b0 'p1 p2' lacp_rate fast
   add_bond mode 802.3ad miimon 100 lacp_rate fast
   lacp_settled 4
   tc -n "$far" qdisc add dev p2 root netem loss 100%
-  # 128: expired. Three seconds later the partner is given up: 64, defaulted.
+  # Bit 128 is "expired". After three more seconds the state has bit 64, "defaulted".
   reach 1 '^    port state: 1[3-9][0-9]$'
   shot 802.3ad-one-port-mute-expired
   reach 1 '^    system mac address: 00:00:00:00:00:00'
@@ -268,7 +270,7 @@ capture_lacp() {
   far_bond b0 'p1 p2 p3 p4' lacp_rate fast
   local n
   for n in 1 2 3 4; do ip -n "$at" link set "eno$n" name "enp129s0f${n}np00$n"; done
-  bond=bond-storage-15
+  bond='bond-storage-15'
   add_bond mode 802.3ad miimon 100 lacp_rate fast xmit_hash_policy encap3+4
   lacp_settled 8
   shot 802.3ad-four-ports-long-names
@@ -278,16 +280,16 @@ capture_lacp() {
 capture_oddities() {
   new_case names 2
   ip -n "$at" link set eno1 name 'eth-ä'
-  ip -n "$at" link set eno2 name "$(printf 'p\377"\\')"
+  ip -n "$at" link set eno2 name "$(printf 'p\377"\134')"
   ip -n "$at" link add bond0 type bond mode active-backup miimon 100
   ip -n "$at" link set 'eth-ä' master bond0
-  ip -n "$at" link set "$(printf 'p\377"\\')" master bond0
+  ip -n "$at" link set "$(printf 'p\377"\134')" master bond0
   ip -n "$at" link set bond0 up
   reach 3 '^MII Status: up'
   shot active-backup-odd-port-names
   end_case
 
-  # A dummy has no speed to tell.
+  # A dummy interface reports no speed.
   new_case dummies 0
   ip -n "$at" link add eno1 address 02:00:00:00:00:01 type dummy
   ip -n "$at" link add eno2 address 02:00:00:00:00:02 type dummy
@@ -308,7 +310,7 @@ capture_oddities() {
   shot 802.3ad-speed-unknown
   end_case
 
-  # Taps take whatever speed they are told: ports of different speed cannot share an aggregator.
+  # A tap's speed can be set. Ports with different speeds cannot share an aggregator.
   new_case speeds 0
   hold_taps nsenter "--net=/run/netns/$at" -- eno1 eno2 eno3
   local holder=$!
@@ -335,7 +337,7 @@ capture_oddities() {
   end_case
 }
 
-# Churn shows only after 60 s: these are begun first and captured last.
+# LACP churn takes 60 s to appear, so these cases start first and are captured last.
 start_slow_cases() {
   new_case nopartner 2
   add_bond mode 802.3ad miimon 100 lacp_rate fast
@@ -348,18 +350,18 @@ start_slow_cases() {
   add_bond mode 802.3ad miimon 100 lacp_rate fast
   reach 3 '^MII Status: up'
   reach 2 '^    system mac address: 02:00:00:00:fa:0'
-  # Of the two, the port in the active aggregator.
+  # Wait for the port in the active aggregator.
   poll 60 'one aggregator at work' at_least 2 '^    port state: 63$'
   shot 802.3ad-two-aggregators
 }
 
 capture_slow_cases() {
   go_to nopartner
-  poll 150 'churn without a partner' says 2 '^Partner Churn State: churned'
+  poll 150 'churn without a partner' line_count_is 2 '^Partner Churn State: churned'
   shot 802.3ad-no-partner-churned
   end_case
   go_to twopartners
-  poll 150 'churn of the idle aggregator' says 1 '^Actor Churn State: churned'
+  poll 150 'churn of the idle aggregator' line_count_is 1 '^Actor Churn State: churned'
   shot 802.3ad-two-aggregators-churned
   end_case
 }

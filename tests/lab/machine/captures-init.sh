@@ -1,10 +1,10 @@
 #!/bin/bash
-# Runs inside the lab machine: makes the captures of model/fixtures/ (bonds, and whole trees of a node).
+# Runs inside the lab machine. Captures the bonding and node fixtures of crates/facts/fixtures.
 #
 #   init RESULTS
 #
-# Nothing here is a test: what the kernel and the tools print is kept as it is. It fails only where a state that a
-# capture is named after was not reached in time. Times are generous, because the machine may be emulated.
+# Output is saved unchanged. The script fails only if a state is not reached in time. Timeouts are
+# long because the machine can be emulated.
 set -eu
 
 results=${1:?usage: init RESULTS}
@@ -34,5 +34,5 @@ capture_slow_cases
   echo "date        $(date -u +%F)"
 } > "$results/versions"
 cat "$results/versions"
-say "end, $(find "$results" -type f | wc -l) files, failed=$failed"
+log "end, $(find "$results" -type f | wc -l) files, failed=$failed"
 exit "$failed"

@@ -1,10 +1,11 @@
-# Whole captured trees of one node of a cluster of three; sourced by captures-init.sh.
-# shellcheck shell=bash disable=SC2154 # results, here: of captures-init.sh
+# Captures the files and command output of one node in a three-node cluster. Sourced by
+# captures-init.sh.
 #
-# The machine itself is pve-01, set up by ifupdown2 from a file as Proxmox VE writes it, with corosync as the unit
-# that Debian ships. pve-02 and pve-03 are network namespaces with a corosync each. The namespace `far` is the
-# switch: an LACP bond for each node, all in one bridge; its devices are named far-… so that the kernel's lines about
-# them can be left out of pve-01's journal.
+# The machine itself is pve-01, configured by ifupdown2 as on Proxmox VE, with Debian's corosync
+# unit. pve-02 and pve-03 are network namespaces that each run corosync. The namespace `far` is the
+# switch: a bridge with one LACP bond per node. Its devices are named far-… so that their kernel
+# messages can be filtered out of pve-01's journal.
+# shellcheck shell=bash disable=SC2154 # results, here: set by captures-init.sh
 
 cable() { # NODE-NUMBER NETNS ("" is the machine itself)
   local n=$1 in=$2 port
@@ -19,7 +20,7 @@ cable() { # NODE-NUMBER NETNS ("" is the machine itself)
   ip -n far link set "far-b$n" up
 }
 
-# The other nodes need no configuration files: nobody captures them.
+# The other nodes are not captured, so they need no configuration files.
 set_up_other_node() { # NODE-NUMBER
   local n=$1 in=pve-0$1
   ip netns add "$in"
@@ -88,10 +89,10 @@ iface vmbr0 inet static
 source /etc/network/interfaces.d/*
 INTERFACES
   systemctl start networking
-  # An alias is whatever bytes somebody typed. Not before now: ifupdown2 dies of one that is not UTF-8.
+  # An alias can contain any bytes. Set it only now, because ifupdown2 crashes on invalid UTF-8.
   ip link set eno0 alias 'rack 3 "left", port \7, <ü>'
   ip link set eno1 alias "$(printf 'r\344ck 3 \377 right')"
-  # A guest's port, as Proxmox VE plugs it in with `tag=20`.
+  # A guest's port, as Proxmox VE creates it for `tag=20`.
   hold_taps -- tap100i0
   poll 30 'a tap' ip link show tap100i0
   ip link set tap100i0 master vmbr0
@@ -155,13 +156,13 @@ CONF
   corosync-keygen -l >/dev/null
 }
 
-# Each corosync has its own /run, /dev/shm and state: their sockets and shared memory must not meet. And its own host
-# name: corosync takes itself for the node of the nodelist that is called like its host.
+# Each corosync needs its own /run, /dev/shm and state directory. It also needs its own host name,
+# by which it finds itself in the nodelist.
 start_other_corosync() { # NODE-NUMBER
   mkdir -p "/lab/$1/run" "/lab/$1/lib"
   nsenter "--net=/run/netns/pve-0$1" unshare --mount --propagation private --uts sh -c \
     "hostname pve-0$1 && mount -t tmpfs tmpfs /dev/shm && mount --bind /lab/$1/lib /var/lib/corosync && mount --bind /lab/$1/run /run &&
-     exec corosync -f" >"/lab/$1/said" 2>&1 &
+     exec corosync -f" >"/lab/$1/output" 2>&1 &
 }
 
 lacp_up() { # NETNS ("" is the machine itself): both ports talk to their partner
@@ -173,7 +174,7 @@ links_connected() { [ "$(corosync-cfgtool -n 2>/dev/null | grep -c 'connected mt
 bond_shows() { grep -A1 "^Slave Interface: $1" /proc/net/bonding/bond0 | grep -q "^MII Status: $2"; }
 inquorate() { corosync-quorumtool -s 2>/dev/null | grep -q '^Quorate: *No'; }
 
-# The machine as pve-01, and two other nodes, in one cluster.
+# Builds a cluster of this machine (pve-01) and two other nodes.
 build_cluster() {
   hostname pve-01
   echo pve-01 > /etc/hostname
@@ -188,7 +189,7 @@ build_cluster() {
   cursor=$(journalctl -n 0 --show-cursor | sed -n 's/^-- cursor: //p')
   set_up_this_node
   poll 90 'LACP of pve-01' lacp_up ''
-  say "node: the network is up"
+  log "node: the network is up"
   start_other_corosync 2
   start_other_corosync 3
   systemctl start corosync
@@ -200,7 +201,7 @@ capture_node_trees() {
   build_cluster
   sleep 5
   tree healthy
-  # Written out they are long: once is enough.
+  # The uncompressed VLAN list is long, so capture it only once.
   keep bridge -j vlan show
   keep bridge vlan show
 
@@ -224,7 +225,7 @@ capture_node_trees() {
   systemctl stop corosync
 }
 
-# One captured tree: files at their places, what commands said in commands/PROGRAM_ARG_ARG.
+# Captures one tree: files at their usual paths, and command output in commands/PROGRAM_ARG_ARG.
 tree() { # NAME
   tree=$results/trees/lab-pve-01-$1
   mkdir -p "$tree/commands"
@@ -249,21 +250,21 @@ tree() { # NAME
   done
   journal -u corosync -o json
   journal -u corosync -o short
-  say "tree: $1"
+  log "tree: $1"
 }
 
 keep() { # COMMAND ARG...
   local name
   name=$(printf '%s_' "$@")
-  # A tool may fail, and say so: that is an answer too.
-  "$@" > "$tree/commands/${name%_}" || say "exit code $? of $*"
+  # The output of a failed command is captured too.
+  "$@" > "$tree/commands/${name%_}" || log "exit code $? of $*"
 }
 
-# The journal since this node was set up, without the switch's own lines.
+# The journal since this node was set up, without the switch's messages.
 journal() { # ARG...
   local name
   name=$(printf '%s_' journalctl "$@")
-  # shellcheck disable=SC2016 # it is Perl: an entry is a paragraph in the export format, a line in the others
+  # An entry is a paragraph in the export format, a line in the others
   journalctl --after-cursor="$cursor" "$@" |
     perl -e '$/ = shift eq "export" ? "\n\n" : "\n"; while (<STDIN>) { print unless /far-/ }' "${!#}" \
       > "$tree/commands/${name%_}"

@@ -1,20 +1,20 @@
-# Containers that boot a systemd of their own: the nodes of a cluster, and the collector's machine; sourced by packages-init.sh.
-# shellcheck shell=bash
+# Containers with their own systemd for the nodes and the collector. Sourced by packages-init.sh.
 #
-# Each has the machine's root below a layer of its own, so that dpkg, units, journal and state are its own; its network is a
-# namespace that was cabled before it booted. A node has an active-backup bond of eno0 on the switch sw-a and eno1 on sw-b, vmbr0 on
-# it with link 0 of corosync, and eno2 on sw-b with link 1. A trunk joins the switches. The collector is reached over a management
-# network, so that no failure of a switch silences an agent.
+# Each container has an overlay on the machine's root, and a network namespace that is set up before
+# it boots. On a node, eno0 (switch sw-a) and eno1 (sw-b) form an active-backup bond under vmbr0,
+# which carries corosync link 0. eno2 (sw-b) carries link 1. A trunk connects the switches. Agents
+# reach the collector over a separate management network, which switch failures do not affect.
 #
-# What is played: /etc/pve is one directory that all nodes share, without a pmxcfs, and pve-cluster.service is a shell that says
-# numbered lines in its name. The kernel's own lines are in the journal of the machine, not in those of containers.
+# pmxcfs is simulated: /etc/pve is a shared directory, and pve-cluster.service is a shell that logs
+# numbered lines. Kernel messages appear only in the machine's journal.
+# shellcheck shell=bash disable=SC2154 # nodes, here: set by packages-init.sh
 
 collector_address=10.99.0.1
 pve=/lab/pve
 
 name_of() { printf 'pve-%02d' "$1"; }
 
-# Runs in the namespaces of a container that is up.
+# Runs a command in a running container.
 on() { # NAME COMMAND...
   local init
   init=$(cat "/lab/$1/init")
@@ -74,7 +74,7 @@ addr add 10.30.0.1$n/24 dev eno2
 BATCH
 }
 
-# A pulled port and a dead switch take the carrier from the node's end.
+# Port and switch failures both remove the carrier at the node's end.
 set_ports() { # UP-OR-DOWN PORT...
   local how=$1 port
   shift
@@ -88,7 +88,7 @@ set_switch() { # UP-OR-DOWN sw-a|sw-b
   set_ports "$1" "${ports[@]}" "trunk-${2#sw-}" "$2"
 }
 
-# One directory for all nodes, as pmxcfs shows it.
+# A directory that all nodes share, laid out like pmxcfs.
 lay_out_pve() {
   mkdir -p "$pve/priv"
   cp -R "$here/pve/." "$pve/"
@@ -127,7 +127,8 @@ CONF
   corosync-keygen -l -k /lab/authkey >/dev/null
 }
 
-# The machine's root is the lower layer of all. Its tmpfs lies elsewhere, so that no layer is within another.
+# The machine's root is the lower layer of every overlay. The upper layers are on a separate tmpfs,
+# because layers must not nest.
 make_roots() {
   mkdir -p /lab
   mount -t tmpfs -o "size=3G,mode=755" lab /lab
@@ -136,14 +137,14 @@ make_roots() {
   modprobe overlay
 }
 
-# Nobody sets the clock of an emulated machine, and all nodes have the same one: it is called synchronised (adjtimex with ADJ_MAXERROR,
-# ADJ_ESTERROR and ADJ_STATUS), so that it is no finding.
-trust_the_clock() { perl -e 'syscall(159, my $timex = pack("L x4 q4 l x200", 0x1c, 0, 0, 0, 0, 0)) >= 0 or die "adjtimex: $!\n"'; }
+# Marks the clock as synchronised (adjtimex with ADJ_MAXERROR, ADJ_ESTERROR and ADJ_STATUS) to avoid
+# a finding. The machine runs no NTP, and all nodes share its clock.
+mark_clock_synchronised() { perl -e 'syscall(159, my $timex = pack("L x4 q4 l x200", 0x1c, 0, 0, 0, 0, 0)) >= 0 or die "adjtimex: $!\n"'; }
 
-# The collector's unit has a CPUQuota=, and the first one on a machine makes the kernel rewrite code that all processors run. Emulated
-# ones do not always bear that (the kernel panics in enqueue_task_fair or dequeue_entities): so it is done while there is only one, and
-# the quota stays.
-have_a_quota() {
+# The first CPUQuota= on a machine makes the kernel patch its running code. With several emulated
+# CPUs that can panic (in enqueue_task_fair or dequeue_entities). Set a lasting quota while only one
+# CPU is online, before the collector's unit sets its own.
+set_cpu_quota() {
   echo 0 > /sys/devices/system/cpu/cpu1/online
   systemd-run --quiet --unit=quota --property=CPUQuota=400% sleep infinity
   echo 1 > /sys/devices/system/cpu/cpu1/online
@@ -155,10 +156,10 @@ make_root() { # NAME
   mount -t overlay -o "lowerdir=/lab/lower,upperdir=$dir/upper,workdir=$dir/work" "$1" "$root"
   rm "$root/etc/systemd/system/multi-user.target.wants/lab.service"
   ln -s /dev/null "$root/etc/systemd/system/console-getty.service"
-  # The machine's recipe took links out and left the directories, which systemctl tidies up.
+  # build-machine.sh leaves empty directories, which systemctl would remove later.
   find "$root/etc/systemd/system" -name '*.wants' -empty -delete
   echo "$1" > "$root/etc/hostname"
-  # Corosync's unit has the limit of the manager, and eight that start at once on emulated processors may need more.
+  # Eight corosyncs that start at once under emulation can exceed the default timeout.
   mkdir -p "$root/etc/systemd/system.conf.d"
   printf '[Manager]\nDefaultTimeoutStartSec=20min\n' > "$root/etc/systemd/system.conf.d/slow.conf"
   printf '127.0.0.1 localhost\n' > "$root/etc/hosts"
@@ -174,7 +175,8 @@ make_node() { # NODE-NUMBER
   cp "$pve/corosync.conf" /lab/authkey "$root/etc/corosync/"
 }
 
-# Comes back once systemd is up within. nspawn's own way into a network namespace would show the /sys of another one.
+# Returns once the container's systemd is up. nspawn's own network namespace option would mount the
+# wrong /sys.
 boot() { # NAME [BIND]
   systemd-run --quiet --unit="box-$1" --service-type=notify --property=Delegate=yes --property=KillMode=mixed \
     --property=TasksMax=infinity --property=TimeoutStartSec=20min --property="NetworkNamespacePath=/run/netns/$1" \
@@ -183,9 +185,8 @@ boot() { # NAME [BIND]
   pgrep -P "$(systemctl show -P MainPID "box-$1")" > "/lab/$1/init"
 }
 
-# Speaks in the name of pmxcfs, so many times a second as an emulated machine bears, until it is told to stop; then it leaves the last number.
-speak() { # NAME
-  # shellcheck disable=SC2016 # it is the node's own shell
+# Logs numbered lines as pmxcfs until it is stopped, then saves the last number.
+start_logging() { # NAME
   on "$1" systemd-run --quiet --unit=pve-cluster.service --property=SyslogIdentifier=pmxcfs bash -c '
     exec 3<> <(:)
     n=0
@@ -196,7 +197,7 @@ speak() { # NAME
     done
     echo "$n" > /run/lines'
 }
-fall_silent() { # NAME: prints how many lines it said
+stop_logging() { # NAME: prints the number of lines logged
   on "$1" touch /run/enough
   poll 60 "the last line of $1" on "$1" test -s /run/lines
   on "$1" cat /run/lines

@@ -1,9 +1,10 @@
 #!/bin/bash
-# Runs inside the lab machine in place of systemd: a collector whose state lies on a disk of its own, and simulated
-# agents that tell it events, pull and plug cables, and print what it says that it has. The power goes when it goes; in the last life, told by
-# `last` on the kernel's command line, what is kept is printed instead.
+# Runs inside the lab machine instead of systemd. Starts a collector with its state on a separate
+# disk, and simulated agents that send events, fail links and print what the collector acknowledges.
+# The host cuts the power at a random time. With `last` on the kernel command line, the script
+# prints the stored data instead.
 #
-# Everything that is said goes to the second serial port, a line of JSON each, or a line that begins with "power:".
+# Output goes to the second serial port. Each line is JSON or starts with "power:".
 exec >/dev/ttyS1 2>&1
 set -eu
 
@@ -15,7 +16,7 @@ mount -t ext4 /dev/vdc "$state"
 
 collector() { "$here/quorate-collector" "$@" --config "$state/collector.toml"; }
 
-# A machine that is cut before it is ready begins anew.
+# Start over if the power was cut during setup.
 if [ ! -e "$state/ready" ]; then
   rm -rf "$state/collector" "$state/fleet" "$state/viewer.json"
   cat > "$state/collector.toml" <<TOML

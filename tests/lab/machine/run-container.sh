@@ -1,13 +1,13 @@
 #!/bin/bash
-# Boots the lab machine as a container, has it run a script, and lays out what that left: what run-machine.sh does, in seconds instead of
-# minutes. The kernel is this machine's, so bonds and VLANs are there only if it has them.
+# Like run-machine.sh, but boots the lab machine as a container, which takes seconds instead of
+# minutes. Bonds and VLANs work only if the host's kernel has them.
 #
 #   run-container.sh MACHINE RESULTS SECONDS INIT [FILE...]
 #
-# The machine knows no difference: its disks and its serial port are files in its /dev. Needs root.
+# Files in the container's /dev replace the disks and the serial port. Needs root.
 set -eu
 
-# What is mounted here goes away with this script, also when it is killed.
+# A private mount namespace removes all mounts on exit, even after a kill.
 [ -n "${LAB_IS_PRIVATE:-}" ] || LAB_IS_PRIVATE=1 exec unshare --mount --propagation private bash "$0" "$@"
 
 machine=${1:?usage: run-container.sh MACHINE RESULTS SECONDS INIT [FILE...]}
@@ -41,7 +41,7 @@ mount -o loop,ro,noload "$machine/root.img" "$work/lower"
 mount -t cgroup2 cgroup2 "$work/cgroups"
 mkdir "$group"
 
-# Its first process: lays out what a kernel would, and becomes systemd.
+# PID 1 of the container: mounts the kernel file systems and executes systemd.
 boot() {
   mount -t overlay -o "lowerdir=$work/lower,upperdir=$work/upper,workdir=$work/scratch" overlay "$work/root"
   cd "$work/root"
@@ -57,7 +57,7 @@ boot() {
   for device in null zero full random urandom tty fuse net/tun; do lend "/dev/$device" "dev/$device"; done
   lend "$work/input.tar" dev/vdb
   lend "$work/results.tar" dev/vdc
-  lend "$work/said" dev/ttyS1
+  lend "$work/output-pipe" dev/ttyS1
   ln -s pts/ptmx dev/ptmx
   ln -s /proc/self/fd dev/fd
   ln -s fd/0 dev/stdin
@@ -66,7 +66,7 @@ boot() {
   hostname lab
   mkdir .old
   pivot_root . .old
-  # Shared mounts: else a service with a mount namespace never sees what is mounted later.
+  # Mounts must be shared, or services with a mount namespace miss later mounts.
   exec chroot . /bin/sh -c 'umount -l /.old; rmdir /.old; mount --make-rshared /
     exec env -i container=lab PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd --log-target=journal --show-status=no'
 }
@@ -81,10 +81,10 @@ enter() {
 export work
 export -f boot lend
 
-# What the machine says is shown as it comes.
-mkfifo "$work/said"
-tee "$work/log" <"$work/said" >&2 &
-exec 3>"$work/said"
+# Stream the machine's output.
+mkfifo "$work/output-pipe"
+tee "$work/log" <"$work/output-pipe" >&2 &
+exec 3>"$work/output-pipe"
 enter </dev/null >"$work/console" 2>&1 3>&- &
 container=$!
 

@@ -1,5 +1,6 @@
-# How files get into the lab machine and its results out of it; sourced by run-machine.sh and run-container.sh.
-# shellcheck shell=bash disable=SC2154 # work, results: of whoever sources this
+# Copies files into the lab machine and results out of it. Sourced by run-machine.sh and
+# run-container.sh.
+# shellcheck shell=bash disable=SC2154 # work, results: set by the sourcing script
 
 pack_input() { # INIT [FILE...]
   mkdir "$work/input"

@@ -1,12 +1,14 @@
 #!/bin/bash
-# Boots the lab machine once, has it run a script, and lays out what that left.
+# Boots the lab machine, runs a script in it, and extracts the results.
 #
 #   run-machine.sh MACHINE RESULTS SECONDS INIT [FILE...]
 #
-# MACHINE is what build-machine.sh made; it is not changed. INIT and the FILEs are laid into one directory of the
-# machine, INIT is run there. RESULTS gets its results, its exit code (`status`) and all that it said (`log`).
-# After SECONDS the machine is ended, whatever it does. It is emulated, which is 10 to 20 times slower than the host, but
-# works everywhere: a /dev/kvm that is there need not work. QUORATE_LAB_ACCEL=kvm takes it where it does.
+# MACHINE is the output of build-machine.sh, and is not modified. INIT and the FILEs are copied into
+# one directory, where INIT runs. RESULTS receives its files, exit code (`status`) and output
+# (`log`). The machine is killed after SECONDS.
+#
+# Emulation is 10 to 20 times slower than the host, but works everywhere. Set QUORATE_LAB_ACCEL=kvm
+# to use KVM.
 set -eu
 
 machine=${1:?usage: run-machine.sh MACHINE RESULTS SECONDS INIT [FILE...]}
@@ -36,8 +38,9 @@ pack_input "$init" "$@"
 truncate -s 64M "$work/results.tar"
 : > "$work/log"
 
-# An INIT with a line `# nodes: N` gets two cables for each of N nodes, between cards of the machine itself: eno-p1-0 to
-# far-p1-0 and so on. Its third serial port leads to QEMU's monitor, whose `set_link CARD off` takes the carrier from a card.
+# A line `# nodes: N` in INIT adds two cables per node between the machine's own NICs, such as
+# eno-p1-0 to far-p1-0. The third serial port then connects to QEMU's monitor, where `set_link CARD
+# off` removes a carrier.
 cables=()
 nodes=$(sed -n 's/^# nodes: \([1-9]\)$/\1/p' "$init")
 for n in $(seq 1 "${nodes:-0}"); do
@@ -52,14 +55,13 @@ if [ -n "$nodes" ]; then
   cables+=(-chardev "socket,id=monitor,path=$work/monitor,server=on,wait=off" -mon chardev=monitor -serial "unix:$work/monitor")
 fi
 
-# An INIT with a line `# memory: N` gets N MiB of it.
+# A line `# memory: N` in INIT sets the memory size in MiB.
 memory=$(sed -n 's/^# memory: \([0-9]*\)$/\1/p' "$init")
 
-# The network card is cabled to nothing: it is there because it sits on a bus and has a driver's speed, which a
-# veth has not. TMPDIR is where QEMU keeps what is written to the root disk. no_timer_check: on a busy host the emulated timer
-# stands still for longer than the kernel waits for it ("IO-APIC + timer doesn't work!").
-# One processor: a kernel rewrites its own code while it runs, and with two emulated processors QEMU 7.2 may run the
-# half-written instruction (a panic by int3, in about one boot of hundreds). One also needs less of the host.
+# The unconnected NIC provides a bus address and a driver-reported speed, which a veth lacks. QEMU
+# stores writes to the root disk in TMPDIR. no_timer_check avoids "IO-APIC + timer doesn't work!" on
+# a busy host. There is one CPU, because with two QEMU 7.2 can execute kernel code while it is being
+# patched (an int3 panic, about once in hundreds of boots).
 TMPDIR=$work qemu-system-x86_64 -M q35 -cpu max -accel "${QUORATE_LAB_ACCEL:-tcg}" -m "${memory:-2048}" -display none -no-reboot \
   -serial "file:$work/console" -serial "file:$work/log" \
   -kernel "$machine/vmlinuz" -initrd "$machine/initrd" \
@@ -81,14 +83,14 @@ while kill -0 "$qemu" 2>/dev/null; do
     exit 1
   fi
   sleep 1
-  # What the machine says is shown as it comes.
+  # Stream the machine's output.
   size=$(stat -c %s "$work/log")
   if [ "$size" -gt "$printed" ]; then
     tail -c "+$((printed + 1))" "$work/log" | head -c "$((size - printed))" >&2
     printed=$size
   fi
 done
-# Its exit code is lost where `kill -0` saw it end; the results tell whether it did its work.
+# QEMU's exit code can be lost after `kill -0`. The results show if the run succeeded.
 wait "$qemu" || true
 qemu=
 

@@ -1,17 +1,17 @@
 #!/bin/bash
-# Runs inside the lab machine: the agent as it is shipped, below the real systemd, and then a real `systemctl reboot`. Is it
-# announced, and in the agent's spool, before the agent is stopped?
+# Runs inside the lab machine. Starts the agent's shipped unit, runs `systemctl reboot`, and checks
+# that the agent writes the shutdown to its spool before it stops.
 #
 #   init RESULTS
 set -eu
 
 results=${1:?usage: init RESULTS}
 here=$(dirname "$0")
-say() { echo "shutdown: $*"; }
+log() { echo "shutdown: $*"; }
 
 install -m 755 "$here/quorate-agent" /usr/bin/quorate-agent
 install -m 644 "$here/quorate-agent.service" /etc/systemd/system/quorate-agent.service
-# It is enrolled with nobody here, which the unit waits for otherwise.
+# Remove the unit's condition, because this agent is not enrolled.
 mkdir -p /etc/systemd/system/quorate-agent.service.d
 printf '[Unit]\nConditionPathExists=\n' > /etc/systemd/system/quorate-agent.service.d/lab.conf
 systemctl daemon-reload
@@ -22,14 +22,14 @@ for _ in $(seq 120); do
   sleep 1
 done
 if ! systemd-inhibit --list --no-pager | grep Quorate; then
-  say "NOT SEEN: an inhibitor of the agent"
+  log "NOT SEEN: an inhibitor of the agent"
   journalctl -b --no-pager -u quorate-agent | tail -n 20
   exit 1
 fi
 quorate-agent guard-reboot enable
 quorate-agent guard-reboot status
 
-# All that belongs to this script is stopped by the reboot; this one stays until the very end.
+# The reboot stops this script. The witness process survives until the end of the shutdown.
 cat > /run/witness <<WITNESS
 exec >/dev/ttyS1 2>&1
 began=\$(date +%s%N)

@@ -1,30 +1,29 @@
-# A cluster of three with an agent on each node; sourced by stories-init.sh.
-# shellcheck shell=bash
+# A three-node cluster with an agent on each node. Sourced by stories-init.sh.
 #
-# A node is a room: namespaces of its own, held open by a process, with its own /run, /dev/shm, state, configuration and
-# host name. The namespace `far` is the one switch of the site: an LACP bond for each node, all in one bridge that tells
-# VLANs apart. vmbr0 has link 0 of corosync, VLAN 30 on the same bond has link 1 and passes jumbo frames. The collector runs
-# on the machine itself, in a management network of its own, so that no failure of the switch silences an agent.
+# Each node is a set of namespaces with its own /run, /dev/shm, state, configuration and host name.
+# The namespace `far` is the switch: a VLAN-aware bridge with one LACP bond per node. vmbr0 carries
+# corosync link 0. VLAN 30 on the same bond carries link 1, with jumbo frames. The collector runs on
+# the machine itself, on a management network that switch failures do not affect.
+# shellcheck shell=bash
 
 nodes=(1 2 3)
-# A switch is one system to all its groups.
+# All bonds of the switch share one LACP system id.
 switch_mac=02:00:00:00:fa:ff
 cluster_id=0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c
 collector_address=10.99.0.1
 operator=/lab/operator.json
 
-in_room() { # NODE-NUMBER COMMAND...
+in_node() { # NODE-NUMBER COMMAND...
   local init
   init=$(cat "/lab/pve-0$1/init")
   shift
   nsenter --target "$init" --mount --uts --ipc --net --pid --wd=/ "$@"
 }
 
-# /proc is still the one of outside when init reads its number there.
-open_room() { # NODE-NUMBER
+# init reads its PID while the outer /proc is still mounted.
+create_namespaces() { # NODE-NUMBER
   local name=pve-0$1
   mkdir -p "/lab/$name/disk"
-  # shellcheck disable=SC2016 # it is the room's own shell
   unshare --fork --kill-child --propagation private --pid --mount --net --uts --ipc sh -eu -c '
     read -r init rest </proc/self/stat
     disk=/lab/$1/disk
@@ -46,13 +45,13 @@ open_room() { # NODE-NUMBER
     mount -t tmpfs tmpfs /run
     mv "/lab/$1/init.new" "/lab/$1/init"
     exec sleep infinity
-  ' room "$name" &
-  poll 60 "the room of $name" test -s "/lab/$name/init"
+  ' node "$name" &
+  poll 60 "the namespaces of $name" test -s "/lab/$name/init"
   ip netns attach "$name" "$(cat "/lab/$name/init")"
 }
 
 set_up_switch() {
-  # What QEMU's monitor said until here went back to it as an echo: that line ends now. What it answers is not read.
+  # End the line that echo has sent to QEMU's monitor so far. The monitor's replies are ignored.
   stty -F /dev/ttyS2 raw -echo
   echo > /dev/ttyS2
   ip netns add far
@@ -63,12 +62,12 @@ set_up_switch() {
   ip addr add "$collector_address/24" dev mgmt
 }
 
-# QEMU has cabled them; here one comes to its place.
+# Moves a NIC that QEMU has connected into its namespace.
 plug() { # MAC NETNS NAME
   ip link set "$(ip -j link | jq -r ".[] | select(.address == \"$1\") | .ifname")" netns "$2" name "$3"
 }
 
-# Takes the carrier from both ends of a cable, or gives it back.
+# Sets the carrier at both ends of a cable.
 set_link() { # ON-OR-OFF NODE-PORT...
   local how=$1 cable
   shift
@@ -113,17 +112,17 @@ BATCH
 
 start_corosync() { # NODE-NUMBER
   cp /etc/corosync/{corosync.conf,authkey} "/lab/pve-0$1/disk/etc/corosync/"
-  in_room "$1" corosync -f > "/lab/pve-0$1/corosync" 2>&1 &
+  in_node "$1" corosync -f > "/lab/pve-0$1/corosync" 2>&1 &
 }
 
-# Emulation is slow, and rooms have no journal to log to.
+# Emulation is slow, and the nodes have no journal.
 slow_corosync_conf() {
   write_corosync_conf
   sed -i -e 's/^totem {/&\n  token: 5000/' \
     -e 's,to_syslog: yes,to_syslog: no\n  to_logfile: yes\n  logfile: /var/log/corosync/corosync.log,' /etc/corosync/corosync.conf
 }
 
-# How quick an emulated machine is, is no part of any story.
+# High thresholds keep slow emulation from opening incidents.
 start_collector() {
   mkdir -p /etc/quorate
   cat > /etc/quorate/collector.toml <<'TOML'
@@ -132,7 +131,7 @@ latency_warning_us = 60000000
 latency_critical_us = 60000000
 clock_skew_ms = 60000
 retransmits = 1000000
-# Stories follow each other within minutes: what each of them changes is told by itself.
+# Closely spaced scenarios must not count as flapping.
 flaps = 100
 TOML
   quorate-collector init --address "$collector_address" > /lab/collector.init
@@ -147,28 +146,28 @@ start_agents() {
   token=$(quorate-collector token create --json | jq -r .token)
   poll 60 'the enrolment' listens 7461
   for n in "${nodes[@]}"; do
-    in_room "$n" quorate-agent join "$collector_address" --token "$token" --cluster-id "$cluster_id" >/dev/null
-    in_room "$n" quorate-agent run > "/lab/pve-0$n/agent" 2>&1 &
+    in_node "$n" quorate-agent join "$collector_address" --token "$token" --cluster-id "$cluster_id" >/dev/null
+    in_node "$n" quorate-agent run > "/lab/pve-0$n/agent" 2>&1 &
   done
 }
 
-members_of() { in_room "$1" corosync-quorumtool -s 2>/dev/null | grep -q "^Nodes: *$2\$"; }
+members_of() { in_node "$1" corosync-quorumtool -s 2>/dev/null | grep -q "^Nodes: *$2\$"; }
 
 build_site() {
   local n
   set_up_switch
   slow_corosync_conf
   for n in "${nodes[@]}"; do
-    open_room "$n"
+    create_namespaces "$n"
     set_up_node "$n"
   done
   for n in "${nodes[@]}"; do poll 120 "LACP of pve-0$n" lacp_up "pve-0$n"; done
-  say "the network is up"
+  log "the network is up"
   for n in "${nodes[@]}"; do start_corosync "$n"; done
   for n in "${nodes[@]}"; do poll 300 "a cluster of three at pve-0$n" members_of "$n" 3; done
-  say "corosync is up"
+  log "corosync is up"
   start_collector
   start_agents
-  poll 300 'the collector to see the cluster as it is' is_whole
-  say "the agents are heard"
+  poll 300 'the collector to see the cluster as it is' is_healthy
+  log "the agents are heard"
 }

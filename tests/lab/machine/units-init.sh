@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs inside the lab machine: agent and collector by the units that are shipped. What the agent knows below its unit is held
-# against what the same agent knows without a sandbox, on the same node at the same time.
+# Runs inside the lab machine. Starts agent and collector with the shipped units, and compares the
+# sandboxed agent's facts with those of an unsandboxed agent on the same node.
 #
 #   init RESULTS
 set -eu
@@ -14,18 +14,17 @@ cluster_id=0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c
 # shellcheck source=captures-node.sh
 . "$here/captures-node.sh"
 
-check() { # WHAT COMMAND...: at once
+check() { # WHAT COMMAND...: checks once
   local what=$1
   shift
   if "$@" >/dev/null 2>&1; then
-    say "so: $what"
+    log "ok: $what"
   else
-    say "NOT SO: $what"
+    log "FAILED: $what"
     failed=1
   fi
 }
 
-# shellcheck disable=SC2016 # it is Perl
 ask() { # SOCKET QUESTION
   perl -MIO::Socket::UNIX -e 'my $s = IO::Socket::UNIX->new(Peer => $ARGV[0]) or die "$ARGV[0]: $!";
     print $s "$ARGV[1]\n"; print while <$s>' "$@"
@@ -41,17 +40,17 @@ install_all() {
   mkdir -p /etc/quorate
   echo '[alerts]' > /etc/quorate/collector.toml
   systemd-tmpfiles --create /usr/lib/tmpfiles.d/quorate.conf
-  # It is enrolled with nobody yet, which the unit waits for otherwise.
-  add_to_agent lab '[Unit]\nConditionPathExists=\n'
+  # Remove the unit's condition, because this agent is not enrolled yet.
+  add_agent_dropin lab '[Unit]\nConditionPathExists=\n'
 }
 
-add_to_agent() { # NAME TEXT
+add_agent_dropin() { # NAME TEXT
   mkdir -p /etc/systemd/system/quorate-agent.service.d
   printf '%b' "$2" > "/etc/systemd/system/quorate-agent.service.d/$1.conf"
   systemctl daemon-reload
 }
 
-take_from_agent() { # NAME
+remove_agent_dropin() { # NAME
   rm "/etc/systemd/system/quorate-agent.service.d/$1.conf"
   systemctl daemon-reload
 }
@@ -69,8 +68,8 @@ reports() {
   ask /run/quorate/agent.sock report > "$results/inside.json" && ask /run/outside.sock report > "$results/outside.json"
 }
 
-# Every value that is known outside and not inside, by its place. Left out is what speaks of the agent itself, what the two have
-# read at different moments (lines of the journal, tasks), and what was wrong with a reading: there it is the other way round.
+# Lists the paths of values that are known outside the sandbox but not inside. Ignores the agent's
+# own state, data that depends on timing (journal, tasks), and read errors.
 missing='
   def known: [paths(type != "object" and type != "array" and . != null)
     | select(.[0] != "agent" and .[0] != "tasks" and .[0:3] != ["journal", "known", "events"])
@@ -81,7 +80,7 @@ missing_inside() {
 }
 nothing_is_missing() { [ "$(missing_inside)" = "[]" ]; }
 is_missing() { missing_inside | jq -e "any(.[]; $1)"; }
-inside_says() { reports && jq -e "$1" "$results/inside.json"; }
+inside_matches() { reports && jq -e "$1" "$results/inside.json"; }
 
 agent_pid() { systemctl show -P MainPID quorate-agent.service; }
 within() { nsenter --mount --target "$(agent_pid)" "$@"; }
@@ -89,11 +88,11 @@ mount_pve() { # STORAGE
   mount -t tmpfs pve /etc/pve
   printf 'dir: %s\n\tpath /var/lib/vz\n' "$1" > /etc/pve/storage.cfg
 }
-# The agent may be reading a file of it at this moment.
-unmount_pve() { poll 10 'that nobody keeps /etc/pve busy' umount /etc/pve; }
+# Retry, because the agent can have a file open.
+unmount_pve() { poll 10 'unmounting /etc/pve' umount /etc/pve; }
 
-# pmxcfs has died: whoever serves the file system is gone, and it is still mounted. The numbers are mount(2)'s.
-# shellcheck disable=SC2016 # it is Perl
+# Simulates a dead pmxcfs: the file system is still mounted, but has no server. The numbers are for
+# mount(2).
 kill_pve() {
   [ -e /dev/fuse ] || modprobe fuse
   perl -e 'open(my $fuse, "+<", "/dev/fuse") or die "/dev/fuse: $!";
@@ -104,7 +103,7 @@ kill_pve() {
 
 has_bonds() { ! systemd-detect-virt --quiet --container; }
 
-# A cluster of this node alone.
+# Builds a single-node cluster.
 build_single() {
   hostname pve-01
   ip link set lo up
@@ -132,86 +131,86 @@ CONF
   systemctl start corosync
 }
 
-status_says() { systemctl show -P StatusText "$1" | grep -q "$2"; }
+status_matches() { systemctl show -P StatusText "$1" | grep -q "$2"; }
 
 install_all
 mkdir -p /etc/pve
 systemctl start dbus.service systemd-logind.service
-# systemctl comes back when the agent has said that it is ready: corosync and /etc/pve are not there yet.
+# systemctl returns when the agent is ready. Corosync and /etc/pve do not exist yet.
 systemctl start quorate-agent.service
 check 'the agent is ready before there is a corosync' systemctl is-active quorate-agent.service
 start_outside
 if has_bonds; then build_cluster; else build_single; fi
 mount_pve first
-poll 200 'corosync, seen from below the unit' inside_says '.corosync.known.quorate == true'
-check '/etc/pve, mounted after the start, is seen from below the unit' within grep -q first /etc/pve/storage.cfg
+poll 200 'corosync, seen inside the sandbox' inside_matches '.corosync.known.quorate == true'
+check '/etc/pve, mounted after the start, is seen inside the sandbox' within grep -q first /etc/pve/storage.cfg
 check 'and can be written' within touch /etc/pve/invitation
 check 'while /etc cannot' sh -c "! nsenter --mount --target $(agent_pid) touch /etc/written"
-has_bonds && poll 200 'LACP partners, seen from below the unit' \
-  inside_says '[.bonds.known[] | .slaves[] | .partner_mac | strings] | length == 2'
-poll 100 'PSI, seen from below the unit' inside_says '.host.known.pressure != null'
-poll 100 'that / can be written' inside_says '.boot.known.file_systems[] | select(.mount_point == "/") | .read_only == false'
-poll 100 'the journal, seen from below the unit' inside_says '.journal.known.events | length > 0'
-poll 300 'all that is known outside, inside' nothing_is_missing
-say "missing inside: $(missing_inside)"
-say "known values outside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/outside.json"), inside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/inside.json")"
-say "failed outside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/outside.json"), inside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/inside.json")"
-say "problems inside: $(jq -c '[to_entries[] | select((.value.problems? // []) != []) | {(.key): .value.problems}]' "$results/inside.json")"
-say "blind spots inside: $(jq -c .agent.known.blind_spots "$results/inside.json")"
+has_bonds && poll 200 'LACP partners, seen inside the sandbox' \
+  inside_matches '[.bonds.known[] | .slaves[] | .partner_mac | strings] | length == 2'
+poll 100 'PSI, seen inside the sandbox' inside_matches '.host.known.pressure != null'
+poll 100 'that / can be written' inside_matches '.boot.known.file_systems[] | select(.mount_point == "/") | .read_only == false'
+poll 100 'the journal, seen inside the sandbox' inside_matches '.journal.known.events | length > 0'
+poll 300 'the sandbox hides no value' nothing_is_missing
+log "missing inside: $(missing_inside)"
+log "known values outside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/outside.json"), inside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/inside.json")"
+log "failed outside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/outside.json"), inside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/inside.json")"
+log "problems inside: $(jq -c '[to_entries[] | select((.value.problems? // []) != []) | {(.key): .value.problems}]' "$results/inside.json")"
+log "blind spots inside: $(jq -c .agent.known.blind_spots "$results/inside.json")"
 cp "$results/inside.json" "$results/inside-first.json"
 unmount_pve
 
-# pve-cluster is started anew below an agent that was started after it.
+# Restart pve-cluster under an agent that started after it.
 mount_pve second
 systemctl restart quorate-agent.service
 check '/etc/pve, mounted before the start, is seen' within grep -q second /etc/pve/storage.cfg
 check 'and can be written, too' within touch /etc/pve/invitation
 unmount_pve
-check 'it is gone below the unit' sh -c "! nsenter --mount --target $(agent_pid) grep -q second /etc/pve/storage.cfg"
+check 'it is gone inside the sandbox' sh -c "! nsenter --mount --target $(agent_pid) grep -q second /etc/pve/storage.cfg"
 mount_pve third
-check '/etc/pve, mounted anew, is seen' within grep -q third /etc/pve/storage.cfg
+check '/etc/pve, remounted, is seen' within grep -q third /etc/pve/storage.cfg
 unmount_pve
 
-# The agent is needed most where pmxcfs is dead.
+# The agent must start even if pmxcfs is dead.
 kill_pve
-check 'a dead /etc/pve cannot be looked at' sh -c 'stat /etc/pve 2>&1 | grep -q "not connected"'
-check 'the agent starts all the same' systemctl restart quorate-agent.service
+check 'a dead /etc/pve is inaccessible' sh -c 'stat /etc/pve 2>&1 | grep -q "not connected"'
+check 'the agent starts anyway' systemctl restart quorate-agent.service
 check 'and runs' systemctl is-active quorate-agent.service
 check 'and did so at the first try' sh -c '[ "$(systemctl show -P NRestarts quorate-agent.service)" = 0 ]'
 unmount_pve
 mount_pve fourth
-check '/etc/pve, alive again below it, is seen' within grep -q fourth /etc/pve/storage.cfg
+check '/etc/pve, restored while the agent runs, is seen' within grep -q fourth /etc/pve/storage.cfg
 check 'and can be written' within touch /etc/pve/invitation
 systemctl restart quorate-agent.service
-check 'started anew, it has its own setting again' sh -c '[ "$(systemctl show -P ReadWritePaths quorate-agent.service)" = -/etc/pve ]'
+check 'restarted, it has its own setting again' sh -c '[ "$(systemctl show -P ReadWritePaths quorate-agent.service)" = -/etc/pve ]'
 check 'and can write /etc/pve' within touch /etc/pve/invitation
 unmount_pve
 
-# What must not be in the unit: the comparison sees it.
+# Verify that the comparison detects the settings that the unit must not have.
 if has_bonds; then
-  add_to_agent blind '[Service]\nPrivateUsers=yes\n'
+  add_agent_dropin blind '[Service]\nPrivateUsers=yes\n'
   systemctl restart quorate-agent.service
   poll 200 'that PrivateUsers= hides LACP partners' is_missing '(contains("bonds") and contains("partner"))'
   hidden=bonds
 else
   hidden=pressure
 fi
-add_to_agent blind '[Service]\nProcSubset=pid\n'
+add_agent_dropin blind '[Service]\nProcSubset=pid\n'
 systemctl restart quorate-agent.service
 poll 200 "that ProcSubset=pid hides the $hidden" is_missing "contains(\"$hidden\")"
-take_from_agent blind
+remove_agent_dropin blind
 
-# An agent that stands still is started anew.
-add_to_agent watchdog '[Service]\nWatchdogSec=15\n'
+# The watchdog restarts a hung agent.
+add_agent_dropin watchdog '[Service]\nWatchdogSec=15\n'
 systemctl restart quorate-agent.service
 kill -STOP "$(systemctl show -P MainPID quorate-agent.service)"
 restarted() { [ "$(systemctl show -P NRestarts quorate-agent.service)" -ge 1 ] && systemctl is-active quorate-agent.service; }
-poll 120 'an agent that stands still is started anew' restarted
-take_from_agent watchdog
+poll 120 'a hung agent is restarted' restarted
+remove_agent_dropin watchdog
 systemctl restart quorate-agent.service
 
-# The collector, made by root.
-check 'the collector does not start before it is made' sh -c 'systemctl start quorate-collector.service && ! systemctl is-active quorate-collector.service'
+# Set up the collector as root.
+check 'the collector does not start before init' sh -c 'systemctl start quorate-collector.service && ! systemctl is-active quorate-collector.service'
 quorate-collector init --address 127.0.0.1 > /run/collector.init
 systemctl start quorate-collector.service
 check 'the collector is ready' systemctl is-active quorate-collector.service
@@ -219,23 +218,23 @@ check 'it runs as its own user' sh -c '[ "$(ps -o user= -p "$(systemctl show -P 
 check 'it owns what root made' sh -c '[ -z "$(find /var/lib/quorate/collector ! -user quorate)" ]'
 check 'its configuration is closed to others' sh -c '[ "$(stat -c %U:%G:%a /etc/quorate/collector.toml)" = root:quorate:640 ]'
 check 'it reads its configuration again' systemctl reload quorate-collector.service
-poll 60 'it says so' status_says quorate-collector.service 'Reloaded the configuration\|Waiting for the first'
+poll 60 'it reports the reload' status_matches quorate-collector.service 'Reloaded the configuration\|Waiting for the first'
 token=$(quorate-collector token create --json | jq -r .token)
 listens() { (exec 3<>/dev/tcp/127.0.0.1/7461) 2>/dev/null; }
 poll 60 'the enrolment' listens
 quorate-agent join 127.0.0.1 --token "$token" --cluster-id "$cluster_id" >/dev/null
-poll 120 'the agent says that its collector is connected' status_says quorate-agent.service 'its collector is connected'
-poll 120 'the collector says that it hears the node' status_says quorate-collector.service '^1 of .* nodes report'
+poll 120 'the agent says that its collector is connected' status_matches quorate-agent.service 'its collector is connected'
+poll 120 'the collector reports the node' status_matches quorate-collector.service '^1 of .* nodes report'
 kill -KILL "$(systemctl show -P MainPID quorate-agent.service)"
-of_the_node() { journalctl -u quorate-collector.service QUORATE_NODE=pve-01 -o json | jq -e 'select(.MESSAGE | contains("stream ended"))'; }
-poll 120 'the journal finds what was said of a node by its field' of_the_node
-check 'a line of the collector says all of it' sh -c "journalctl -u quorate-collector.service -o cat | grep -q 'stream ended.*node=\"pve-01\"'"
+journal_has_node_field() { journalctl -u quorate-collector.service QUORATE_NODE=pve-01 -o json | jq -e 'select(.MESSAGE | contains("stream ended"))'; }
+poll 120 'the journal can be filtered by node' journal_has_node_field
+check 'the collector logs its fields in the message' sh -c "journalctl -u quorate-collector.service -o cat | grep -q 'stream ended.*node=\"pve-01\"'"
 level() { journalctl -u "$1" -o json | jq -se "any(.[]; .PRIORITY == \"$2\" and .SYSLOG_IDENTIFIER == \"$3\")"; }
 check 'lines of the agent have their level' level quorate-agent.service 6 quorate-agent
 check 'and none has it in its text' sh -c "! journalctl -u quorate-agent.service -o cat | grep -q '^<[0-9]>'"
 check 'lines of the collector have their level' level quorate-collector.service 6 quorate-collector
-say "$(journalctl -u quorate-agent.service -u quorate-collector.service --no-pager -o short-precise | tail -n 40)"
+log "$(journalctl -u quorate-agent.service -u quorate-collector.service --no-pager -o short-precise | tail -n 40)"
 systemctl stop quorate-collector.service quorate-agent.service
 
-say "end, failed=$failed"
+log "end, failed=$failed"
 exit "$failed"

@@ -1,5 +1,8 @@
-"""The way into a container of a rack, for Ansible: what others do by ssh. QUORATE_CONTAINERS names a folder with a program for each
-node that enters it and runs what it is given. Files are shared by all containers but for /etc, /var and /run."""
+"""An Ansible connection plugin for the containers of a test cluster.
+
+QUORATE_CONTAINERS is a directory with one program per node, which runs a command in that node's
+container. The containers share all files except /etc, /var and /run.
+"""
 
 import os
 import shlex
@@ -11,7 +14,7 @@ DOCUMENTATION = LOCAL.replace("name: local", "name: container")
 
 
 class Connection(Local):
-    # By this name the task `reboot` knows that it is not on the machine that Ansible runs on.
+    # The `reboot` task uses this name to tell that the target is not the control machine.
     transport = "container"
 
     def exec_command(self, cmd, in_data=None, sudoable=True):
