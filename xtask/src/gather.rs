@@ -107,7 +107,7 @@ const FIGURES: [Figure; 13] = [
         name: "simulation",
         unit: "seeds",
         part: 300,
-        command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test simulation whatever -- --nocapture",
+        command: "QUORATE_SEEDS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test simulation invariants_hold -- --nocapture",
     },
     Figure {
         name: "journal",
