@@ -214,16 +214,16 @@ impl Collector {
 
     /// Waits until this many agents of the first cluster are connected.
     pub fn wait_for_agents(&self, rack: &Rack, agents: usize) -> Result<()> {
-        wait_until("all agents to be heard", TIMEOUT, || {
-            let status = self.status(rack)?;
-            let nodes = status
-                .pointer("/clusters/0/nodes")
-                .and_then(Value::as_array);
+        let mut last = Value::Null;
+        let all = wait_until("all agents to connect", TIMEOUT, || {
+            last = self.status(rack)?;
+            let nodes = last.pointer("/clusters/0/nodes").and_then(Value::as_array);
             let states = nodes.into_iter().flatten();
             let states = states.filter_map(|node| node.get("agent_state")?.as_str());
             let connected = states.filter(|state| *state == "connected");
             Ok((connected.count() == agents).then_some(()))
-        })
+        });
+        all.with_context(|| format!("last status: {last:#}"))
     }
 
     /// Returns the output of `quorate status --json` in the collector's container.

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Result, ensure};
 use fastrand::Rng;
 
+use crate::cluster::{RELAXED_THRESHOLDS, TestCluster, declaration};
 use crate::hook::{Delivery, Hook, Reply};
 use crate::plan::Plan;
-use crate::truth::{Stage, UNHURRIED, declaration};
 
 const NODES: usize = 4;
 const LINKS: usize = 2;
@@ -112,8 +112,8 @@ impl Trouble {
         }
     }
 
-    fn strike(&self, stage: &mut Stage) -> Result<()> {
-        let rack = &mut stage.rack;
+    fn strike(&self, cluster: &mut TestCluster) -> Result<()> {
+        let rack = &mut cluster.rack;
         match self {
             Self::NodeWithoutPower(node) => rack.stop_node(node)?,
             Self::CorosyncKilled(node) => rack.kill_corosync(node)?,
@@ -130,12 +130,12 @@ impl Trouble {
             Self::SwitchMute(link) => rack.mute_switch(*link)?,
             Self::OneWayLink(node, link) => rack.deafen(node, *link)?,
             Self::AgentKilled(node) => {
-                let agent = stage.agents.iter_mut().find(|agent| agent.node() == node);
+                let agent = cluster.agents.iter_mut().find(|agent| agent.node() == node);
                 agent.map_or(Ok(()), crate::Agent::kill)?;
             }
             Self::CollectorCutOff => {
                 for link in 0..LINKS {
-                    rack.cut_cable(stage.collector.station(), link)?;
+                    rack.cut_cable(cluster.collector.station(), link)?;
                 }
             }
             Self::AllWithoutPower => {
@@ -143,7 +143,7 @@ impl Trouble {
                 nodes.iter().try_for_each(|node| rack.stop_node(node))?;
             }
         }
-        stage.bury_agents();
+        cluster.forget_stopped_agents();
         Ok(())
     }
 }
@@ -236,34 +236,38 @@ pub fn play(
 
 fn play_one(trouble: &Trouble) -> Result<Told> {
     let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS);
-    let toml = format!("{UNHURRIED}{}", declaration(&plan));
-    let mut stage = Stage::set(plan, &toml)?;
+    let toml = format!("{RELAXED_THRESHOLDS}{}", declaration(&plan));
+    let mut cluster = TestCluster::with_config(plan, &toml)?;
     if let Trouble::PmxcfsHangs(node) = trouble {
         // An agent polls every five seconds if it has found pmxcfs, and otherwise once a minute.
         std::fs::write(
-            stage.rack.path(node, "/etc/pve/.version")?,
+            cluster.rack.path(node, "/etc/pve/.version")?,
             r#"{"starttime": 1, "clinfo": 1, "vmlist": 1}"#,
         )?;
-        for agent in stage.agents.iter_mut().filter(|agent| agent.node() == node) {
+        for agent in cluster
+            .agents
+            .iter_mut()
+            .filter(|agent| agent.node() == node)
+        {
             agent.kill()?;
-            agent.start(&stage.rack)?;
+            agent.start(&cluster.rack)?;
         }
     }
-    let init = stage.rack.init(stage.collector.station())?;
+    let init = cluster.rack.init(cluster.collector.station())?;
     let hook = Hook::listen(init, |_| Reply::Status(200))?;
     let receiver = hook.receiver();
-    stage
+    cluster
         .collector
-        .configure(&stage.rack, &format!("{toml}{receiver}"))?;
+        .configure(&cluster.rack, &format!("{toml}{receiver}"))?;
     thread::sleep(CALM);
     hook.forget();
     let (begun, begun_unix) = (Instant::now(), SystemTime::now());
-    trouble.strike(&mut stage)?;
+    trouble.strike(&mut cluster)?;
     thread::sleep(HEARD_FOR);
     let begun_ms = begun_unix.duration_since(UNIX_EPOCH)?.as_millis();
-    let status = stage.collector.cluster(&stage.rack, false)?;
+    let status = cluster.collector.cluster(&cluster.rack, false)?;
     let id = status.id;
-    let events = stage.collector.events(&stage.rack, &id)?.into_iter();
+    let events = cluster.collector.events(&cluster.rack, &id)?.into_iter();
     let after = events.filter_map(|event| {
         let kept_ms = u128::try_from(event.stored_unix_ms).ok()?;
         let after_ms = u64::try_from(kept_ms.checked_sub(begun_ms)?).ok()?;

@@ -16,9 +16,9 @@ use anyhow::{Context as _, Result, ensure};
 use fastrand::Rng;
 
 use crate::clock::{TIMEOUT, wait_until};
+use crate::cluster::{RELAXED_THRESHOLDS, TestCluster, declaration};
 use crate::plan::Plan;
 use crate::truth::real::{Real, settle};
-use crate::truth::{Stage, UNHURRIED, declaration};
 use trouble::Trouble;
 
 const NODES: usize = 8;
@@ -66,19 +66,22 @@ impl fmt::Display for Tally {
 }
 
 /// Builds the test cluster, with its switches declared.
-pub fn stage() -> Result<Stage> {
+pub fn start_cluster() -> Result<TestCluster> {
     let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS).playing_boot();
-    let toml = format!("{UNHURRIED}{NO_FLAPS}{}{EXTERNAL}", declaration(&plan));
-    Stage::set(plan, &toml)
+    let toml = format!(
+        "{RELAXED_THRESHOLDS}{NO_FLAPS}{}{EXTERNAL}",
+        declaration(&plan)
+    );
+    TestCluster::with_config(plan, &toml)
 }
 
 /// Runs this many situations, and passes a description of each to `say`.
 pub fn run(seed: u64, situations: usize, say: &dyn Fn(&str)) -> Result<Tally> {
-    let mut stage = stage()?;
+    let mut cluster = start_cluster()?;
     let mut random = Rng::with_seed(seed);
     let mut tally = Tally::default();
     for _ in 0..situations {
-        let played = play(&mut stage, &mut random)?;
+        let played = play(&mut cluster, &mut random)?;
         say(&played.to_string());
         tally.take(&played)?;
     }
@@ -156,7 +159,7 @@ impl Verdict {
     }
 }
 
-fn play(stage: &mut Stage, random: &mut Rng) -> Result<Played> {
+fn play(cluster: &mut TestCluster, random: &mut Rng) -> Result<Played> {
     let mut troubles: Vec<Trouble> = Vec::new();
     for _ in 0..random.usize(0..=AT_MOST) {
         let trouble = Trouble::draw(NODES, LINKS, random);
@@ -165,24 +168,24 @@ fn play(stage: &mut Stage, random: &mut Rng) -> Result<Played> {
         }
     }
     for trouble in &troubles {
-        trouble.strike(stage)?;
+        trouble.strike(cluster)?;
     }
-    let before = settle(&stage.rack)?;
-    stage.wait_until_seen()?;
+    let before = settle(&cluster.rack)?;
+    cluster.wait_until_seen()?;
     for trouble in &troubles {
-        trouble.wait_until_told(stage)?;
+        trouble.wait_until_told(cluster)?;
     }
     let target = format!("pve-{:02}", random.usize(1..=NODES));
-    let verdict = check(stage, &target)?;
-    let lost = stop(stage, &target, &before)?;
+    let verdict = check(cluster, &target)?;
+    let lost = stop(cluster, &target, &before)?;
     for trouble in &troubles {
-        trouble.mend(stage)?;
+        trouble.mend(cluster)?;
     }
-    if !stage.rack.running().any(|node| node == target) {
-        stage.rack.start_node(&target)?;
+    if !cluster.rack.running().any(|node| node == target) {
+        cluster.rack.start_node(&target)?;
     }
-    stage.recover()?;
-    wait_until_all_is_well(stage)?;
+    cluster.recover()?;
+    wait_until_all_is_well(cluster)?;
     Ok(Played {
         troubles,
         target,
@@ -192,21 +195,21 @@ fn play(stage: &mut Stage, random: &mut Rng) -> Result<Played> {
 }
 
 /// Returns the gate's verdict on rebooting `node`.
-pub(crate) fn check(stage: &Stage, node: &str) -> Result<Verdict> {
-    let said = stage
+pub(crate) fn check(cluster: &TestCluster, node: &str) -> Result<Verdict> {
+    let said = cluster
         .collector
-        .asked(&stage.rack, &["check", node, "--json"])?;
+        .asked(&cluster.rack, &["check", node, "--json"])?;
     serde_json::from_slice(&said.stdout).context("a verdict is JSON")
 }
 
 /// Powers off the node, and returns the nodes that lost quorum.
-fn stop(stage: &mut Stage, target: &str, before: &Real) -> Result<Vec<String>> {
-    if stage.rack.running().any(|node| node == target) {
-        stage.rack.stop_node(target)?;
+fn stop(cluster: &mut TestCluster, target: &str, before: &Real) -> Result<Vec<String>> {
+    if cluster.rack.running().any(|node| node == target) {
+        cluster.rack.stop_node(target)?;
     }
-    stage.bury_agents();
-    let after = settle(&stage.rack)?;
-    let running: Vec<String> = stage.rack.running().map(str::to_owned).collect();
+    cluster.forget_stopped_agents();
+    let after = settle(&cluster.rack)?;
+    let running: Vec<String> = cluster.rack.running().map(str::to_owned).collect();
     let is_lost = |node: &String| {
         before.is_quorate(node) == Some(true) && after.is_quorate(node) != Some(true)
     };
@@ -214,10 +217,10 @@ fn stop(stage: &mut Stage, target: &str, before: &Real) -> Result<Vec<String>> {
 }
 
 /// Waits for a GO, so that the last situation does not affect the next one.
-fn wait_until_all_is_well(stage: &Stage) -> Result<()> {
+fn wait_until_all_is_well(cluster: &TestCluster) -> Result<()> {
     let mut said = String::new();
     let well = wait_until("the gate to say GO to a healthy cluster", TIMEOUT, || {
-        let verdict = check(stage, "pve-01")?;
+        let verdict = check(cluster, "pve-01")?;
         said.clone_from(&verdict.sentence);
         Ok((verdict.answer == "GO").then_some(()))
     });

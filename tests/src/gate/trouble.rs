@@ -8,7 +8,7 @@ use fastrand::Rng;
 use super::check;
 use crate::agent::Agent;
 use crate::clock::{TIMEOUT, wait_until};
-use crate::truth::Stage;
+use crate::cluster::TestCluster;
 
 const HOUR_S: u64 = 3_600;
 
@@ -66,60 +66,60 @@ impl Trouble {
         !are_leases && self.node() != other.node()
     }
 
-    pub(super) fn strike(&self, stage: &mut Stage) -> Result<()> {
+    pub(super) fn strike(&self, cluster: &mut TestCluster) -> Result<()> {
         match self {
             Self::Stopped(node) => {
-                stage.rack.stop_node(node)?;
-                stage.bury_agents();
+                cluster.rack.stop_node(node)?;
+                cluster.forget_stopped_agents();
                 Ok(())
             }
-            Self::Cable(node, link) => stage.rack.cut_cable(node, *link),
-            Self::Mute(node) => agent(stage, node)?.kill(),
+            Self::Cable(node, link) => cluster.rack.cut_cable(node, *link),
+            Self::Mute(node) => agent(cluster, node)?.kill(),
             Self::Leased(node) => {
                 let reason = ["--reason", "somebody else's work", "--override", node];
-                maintain(stage, &[&["begin", node], &reason[..]].concat())
+                maintain(cluster, &[&["begin", node], &reason[..]].concat())
             }
-            Self::Going(node) => stage.rack.schedule_reboot(node, HOUR_S),
+            Self::Going(node) => cluster.rack.schedule_reboot(node, HOUR_S),
         }
     }
 
     /// Waits until the gate knows of a scheduled reboot. Other faults show in the status.
-    pub(super) fn wait_until_told(&self, stage: &Stage) -> Result<()> {
+    pub(super) fn wait_until_told(&self, cluster: &TestCluster) -> Result<()> {
         let Self::Going(node) = self else {
             return Ok(());
         };
         wait_until("a planned reboot to be told", TIMEOUT, || {
-            let verdict = check(stage, node)?;
+            let verdict = check(cluster, node)?;
             Ok(verdict.has("node-going").then_some(()))
         })
     }
 
     /// Undoes the fault. The agents are restarted separately.
-    pub(super) fn mend(&self, stage: &mut Stage) -> Result<()> {
+    pub(super) fn mend(&self, cluster: &mut TestCluster) -> Result<()> {
         match self {
-            Self::Stopped(node) if stage.rack.running().any(|running| running == node) => Ok(()),
-            Self::Stopped(node) => stage.rack.start_node(node),
-            Self::Cable(node, link) => stage.rack.plug_cable(node, *link),
+            Self::Stopped(node) if cluster.rack.running().any(|running| running == node) => Ok(()),
+            Self::Stopped(node) => cluster.rack.start_node(node),
+            Self::Cable(node, link) => cluster.rack.plug_cable(node, *link),
             Self::Mute(_) => Ok(()),
-            Self::Leased(node) => maintain(stage, &["break", node, "--reason", "it is over"]),
+            Self::Leased(node) => maintain(cluster, &["break", node, "--reason", "it is over"]),
             // If the node lost power meanwhile, the schedule is already gone.
-            Self::Going(node) if stage.rack.running().any(|running| running == node) => {
-                stage.rack.take_reboot_back(node)
+            Self::Going(node) if cluster.rack.running().any(|running| running == node) => {
+                cluster.rack.take_reboot_back(node)
             }
             Self::Going(_) => Ok(()),
         }
     }
 }
 
-fn agent<'a>(stage: &'a mut Stage, node: &str) -> Result<&'a mut Agent> {
-    let mut agents = stage.agents.iter_mut();
+fn agent<'a>(cluster: &'a mut TestCluster, node: &str) -> Result<&'a mut Agent> {
+    let mut agents = cluster.agents.iter_mut();
     let found = agents.find(|agent| agent.node() == node);
     found.with_context(|| format!("{node} has no agent"))
 }
 
-fn maintain(stage: &Stage, args: &[&str]) -> Result<()> {
+fn maintain(cluster: &TestCluster, args: &[&str]) -> Result<()> {
     let args = [&["maintenance"], args].concat();
-    let done = stage.collector.asked(&stage.rack, &args)?;
+    let done = cluster.collector.asked(&cluster.rack, &args)?;
     let said = String::from_utf8_lossy(&done.stdout);
     ensure!(matches!(done.status.code(), Some(0..=3)), "{said}");
     Ok(())

@@ -7,7 +7,7 @@
 mod fault;
 mod judge;
 pub(crate) mod real;
-mod stage;
+mod trial;
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,10 +17,10 @@ use std::thread;
 use anyhow::{Context as _, Result};
 use fastrand::Rng;
 
+use crate::cluster::TestCluster;
 use crate::plan::Plan;
 pub use fault::switch_name;
 use judge::Judgement;
-pub use stage::{Stage, UNHURRIED, declaration};
 
 /// Shorter than corosync's default, so that a failure takes seconds. A node that is not scheduled
 /// for this long drops out.
@@ -142,9 +142,9 @@ fn play(
     tally: &Mutex<Tally>,
     say: &(dyn Fn(&str) + Sync),
 ) -> Result<()> {
-    let mut stage = Stage::declared(plan.clone())?;
+    let mut cluster = TestCluster::start(plan.clone())?;
     for round in 0..share {
-        let played = stage.play(&mut random, at_the_terminal && round == 0)?;
+        let played = trial::run(&mut cluster, &mut random, at_the_terminal && round == 0)?;
         let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
         match played.judgement {
             Judgement::Agreed => {

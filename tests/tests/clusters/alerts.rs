@@ -9,13 +9,13 @@ use expect_test::expect;
 use nix::sys::signal::Signal;
 use quorate_collector::RELOADED;
 use quorate_tests::{
-    Agent, Collector, Delivery, Hook, Program, Rack, Reply, TIMEOUT, give_cluster_id, wait_until,
+    Agent, CLUSTER_ID, Collector, Delivery, Hook, Program, Rack, Reply, TIMEOUT, give_cluster_id,
+    wait_until,
 };
 use serde_json::Value;
 
 use super::wanted;
 
-const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const FLEET: &str = env!("CARGO_BIN_EXE_fleet");
 /// Time for all effects of a dead switch to appear. Corosync notices last.
 const AFTERWARDS: Duration = Duration::from_secs(25);
@@ -67,7 +67,7 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
 fn dead_switch_sends_one_alert_and_one_resolution() {
     let (nodes, links) = (4, 2);
     let mut rack = Rack::new(nodes, links).unwrap();
-    give_cluster_id(&rack, CLUSTER).unwrap();
+    give_cluster_id(&rack, CLUSTER_ID).unwrap();
     // Agents reach it over the first network alone: the other is the one that dies.
     let mut collector = Collector::start(&mut rack, 1).unwrap();
     let _agents = Agent::on_every_node(&rack, &collector).unwrap();

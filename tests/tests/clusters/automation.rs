@@ -9,8 +9,10 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use quorate_tests::truth::{Stage, UNHURRIED, declaration};
-use quorate_tests::{Plan, Rack, TIMEOUT, python, terminal_binary, wait_until};
+use quorate_tests::{
+    Plan, RELAXED_THRESHOLDS, Rack, TIMEOUT, TestCluster, declaration, python, terminal_binary,
+    wait_until,
+};
 use serde_json::Value;
 
 use super::{ask, text, wanted};
@@ -30,16 +32,19 @@ fn block(language: &str) -> &'static str {
     block
 }
 
-fn stage() -> Stage {
+fn start_cluster() -> TestCluster {
     let plan = Plan::new(3, 2).token_ms(TOKEN_MS).playing_boot();
     let external = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
-    let toml = format!("{UNHURRIED}flaps = 1000\n{}{external}", declaration(&plan));
-    let stage = Stage::set(plan, &toml).unwrap();
-    let nodes: Vec<String> = stage.rack.nodes().map(str::to_owned).collect();
+    let toml = format!(
+        "{RELAXED_THRESHOLDS}flaps = 1000\n{}{external}",
+        declaration(&plan)
+    );
+    let cluster = TestCluster::with_config(plan, &toml).unwrap();
+    let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
     for node in nodes {
-        install(&stage.rack, &node);
+        install(&cluster.rack, &node);
     }
-    stage
+    cluster
 }
 
 /// Installs `quorate` at the path that the package uses.
@@ -47,30 +52,30 @@ fn install(rack: &Rack, node: &str) {
     rack.install(node, &terminal_binary().unwrap()).unwrap();
 }
 
-fn restart(stage: &mut Stage, node: &str) {
-    stage.restart(node).unwrap();
-    install(&stage.rack, node);
+fn restart(cluster: &mut TestCluster, node: &str) {
+    cluster.restart(node).unwrap();
+    install(&cluster.rack, node);
 }
 
 /// The newest lease.
-fn lease(stage: &Stage) -> Value {
-    let list = ask(stage, &["maintenance", "list", "--json"]);
+fn lease(cluster: &TestCluster) -> Value {
+    let list = ask(cluster, &["maintenance", "list", "--json"]);
     let list: Value = serde_json::from_slice(&list.stdout).unwrap();
     list["leases"][0].clone()
 }
 
-fn wait_until_ended(stage: &Stage) -> Value {
+fn wait_until_ended(cluster: &TestCluster) -> Value {
     wait_until("the lease to end by itself", LONGEST, || {
-        Ok(Some(lease(stage)).filter(|lease| lease["state"] == "ended"))
+        Ok(Some(lease(cluster)).filter(|lease| lease["state"] == "ended"))
     })
     .unwrap()
 }
 
 /// Waits until `check` reports this state, and compares its exit code with its first line.
-fn wait_for_state(stage: &Stage, node: &str, code: i32, word: &str) {
+fn wait_for_state(cluster: &TestCluster, node: &str, code: i32, word: &str) {
     let mut last = String::new();
     let came = wait_until(&format!("the answer {word}"), TIMEOUT, || {
-        let said = ask(stage, &["check", node]);
+        let said = ask(cluster, &["check", node]);
         last = text(&said);
         Ok((said.status.code() == Some(code)).then_some(()))
     });
@@ -79,28 +84,28 @@ fn wait_for_state(stage: &Stage, node: &str, code: i32, word: &str) {
     assert!(first.starts_with(&format!("{word} - ")), "{first}");
 }
 
-fn wait_for_reboot(stage: &Stage, node: &str) {
+fn wait_for_reboot(cluster: &TestCluster, node: &str) {
     let what = format!("{node} to be told to reboot");
     wait_until(&what, LONGEST, || {
-        Ok(stage.rack.is_told_to_reboot(node)?.then_some(()))
+        Ok(cluster.rack.is_told_to_reboot(node)?.then_some(()))
     })
     .unwrap();
 }
 
-fn nobody_is_told_to_reboot(stage: &Stage) {
-    for node in stage.rack.nodes() {
-        assert!(!stage.rack.is_told_to_reboot(node).unwrap(), "{node}");
+fn nobody_is_told_to_reboot(cluster: &TestCluster) {
+    for node in cluster.rack.nodes() {
+        assert!(!cluster.rack.is_told_to_reboot(node).unwrap(), "{node}");
     }
 }
 
 /// As cron runs a line of /etc/cron.d: without a terminal, in cron's environment.
-fn cron(stage: &Stage, node: &str) -> Child {
+fn cron(cluster: &TestCluster, node: &str) -> Child {
     let line = block("cron");
     // cron turns `%` into a newline.
     assert!(!line.contains(['%', '\n']), "{line}");
     let words: Vec<&str> = line.splitn(7, ' ').collect();
     assert_eq!(words[5], "root");
-    let mut cron = stage.rack.command(node, "env").unwrap();
+    let mut cron = cluster.rack.command(node, "env").unwrap();
     cron.args(["-i", "HOME=/root", "LOGNAME=root", "SHELL=/bin/sh"]);
     cron.args([
         "PATH=/usr/bin:/bin",
@@ -166,35 +171,35 @@ fn ansible(dir: &Path, nodes: &[String]) -> Child {
 #[test]
 #[ignore = "needs root"]
 fn documented_automation_examples_work() {
-    let mut stage = stage();
-    exit_codes_and_first_lines_are_a_monitoring_plugins(&mut stage);
-    nothing_is_restarted_while_somebody_else_has_the_lease(&stage);
-    cron_restarts_its_own_node_on_a_go(&mut stage);
-    ansible_restarts_one_node_after_the_other(&mut stage);
+    let mut cluster = start_cluster();
+    exit_codes_and_first_lines_are_a_monitoring_plugins(&mut cluster);
+    nothing_is_restarted_while_somebody_else_has_the_lease(&cluster);
+    cron_restarts_its_own_node_on_a_go(&mut cluster);
+    ansible_restarts_one_node_after_the_other(&mut cluster);
 }
 
-fn exit_codes_and_first_lines_are_a_monitoring_plugins(stage: &mut Stage) {
-    wait_for_state(stage, "pve-01", 0, "GO");
-    stage.rack.cut_cable("pve-03", 1).unwrap();
-    wait_for_state(stage, "pve-01", 1, "WARN");
-    stage.rack.plug_cable("pve-03", 1).unwrap();
-    stage.wait_until_seen().unwrap();
-    wait_for_state(stage, "pve-01", 0, "GO");
-    wait_for_state(stage, "pve-09", 3, "UNKNOWN");
+fn exit_codes_and_first_lines_are_a_monitoring_plugins(cluster: &mut TestCluster) {
+    wait_for_state(cluster, "pve-01", 0, "GO");
+    cluster.rack.cut_cable("pve-03", 1).unwrap();
+    wait_for_state(cluster, "pve-01", 1, "WARN");
+    cluster.rack.plug_cable("pve-03", 1).unwrap();
+    cluster.wait_until_seen().unwrap();
+    wait_for_state(cluster, "pve-01", 0, "GO");
+    wait_for_state(cluster, "pve-09", 3, "UNKNOWN");
 }
 
-fn nothing_is_restarted_while_somebody_else_has_the_lease(stage: &Stage) {
+fn nothing_is_restarted_while_somebody_else_has_the_lease(cluster: &TestCluster) {
     let begin = ["maintenance", "begin", "pve-03", "--reason", "a disk"];
-    assert_eq!(ask(stage, &begin).status.code(), Some(0));
-    wait_for_state(stage, "pve-01", 2, "NO-GO");
+    assert_eq!(ask(cluster, &begin).status.code(), Some(0));
+    wait_for_state(cluster, "pve-01", 2, "NO-GO");
 
-    let by_cron = cron(stage, "pve-02").wait_with_output().unwrap();
+    let by_cron = cron(cluster, "pve-02").wait_with_output().unwrap();
     assert_eq!(by_cron.status.code(), Some(2), "{}", text(&by_cron));
     assert!(text(&by_cron).contains("a disk"), "{}", text(&by_cron));
 
     let dir = tempfile::tempdir().unwrap();
-    doors(&stage.rack, dir.path());
-    let nodes: Vec<String> = stage.rack.nodes().map(str::to_owned).collect();
+    doors(&cluster.rack, dir.path());
+    let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
     let by_ansible = ansible(dir.path(), &nodes).wait_with_output().unwrap();
     assert_eq!(by_ansible.status.code(), Some(2), "{}", text(&by_ansible));
     let said = text(&by_ansible);
@@ -205,57 +210,57 @@ fn nothing_is_restarted_while_somebody_else_has_the_lease(stage: &Stage) {
         recap.contains("pve-01") && !recap.contains("pve-02"),
         "{said}"
     );
-    nobody_is_told_to_reboot(stage);
+    nobody_is_told_to_reboot(cluster);
 
     let back = ["maintenance", "end", "pve-03", "--not-rebooted"];
-    let ended = ask(stage, &back);
+    let ended = ask(cluster, &back);
     assert_eq!(ended.status.code(), Some(0));
     assert!(text(&ended).starts_with("DONE - "), "{}", text(&ended));
 }
 
-fn cron_restarts_its_own_node_on_a_go(stage: &mut Stage) {
-    wait_for_state(stage, "pve-02", 0, "GO");
-    let by_cron = cron(stage, "pve-02");
-    wait_for_reboot(stage, "pve-02");
-    let held = lease(stage);
+fn cron_restarts_its_own_node_on_a_go(cluster: &mut TestCluster) {
+    wait_for_state(cluster, "pve-02", 0, "GO");
+    let by_cron = cron(cluster, "pve-02");
+    wait_for_reboot(cluster, "pve-02");
+    let held = lease(cluster);
     assert_eq!(
         (&held["owner"], &held["reason"]),
         (&"root@pve-02".into(), &"weekly restart".into())
     );
-    restart(stage, "pve-02");
+    restart(cluster, "pve-02");
     let killed = by_cron.wait_with_output().unwrap();
     assert!(!killed.status.success(), "{}", text(&killed));
-    let ended = wait_until_ended(stage);
+    let ended = wait_until_ended(cluster);
     assert_eq!(ended["number"], held["number"]);
 }
 
-fn ansible_restarts_one_node_after_the_other(stage: &mut Stage) {
+fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
     let many = wanted("QUORATE_NODES").map_or(RESTARTED, |many| many.try_into().unwrap());
-    let nodes: Vec<String> = stage.rack.nodes().take(many).map(str::to_owned).collect();
-    wait_for_state(stage, &nodes[0], 0, "GO");
+    let nodes: Vec<String> = cluster.rack.nodes().take(many).map(str::to_owned).collect();
+    wait_for_state(cluster, &nodes[0], 0, "GO");
     let dir = tempfile::tempdir().unwrap();
-    doors(&stage.rack, dir.path());
+    doors(&cluster.rack, dir.path());
     let by_ansible = ansible(dir.path(), &nodes);
-    let mut last = lease(stage)["number"].as_u64().unwrap();
+    let mut last = lease(cluster)["number"].as_u64().unwrap();
     for node in &nodes {
-        wait_for_reboot(stage, node);
+        wait_for_reboot(cluster, node);
         // A new lease exists, so the previous one has ended. No other node is restarting.
-        let held = lease(stage);
+        let held = lease(cluster);
         assert_eq!(
             (&held["number"], &held["nodes"][0]),
             (&(last + 1).into(), &node.as_str().into())
         );
-        let others = stage.rack.nodes().filter(|other| other != node);
+        let others = cluster.rack.nodes().filter(|other| other != node);
         for other in others {
-            assert!(!stage.rack.is_told_to_reboot(other).unwrap(), "{other}");
+            assert!(!cluster.rack.is_told_to_reboot(other).unwrap(), "{other}");
         }
-        restart(stage, node);
-        doors(&stage.rack, dir.path());
+        restart(cluster, node);
+        doors(&cluster.rack, dir.path());
         last += 1;
     }
     let done = by_ansible.wait_with_output().unwrap();
     assert_eq!(done.status.code(), Some(0), "{}", text(&done));
-    let held = lease(stage);
+    let held = lease(cluster);
     assert_eq!(
         (&held["number"], &held["state"]),
         (&last.into(), &"ended".into())

@@ -5,8 +5,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use quorate_tests::truth::{Stage, UNHURRIED};
-use quorate_tests::{Plan, TIMEOUT, wait_until};
+use quorate_tests::{Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, wait_until};
 use serde_json::Value;
 
 use super::{ask, json};
@@ -42,32 +41,35 @@ fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
         .collect()
 }
 
-fn check(stage: &Stage) -> Value {
-    json(&ask(stage, &["check", "pve-03", "--json"]))
+fn check(cluster: &TestCluster) -> Value {
+    json(&ask(cluster, &["check", "pve-03", "--json"]))
 }
 
-fn begin(stage: &Stage) -> Value {
+fn begin(cluster: &TestCluster) -> Value {
     let args = ["maintenance", "begin", "pve-03", "--reason", "new kernel"];
-    json(&ask(stage, &[args.as_slice(), &["--json"]].concat()))
+    json(&ask(cluster, &[args.as_slice(), &["--json"]].concat()))
 }
 
 /// Installs the fake on every node and restarts the agents.
-fn install(stage: &mut Stage, ceph: &Path) {
-    for agent in &mut stage.agents {
-        stage.rack.install(agent.node(), ceph).unwrap();
-        let conf = stage.rack.path(agent.node(), "/etc/pve/ceph.conf").unwrap();
-        let own = stage.rack.path(agent.node(), "/etc/ceph").unwrap();
+fn install(cluster: &mut TestCluster, ceph: &Path) {
+    for agent in &mut cluster.agents {
+        cluster.rack.install(agent.node(), ceph).unwrap();
+        let conf = cluster
+            .rack
+            .path(agent.node(), "/etc/pve/ceph.conf")
+            .unwrap();
+        let own = cluster.rack.path(agent.node(), "/etc/ceph").unwrap();
         std::fs::create_dir_all(&own).unwrap();
         std::os::unix::fs::symlink("/etc/pve/ceph.conf", own.join("ceph.conf")).unwrap();
         std::fs::write(conf, "[global]\n").unwrap();
         agent.kill().unwrap();
-        agent.start(&stage.rack).unwrap();
+        agent.start(&cluster.rack).unwrap();
     }
 }
 
-fn osd_is_needed(stage: &Stage, is_needed: bool) {
-    for node in stage.rack.nodes() {
-        let path = stage.rack.path(node, "/run/osd-is-needed").unwrap();
+fn osd_is_needed(cluster: &TestCluster, is_needed: bool) {
+    for node in cluster.rack.nodes() {
+        let path = cluster.rack.path(node, "/run/osd-is-needed").unwrap();
         if is_needed {
             std::fs::write(path, "").unwrap();
         } else {
@@ -77,15 +79,15 @@ fn osd_is_needed(stage: &Stage, is_needed: bool) {
 }
 
 /// A wall display must not query Ceph every few seconds.
-fn the_page_asks_ceph_only_for_who_opens_the_node(stage: &Stage) {
-    let keys = stage
+fn the_page_asks_ceph_only_for_who_opens_the_node(cluster: &TestCluster) {
+    let keys = cluster
         .collector
-        .command(&stage.rack, &["key", "add", "lobby"]);
+        .command(&cluster.rack, &["key", "add", "lobby"]);
     let keys = keys.unwrap();
     let wall = keys.split_whitespace().find(|word| word.contains("/wall/"));
     let shows_ask = || {
-        let station = stage.collector.station();
-        let mut curl = stage.rack.command(station, "curl")?;
+        let station = cluster.collector.station();
+        let mut curl = cluster.rack.command(station, "curl")?;
         let output = curl
             .args(["--silent", "--insecure", wall.unwrap()])
             .output()?;
@@ -102,42 +104,43 @@ fn the_page_asks_ceph_only_for_who_opens_the_node(stage: &Stage) {
 #[ignore = "needs root"]
 fn reboot_verdict_follows_ceph() {
     let plan = Plan::new(3, 2).token_ms(TOKEN_MS).playing_boot();
-    let mut stage = Stage::set(plan, &format!("{UNHURRIED}{EXTERNAL}")).unwrap();
+    let mut cluster =
+        TestCluster::with_config(plan, &format!("{RELAXED_THRESHOLDS}{EXTERNAL}")).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let ceph = dir.path().join("ceph");
     std::fs::write(&ceph, FAKE).unwrap();
     std::fs::set_permissions(&ceph, std::fs::Permissions::from_mode(0o755)).unwrap();
-    osd_is_needed(&stage, true);
-    install(&mut stage, &ceph);
+    osd_is_needed(&cluster, true);
+    install(&mut cluster, &ceph);
 
     wait_until("Ceph's no to be told", TIMEOUT, || {
-        let verdict = check(&stage);
+        let verdict = check(&cluster);
         let is_told = kinds(&verdict, "blocker") == ["ceph-not-ok"];
         Ok(is_told.then_some(()))
     })
     .unwrap();
-    let plain = ask(&stage, &["check", "pve-03"]);
+    let plain = ask(&cluster, &["check", "pve-03"]);
     let text = String::from_utf8_lossy(&plain.stdout).into_owned();
     assert_eq!(plain.status.code(), Some(2), "{text}");
     assert!(
         text.starts_with("NO-GO") && text.contains("OSD 2"),
         "{text}"
     );
-    let refused = begin(&stage);
+    let refused = begin(&cluster);
     assert_eq!(refused["outcome"]["status"], "refused", "{refused:#}");
     assert_eq!(kinds(&refused["verdict"], "blocker"), ["ceph-not-ok"]);
-    the_page_asks_ceph_only_for_who_opens_the_node(&stage);
+    the_page_asks_ceph_only_for_who_opens_the_node(&cluster);
 
     // Ceph's refusal is cached for a while and shared by all requests.
-    osd_is_needed(&stage, false);
+    osd_is_needed(&cluster, false);
     wait_until("Ceph's yes to be told", TIMEOUT, || {
-        let verdict = check(&stage);
+        let verdict = check(&cluster);
         let notes = kinds(&verdict, "note");
         let yes = notes.iter().filter(|kind| *kind == "ceph-ok").count();
         let may = ["GO", "WARN"].map(Value::from).contains(&verdict["answer"]);
         Ok((yes == 2 && may).then_some(()))
     })
     .unwrap();
-    let granted = begin(&stage);
+    let granted = begin(&cluster);
     assert_eq!(granted["outcome"]["status"], "done", "{granted:#}");
 }

@@ -42,13 +42,14 @@ const RECEIPTS: &[(&str, &str)] = &[
     ("webhook", ""),
 ];
 
-struct Stage {
+/// Fake chat services, and a collector.toml with a receiver for each.
+struct FakeReceivers {
     services: Services,
     dir: tempfile::TempDir,
 }
 
-impl Stage {
-    fn set() -> Self {
+impl FakeReceivers {
+    fn start() -> Self {
         let services = Services::start().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let (page, seen) = (dir.path().join("page"), dir.path().join("seen"));
@@ -76,7 +77,7 @@ impl Stage {
 #[test]
 #[ignore = "needs root"]
 fn services_accept_all_messages_without_leaking_secrets() {
-    let stage = Stage::set();
+    let fakes = FakeReceivers::start();
     let mut endings = BTreeSet::new();
     for (name, receipt) in RECEIPTS {
         for kind in KINDS {
@@ -84,10 +85,10 @@ fn services_accept_all_messages_without_leaking_secrets() {
             if !receipt.is_empty() && kind != "opened" {
                 args.extend(["--first", receipt]);
             }
-            let output = stage.test(&args);
+            let output = fakes.test(&args);
             let said = text(&output);
             assert!(!said.contains("5ecre7"), "{said}");
-            let seen = stage.services.seen();
+            let seen = fakes.services.seen();
             let ending = said.lines().last().unwrap();
             if !output.status.success() {
                 let service = name.trim_end_matches("-hook");
@@ -125,20 +126,20 @@ fn services_accept_all_messages_without_leaking_secrets() {
 #[test]
 #[ignore = "needs root"]
 fn command_gets_webhook_payload_and_verbatim_arguments() {
-    let stage = Stage::set();
-    let output = stage.test(&["command", "--incident", "bond-degraded"]);
+    let fakes = FakeReceivers::start();
+    let output = fakes.test(&["command", "--incident", "bond-degraded"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-    let seen = fs::read_to_string(stage.dir.path().join("seen")).unwrap();
+    let seen = fs::read_to_string(fakes.dir.path().join("seen")).unwrap();
     let (first, told) = seen.split_once('\n').unwrap();
     expect!["a b|$HOME|warning WARNING test: this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down"].assert_eq(first);
     let told: Value = serde_json::from_str(told).unwrap();
     assert_eq!(told["incident"]["rule"], "bond-degraded");
     fs::write(
-        stage.dir.path().join("page"),
+        fakes.dir.path().join("page"),
         "#!/bin/sh\necho no pager; exit 7\n",
     )
     .unwrap();
-    let output = stage.test(&["command"]);
+    let output = fakes.test(&["command"]);
     assert_eq!(output.status.code(), Some(3));
     expect!["not delivered; it would be tried again: answered 7: no pager"]
         .assert_eq(error_of(&text(&output)));
@@ -147,8 +148,8 @@ fn command_gets_webhook_payload_and_verbatim_arguments() {
 #[test]
 #[ignore = "needs root"]
 fn errors_name_the_problem_and_list_choices() {
-    let stage = Stage::set();
-    let listed = stage.test(&[]);
+    let fakes = FakeReceivers::start();
+    let listed = fakes.test(&[]);
     let said = text(&listed);
     expect![[r#"
         RECEIVER         KIND
@@ -156,15 +157,15 @@ fn errors_name_the_problem_and_list_choices() {
         slack-hook       slack"#]]
     .assert_eq(&said.lines().take(3).collect::<Vec<_>>().join("\n"));
     assert_eq!(said.lines().count(), 17);
-    let unknown = stage.test(&["slak"]);
+    let unknown = fakes.test(&["slak"]);
     assert_eq!(unknown.status.code(), Some(3));
     expect![[r#"there is no receiver "slak"; there are: slack, slack-hook, mattermost, mattermost-hook, rocketchat, rocketchat-hook, discord, teams, telegram, matrix, ntfy, gotify, alertmanager, pagerduty, webhook, command"#]].assert_eq(error_of(&text(&unknown)));
     assert_eq!(
-        stage.test(&["slack", "--incident", "x"]).status.code(),
+        fakes.test(&["slack", "--incident", "x"]).status.code(),
         Some(64)
     );
 
-    let dead = stage.dir.path().join("dead.toml");
+    let dead = fakes.dir.path().join("dead.toml");
     let row = "[[receiver.webhook]]\nname = 'dead'\nurl = 'http://127.0.0.1:9/5ecre75ecre7'\n";
     fs::write(&dead, row).unwrap();
     let output = alert_test(&dead, None, &["dead"]).unwrap();
@@ -182,14 +183,14 @@ fn errors_name_the_problem_and_list_choices() {
 #[test]
 #[ignore = "needs root"]
 fn plain_http_works_without_ca_certificates() {
-    let stage = Stage::set();
-    let nobody = stage.dir.path().join("no-roots.pem");
+    let fakes = FakeReceivers::start();
+    let nobody = fakes.dir.path().join("no-roots.pem");
     fs::write(&nobody, "").unwrap();
-    let output = alert_test(&stage.config(), Some(&nobody), &["webhook"]).unwrap();
+    let output = alert_test(&fakes.config(), Some(&nobody), &["webhook"]).unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-    assert_eq!(stage.services.seen().len(), 1);
+    assert_eq!(fakes.services.seen().len(), 1);
 
-    let with_tls = stage.dir.path().join("tls.toml");
+    let with_tls = fakes.dir.path().join("tls.toml");
     let row = "[[receiver.webhook]]\nname = 'tls'\nurl = 'https://127.0.0.1:9/5ecre75ecre7'\n";
     fs::write(&with_tls, row).unwrap();
     let said = text(&alert_test(&with_tls, Some(&nobody), &["tls"]).unwrap());
@@ -199,20 +200,20 @@ fn plain_http_works_without_ca_certificates() {
 #[test]
 #[ignore = "needs root"]
 fn check_config_reads_the_secrets_of_all_receivers_and_counts_them() {
-    let stage = Stage::set();
+    let fakes = FakeReceivers::start();
     let check = || {
         let mut command = Command::new(collector_binary().unwrap());
         let command = command
             .arg("check-config")
             .arg("--config")
-            .arg(stage.config());
+            .arg(fakes.config());
         command.output().unwrap()
     };
     let good = text(&check());
     expect!["16 receivers of alerts"].assert_eq(good.trim_end().rsplit("; ").next().unwrap());
-    let rows = fs::read_to_string(stage.config()).unwrap();
+    let rows = fs::read_to_string(fakes.config()).unwrap();
     fs::write(
-        stage.config(),
+        fakes.config(),
         rows.replace("\"5ecre7-topic\"", "\"env:NO_SUCH\""),
     )
     .unwrap();
@@ -220,12 +221,12 @@ fn check_config_reads_the_secrets_of_all_receivers_and_counts_them() {
     assert_eq!(bad.status.code(), Some(3));
     expect![[r#"error: `topic` of receiver "ntfy" refers to the variable NO_SUCH, which is not set in the collector's environment"#]].assert_eq(text(&bad).trim_end());
 
-    let template = stage.dir.path().join("sms.json");
+    let template = fakes.dir.path().join("sms.json");
     let row = format!(
         "[[receiver.webhook]]\nname = 'sms'\nurl = 'http://127.0.0.1:9/'\ntemplate = '{}'\n",
         template.display()
     );
-    fs::write(stage.config(), row).unwrap();
+    fs::write(fakes.config(), row).unwrap();
     let complaint = || text(&check()).replace(template.to_str().unwrap(), "FILE");
     expect![[r#"error: `template` of receiver "sms" cannot be read from FILE: No such file or directory (os error 2)"#]].assert_eq(complaint().trim_end());
     fs::write(&template, "{\n\"text\": {{ headlin }}}").unwrap();
@@ -263,14 +264,14 @@ fn python_says(body: &Path, headers: [&str; 2], key: &str) -> String {
 #[test]
 #[ignore = "needs root"]
 fn documented_python_detects_forged_deliveries() {
-    let stage = Stage::set();
-    assert_eq!(stage.test(&["webhook"]).status.code(), Some(0));
-    let came = stage.services.seen().remove(0);
+    let fakes = FakeReceivers::start();
+    assert_eq!(fakes.test(&["webhook"]).status.code(), Some(0));
+    let came = fakes.services.seen().remove(0);
     let headers = [
         came.headers["quorate-timestamp"].as_str(),
         came.headers["quorate-signature"].as_str(),
     ];
-    let body = stage.dir.path().join("body");
+    let body = fakes.dir.path().join("body");
     fs::write(&body, &came.body).unwrap();
     assert_eq!(python_says(&body, headers, KEY), "True");
     assert_eq!(

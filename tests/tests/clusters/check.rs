@@ -4,15 +4,14 @@
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::Output;
 
-use quorate_tests::truth::Stage;
-use quorate_tests::{Plan, TIMEOUT, wait_until};
+use quorate_tests::{Plan, TIMEOUT, TestCluster, wait_until};
 use serde_json::Value;
 
 const TOKEN_MS: u32 = 2_000;
 
-fn check(stage: &Stage, args: &[&str]) -> Output {
+fn check(cluster: &TestCluster, args: &[&str]) -> Output {
     let args = [&["check"], args].concat();
-    stage.collector.asked(&stage.rack, &args).unwrap()
+    cluster.collector.asked(&cluster.rack, &args).unwrap()
 }
 
 fn text(output: &Output) -> String {
@@ -30,13 +29,13 @@ fn kinds(verdict: &Value, weight: &str) -> Vec<String> {
 #[test]
 #[ignore = "needs root"]
 fn check_explains_unknown_and_no_go() {
-    let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
-    let plain = check(&stage, &["pve-03"]);
+    let plain = check(&cluster, &["pve-03"]);
     assert_eq!(plain.status.code(), Some(3), "{}", text(&plain));
     let first = text(&plain).lines().next().unwrap().to_owned();
     assert!(first.starts_with("UNKNOWN"), "{first}");
-    let json = check(&stage, &["pve-03", "--json"]);
+    let json = check(&cluster, &["pve-03", "--json"]);
     let verdict: Value = serde_json::from_slice(&json.stdout).unwrap();
     assert_eq!(
         (json.status.code(), &verdict["answer"]),
@@ -55,21 +54,22 @@ fn check_explains_unknown_and_no_go() {
         "{verdict:#}"
     );
 
-    let both = check(&stage, &["pve-02", "pve-03", "--action", "shutdown"]);
+    let both = check(&cluster, &["pve-02", "pve-03", "--action", "shutdown"]);
     assert_eq!(both.status.code(), Some(2), "{}", text(&both));
-    let nobody = check(&stage, &["pve-09"]);
+    let nobody = check(&cluster, &["pve-09"]);
     assert_eq!(nobody.status.code(), Some(3), "{}", text(&nobody));
-    assert_eq!(check(&stage, &[]).status.code(), Some(64));
+    assert_eq!(check(&cluster, &[]).status.code(), Some(64));
 
-    stage.rack.stop_node("pve-02").unwrap();
+    cluster.rack.stop_node("pve-02").unwrap();
     wait_until("the loss of a node to be seen", TIMEOUT, || {
-        let verdict: Value = serde_json::from_slice(&check(&stage, &["pve-03", "--json"]).stdout)?;
+        let verdict: Value =
+            serde_json::from_slice(&check(&cluster, &["pve-03", "--json"]).stdout)?;
         let blockers = kinds(&verdict, "blocker");
         let is_told = |kind: &str| blockers.iter().any(|told| told == kind);
         Ok((is_told("votes-short") && is_told("node-down")).then_some(()))
     })
     .unwrap();
-    let refused = check(&stage, &["pve-03"]);
+    let refused = check(&cluster, &["pve-03"]);
     assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
     assert!(
         text(&refused)
@@ -80,11 +80,11 @@ fn check_explains_unknown_and_no_go() {
         text(&refused)
     );
 
-    stage.collector.kill().unwrap();
-    let gone = check(&stage, &["pve-03"]);
+    cluster.collector.kill().unwrap();
+    let gone = check(&cluster, &["pve-03"]);
     assert_eq!(gone.status.code(), Some(3));
     assert!(text(&gone).starts_with("UNKNOWN - "), "{}", text(&gone));
-    let gone = check(&stage, &["pve-03", "--json"]);
+    let gone = check(&cluster, &["pve-03", "--json"]);
     let answer: Value = serde_json::from_slice(&gone.stdout).unwrap();
     assert_eq!(gone.status.code(), Some(3));
     assert!(answer["error"].is_string(), "{answer}");
@@ -93,7 +93,7 @@ fn check_explains_unknown_and_no_go() {
 #[test]
 #[ignore = "needs root"]
 fn mistyped_names_get_one_line_and_exit_3() {
-    let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let (node, switch) = ("pve-3; did you mean pve-03?", "sw1; did you mean sw-1?");
     for (line, expected) in [
         ("check pve-3", node),
@@ -114,13 +114,13 @@ fn mistyped_names_get_one_line_and_exit_3() {
         ("accept node-down pve-3 --revoke", node),
     ] {
         let mut args: Vec<&str> = line.split(' ').collect();
-        let output = super::ask(&stage, &args);
+        let output = super::ask(&cluster, &args);
         let printed = super::text(&output);
         assert_eq!(output.status.code(), Some(3), "{line}: {printed}");
         assert_eq!(printed.lines().count(), 1, "{line}: {printed}");
         assert!(printed.trim_end().ends_with(expected), "{line}: {printed}");
         args.insert(1, "--json");
-        let answer = super::json(&super::ask(&stage, &args));
+        let answer = super::json(&super::ask(&cluster, &args));
         let error = answer["error"].as_str().unwrap_or_default();
         assert!(error.ends_with(expected), "{line}: {answer}");
     }

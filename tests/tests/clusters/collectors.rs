@@ -6,17 +6,17 @@
 use proto::broken::BrokenOff;
 use proto::v1::event::Event as Kind;
 use quorate_tests::{
-    Agent, Collector, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, spoken, wait_until,
+    Agent, CLUSTER_ID, Collector, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, spoken,
+    wait_until,
 };
 use serde_json::Value;
 
-const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// A journal identifier that the agent follows and nothing else on a rack uses.
 const SPEAKER: &str = "pmxcfs";
 
 /// The numbers of the speaker's lines that came last without a gap, in the collector's order.
 fn heard(collector: &Collector, rack: &Rack) -> Vec<u64> {
-    let events = collector.events(rack, CLUSTER).unwrap().into_iter();
+    let events = collector.events(rack, CLUSTER_ID).unwrap().into_iter();
     let lines = events.filter_map(|kept| match kept.event?.event? {
         Kind::JournalJson(json) => spoken(&json, SPEAKER).unwrap(),
         _ => None,
@@ -52,7 +52,7 @@ fn wait_for_lines(collector: &Collector, rack: &Rack, expect: &[u64]) {
 #[ignore = "needs root"]
 fn one_collector_gets_everything_and_a_second_is_refused() {
     let mut rack = Rack::new(2, 1).unwrap();
-    give_cluster_id(&rack, CLUSTER).unwrap();
+    give_cluster_id(&rack, CLUSTER_ID).unwrap();
     let mut collector = Collector::start(&mut rack, 1).unwrap();
     let second = Collector::start_second(&mut rack, 1, "second").unwrap();
     let node = rack.nodes().next().unwrap().to_owned();

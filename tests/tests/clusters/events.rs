@@ -5,61 +5,25 @@
 use std::collections::BTreeMap;
 
 use expect_test::expect;
-use quorate_tests::{
-    Agent, Collector, Journal, Program, Rack, Speaker, TIMEOUT, give_cluster_id, terminal_binary,
-    wait_until,
-};
+use quorate_tests::{Program, TIMEOUT, TestCluster, terminal_binary, wait_until};
 use serde_json::Value;
 
 const NODES: usize = 3;
 const LINKS: usize = 2;
-const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// A journal identifier that the agent follows and nothing else on a rack uses.
 const SPEAKER: &str = "pmxcfs";
 const KILLS: usize = 5;
 
-struct Stage {
-    rack: Rack,
-    collector: Collector,
-    agents: Vec<Agent>,
-    _journals: Vec<Journal>,
-}
-
-impl Stage {
-    fn set() -> Self {
-        let mut rack = Rack::new(NODES, LINKS).unwrap();
-        give_cluster_id(&rack, CLUSTER).unwrap();
-        let collector = Collector::start(&mut rack, LINKS).unwrap();
-        let agents = Agent::on_every_node(&rack, &collector).unwrap();
-        let (journals, agents): (Vec<_>, Vec<_>) = agents.into_iter().unzip();
-        Self {
-            rack,
-            collector,
-            agents,
-            _journals: journals,
-        }
-    }
-
-    /// A command of the terminal, running in the collector's container.
-    fn start(&self, args: &[&str]) -> Program {
-        let (identity, _) = self.collector.operator(&self.rack).unwrap();
-        let args = [args, &["--json", "--identity", identity]].concat();
-        let terminal = terminal_binary().unwrap();
-        let station = self.collector.station();
-        self.rack
-            .start(station, &terminal.to_string_lossy(), &args)
-            .unwrap()
-    }
-
-    /// Waits until the first cluster of `quorate status` is as it is wanted.
-    fn wait_for_status(&self, what: &str, is_it: impl Fn(&Value) -> bool) -> Value {
-        let mut last = Value::Null;
-        let found = wait_until(what, TIMEOUT, || {
-            last = self.collector.status(&self.rack)?;
-            Ok(is_it(&last["clusters"][0]).then(|| last["clusters"][0].clone()))
-        });
-        found.unwrap_or_else(|error| panic!("{error:#}: {last:#}"))
-    }
+/// A command of the terminal, running in the collector's container.
+fn start_cli(cluster: &TestCluster, args: &[&str]) -> Program {
+    let (identity, _) = cluster.collector.operator(&cluster.rack).unwrap();
+    let args = [args, &["--json", "--identity", identity]].concat();
+    let terminal = terminal_binary().unwrap();
+    let station = cluster.collector.station();
+    cluster
+        .rack
+        .start(station, &terminal.to_string_lossy(), &args)
+        .unwrap()
 }
 
 /// Counts the paths between different nodes by state.
@@ -123,28 +87,27 @@ fn heard(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
 #[test]
 #[ignore = "needs root"]
 fn watchdog_alarm_opens_incident_before_reset() {
-    let stage = Stage::set();
-    let mut says = stage.rack.command("pve-02", "systemd-cat").unwrap();
+    let cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
+    let mut says = cluster.rack.command("pve-02", "systemd-cat").unwrap();
     let alarm = "client (PID 7) watchdog is about to expire";
     says.args(["--identifier", "watchdog-mux", "echo", alarm]);
     assert!(says.status().unwrap().success());
-    stage.wait_for_status("the alarm to be told", |cluster| {
-        let incidents = cluster["incidents"].to_string();
-        incidents.contains("ha-watchdog-expiring")
-    });
+    cluster
+        .wait_for_status("the alarm to be told", |status| {
+            let incidents = status["incidents"].to_string();
+            incidents.contains("ha-watchdog-expiring")
+        })
+        .unwrap();
 }
 
 #[test]
 #[ignore = "needs root"]
 fn follower_gets_each_event_once_despite_kills() {
-    let mut stage = Stage::set();
-    let nodes: Vec<String> = stage.rack.nodes().map(str::to_owned).collect();
-    let speakers: Vec<Speaker> = nodes
-        .iter()
-        .map(|node| Speaker::start(&stage.rack, node, SPEAKER).unwrap())
-        .collect();
+    let mut cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
+    let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
+    let speakers = cluster.start_speakers(SPEAKER).unwrap();
     let mut followed = Followed {
-        program: stage.start(&["events", "-f", "-n", "all"]),
+        program: start_cli(&cluster, &["events", "-f", "-n", "all"]),
         lines: Vec::new(),
     };
     // The first notice says that it follows.
@@ -153,9 +116,9 @@ fn follower_gets_each_event_once_despite_kills() {
     for _ in 0..KILLS {
         let before = followed.lines.len();
         followed.wait("more events", |lines| lines.len() > before);
-        stage.collector.kill().unwrap();
+        cluster.collector.kill().unwrap();
         let lost = followed.next_notice();
-        stage.collector.run(&stage.rack).unwrap();
+        cluster.collector.run(&cluster.rack).unwrap();
         back.push(followed.next_notice());
         assert!(!back.contains(&lost), "{lost}");
     }
@@ -189,42 +152,47 @@ fn follower_gets_each_event_once_despite_kills() {
             pair[1]
         );
     }
-    assert!(stage.agents.iter().all(|agent| agent.program().is_ok()));
+    assert!(cluster.agents.iter().all(|agent| agent.program().is_ok()));
 }
 
 #[test]
 #[ignore = "needs root"]
 fn status_shows_cut_link_and_lost_node() {
-    let mut stage = Stage::set();
+    let mut cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
     let all = NODES * (NODES - 1) * LINKS;
-    let healthy = stage.wait_for_status("all ways to be connected", |cluster| {
-        ways(cluster) == BTreeMap::from([("connected".to_owned(), all)])
-    });
+    let healthy = cluster
+        .wait_for_status("all ways to be connected", |status| {
+            ways(status) == BTreeMap::from([("connected".to_owned(), all)])
+        })
+        .unwrap();
     assert_eq!(healthy["votes"][0]["spare_votes"], 1);
-    let node = stage.rack.nodes().last().unwrap().to_owned();
+    let node = cluster.rack.nodes().last().unwrap().to_owned();
 
-    stage.rack.cut_cable(&node, 1).unwrap();
+    cluster.rack.cut_cable(&node, 1).unwrap();
     // Both directions of two pairs, on one link.
-    stage.wait_for_status(
-        "the ways over the cut cable to be disconnected",
-        |cluster| {
-            ways(cluster)
+    cluster
+        .wait_for_status("the ways over the cut cable to be disconnected", |status| {
+            ways(status)
                 == BTreeMap::from([
                     ("connected".to_owned(), all - 4),
                     ("disconnected".to_owned(), 4),
                 ])
-        },
-    );
-    stage.wait_for_status("an incident about it", |cluster| {
-        let incidents = cluster["incidents"].as_array();
-        incidents.is_some_and(|incidents| !incidents.is_empty())
-    });
-    stage.rack.plug_cable(&node, 1).unwrap();
+        })
+        .unwrap();
+    cluster
+        .wait_for_status("an incident about it", |status| {
+            let incidents = status["incidents"].as_array();
+            incidents.is_some_and(|incidents| !incidents.is_empty())
+        })
+        .unwrap();
+    cluster.rack.plug_cable(&node, 1).unwrap();
 
-    stage.rack.stop_node(&node).unwrap();
-    let lost = stage.wait_for_status("the node to be lost", |cluster| {
-        cluster["votes"][0]["votes"] == 2
-            && ways(cluster).get("unknown") == Some(&((NODES - 1) * LINKS))
-    });
+    cluster.rack.stop_node(&node).unwrap();
+    let lost = cluster
+        .wait_for_status("the node to be lost", |status| {
+            status["votes"][0]["votes"] == 2
+                && ways(status).get("unknown") == Some(&((NODES - 1) * LINKS))
+        })
+        .unwrap();
     assert_eq!(lost["votes"][0]["spare_votes"], 0);
 }

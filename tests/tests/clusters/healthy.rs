@@ -7,17 +7,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use proto::v1;
-use quorate_tests::truth::Stage;
-use quorate_tests::{TIMEOUT, gate, wait_until};
+use quorate_tests::{TIMEOUT, TestCluster, gate, wait_until};
 
 use super::wanted;
 
 const SECONDS: u64 = 60;
 
 /// Current output that a healthy cluster should not produce.
-fn doubts(stage: &Stage, node: &str) -> Vec<String> {
+fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
     let asked = |args: &[&str]| {
-        let output = stage.collector.asked(&stage.rack, args).unwrap();
+        let output = cluster.collector.asked(&cluster.rack, args).unwrap();
         String::from_utf8(output.stdout).unwrap()
     };
     let (verdict, screen) = (asked(&["check", node]), asked(&["status"]));
@@ -28,9 +27,9 @@ fn doubts(stage: &Stage, node: &str) -> Vec<String> {
     if !screen.contains(node) || screen.contains("unknown") {
         doubts.push(screen);
     }
-    let cluster = stage.collector.cluster(&stage.rack, true).unwrap();
+    let status = cluster.collector.cluster(&cluster.rack, true).unwrap();
     // Eight votes can split evenly. That finding is informational and stays open.
-    let incidents = cluster.incidents.iter();
+    let incidents = status.incidents.iter();
     let incidents = incidents.filter(|it| it.severity() != v1::Severity::Info);
     doubts.extend(incidents.map(|it| format!("{} {}", it.rule, it.subject_label())));
     doubts
@@ -39,18 +38,21 @@ fn doubts(stage: &Stage, node: &str) -> Vec<String> {
 #[test]
 #[ignore = "needs root"]
 fn a_healthy_cluster_is_go_and_known_every_second() {
-    let stage = gate::stage().unwrap();
-    let names: Vec<String> = stage.rack.running().map(str::to_owned).collect();
+    let cluster = gate::start_cluster().unwrap();
+    let names: Vec<String> = cluster.rack.running().map(str::to_owned).collect();
     let mut last = Vec::new();
     let known = wait_until("the cluster to be known", TIMEOUT, || {
-        last = names.iter().flat_map(|node| doubts(&stage, node)).collect();
+        last = names
+            .iter()
+            .flat_map(|node| doubts(&cluster, node))
+            .collect();
         Ok(last.is_empty().then_some(()))
     });
     assert!(known.is_ok(), "{last:#?}");
 
     let (begun, seconds) = (Instant::now(), wanted("QUORATE_SECONDS").unwrap_or(SECONDS));
     for (second, node) in (1..=seconds).zip(names.iter().cycle()) {
-        let doubts = doubts(&stage, node);
+        let doubts = doubts(&cluster, node);
         assert!(doubts.is_empty(), "in second {second}: {doubts:#?}");
         let next = Duration::from_secs(second).saturating_sub(begun.elapsed());
         thread::sleep(next);

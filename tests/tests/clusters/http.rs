@@ -7,8 +7,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use quorate_tests::truth::Stage;
-use quorate_tests::{Collector, Plan, Program, Rack, TIMEOUT, wait_until};
+use quorate_tests::{Collector, Plan, Program, Rack, TIMEOUT, TestCluster, wait_until};
 use serde_json::Value;
 
 const PAGE: &str = include_str!("../../../docs/metrics.md");
@@ -32,12 +31,12 @@ fn curl(rack: &Rack, node: &str, args: &[&str]) -> Output {
 }
 
 /// Returns the body, and the status code with the content type.
-fn ask(stage: &Stage, path: &str, more: &[&str]) -> (String, String) {
+fn ask(cluster: &TestCluster, path: &str, more: &[&str]) -> (String, String) {
     let url = format!("{COLLECTOR}/{path}");
     let told = ["--write-out", "\n%{http_code} %{content_type}", &url];
     let output = curl(
-        &stage.rack,
-        stage.collector.station(),
+        &cluster.rack,
+        cluster.collector.station(),
         &[more, &told].concat(),
     );
     let said = String::from_utf8(output.stdout).unwrap();
@@ -65,10 +64,10 @@ fn said(output: &Output) -> String {
     code + &String::from_utf8_lossy(&both)
 }
 
-fn stage() -> Stage {
-    let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
-    stage.collector.wait_for_agents(&stage.rack, 3).unwrap();
-    stage
+fn start_cluster() -> TestCluster {
+    let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    cluster.collector.wait_for_agents(&cluster.rack, 3).unwrap();
+    cluster
 }
 
 #[test]
@@ -84,46 +83,46 @@ fn health_and_metrics_are_local_and_optional() {
 #[test]
 #[ignore = "needs root"]
 fn prometheus_scrapes_cluster_metrics() {
-    let mut stage = stage();
-    answers_by_itself(&stage);
-    let _prometheus = start_prometheus(&stage);
-    check_values(&stage);
-    stage.rack.stop_node("pve-03").unwrap();
-    stage.bury_agents();
-    wait_for(&stage, "quorate_cluster_votes", "2");
-    wait_for(&stage, "quorate_cluster_votes_margin", "0");
-    wait_for(&stage, "ALERTS{alertname=\"QuorateNoMargin\"}", "1");
-    wait_for(&stage, "quorate_cluster_nodes{standing=\"silent\"}", "1");
+    let mut cluster = start_cluster();
+    answers_by_itself(&cluster);
+    let _prometheus = start_prometheus(&cluster);
+    check_values(&cluster);
+    cluster.rack.stop_node("pve-03").unwrap();
+    cluster.forget_stopped_agents();
+    wait_for(&cluster, "quorate_cluster_votes", "2");
+    wait_for(&cluster, "quorate_cluster_votes_margin", "0");
+    wait_for(&cluster, "ALERTS{alertname=\"QuorateNoMargin\"}", "1");
+    wait_for(&cluster, "quorate_cluster_nodes{standing=\"silent\"}", "1");
 }
 
-fn answers_by_itself(stage: &Stage) {
-    let elsewhere = stage.rack.address("collector", 0).unwrap();
+fn answers_by_itself(cluster: &TestCluster) {
+    let elsewhere = cluster.rack.address("collector", 0).unwrap();
     let elsewhere = format!("http://{elsewhere}:7463/metrics");
-    let outside = curl(&stage.rack, "pve-01", &[&elsewhere]);
+    let outside = curl(&cluster.rack, "pve-01", &[&elsewhere]);
     assert_eq!(outside.status.code(), Some(NOBODY_LISTENS));
 
-    let (alive, told) = ask(stage, "healthz", &[]);
+    let (alive, told) = ask(cluster, "healthz", &[]);
     assert_eq!(told, "200 text/plain; charset=utf-8", "{alive}");
-    let (ready, told) = ask(stage, "readyz", &[]);
+    let (ready, told) = ask(cluster, "readyz", &[]);
     assert_eq!(told, "200 text/plain; charset=utf-8", "{ready}");
-    let (_, told) = ask(stage, "readyz", &["--request", "POST"]);
+    let (_, told) = ask(cluster, "readyz", &["--request", "POST"]);
     assert!(told.starts_with("405 "), "{told}");
-    let (what, told) = ask(stage, "", &[]);
+    let (what, told) = ask(cluster, "", &[]);
     assert!(
         told.starts_with("404 ") && what.contains("/metrics"),
         "{what}"
     );
 
-    let (plain, told) = ask(stage, "metrics", &[]);
+    let (plain, told) = ask(cluster, "metrics", &[]);
     assert_eq!(told, "200 text/plain; version=0.0.4; charset=utf-8");
     assert_eq!(complaints(&plain), "", "{plain}");
     assert!(plain.contains("\nquorate_cluster_votes{"), "{plain}");
 }
 
 /// Starts Prometheus next to the collector with the documented settings and rules, but faster.
-fn start_prometheus(stage: &Stage) -> Program {
-    let station = stage.collector.station();
-    let dir = stage.rack.path(station, "/etc/prometheus").unwrap();
+fn start_prometheus(cluster: &TestCluster) -> Program {
+    let station = cluster.collector.station();
+    let dir = cluster.rack.path(station, "/etc/prometheus").unwrap();
     fs::create_dir_all(&dir).unwrap();
     let quick = "global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [rules.yml]\n";
     let settings = format!("{quick}{}", block("scrape_configs"));
@@ -135,75 +134,79 @@ fn start_prometheus(stage: &Stage) -> Program {
         "--storage.tsdb.path=/var/lib/prometheus",
         &listen,
     ];
-    stage.rack.start(station, "prometheus", &args).unwrap()
+    cluster.rack.start(station, "prometheus", &args).unwrap()
 }
 
-fn api(stage: &Stage, path: &str, more: &[&str]) -> Value {
+fn api(cluster: &TestCluster, path: &str, more: &[&str]) -> Value {
     let url = format!("http://{PROMETHEUS}/api/v1/{path}");
     let output = curl(
-        &stage.rack,
-        stage.collector.station(),
+        &cluster.rack,
+        cluster.collector.station(),
         &[more, &[&url]].concat(),
     );
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
 /// What a query gives.
-fn query(stage: &Stage, query: &str) -> Value {
+fn query(cluster: &TestCluster, query: &str) -> Value {
     let query = format!("query={query}");
-    let said = api(stage, "query", &["--get", "--data-urlencode", &query]);
+    let said = api(cluster, "query", &["--get", "--data-urlencode", &query]);
     said["data"]["result"].clone()
 }
 
 /// Waits until the query returns this single value.
-fn wait_for(stage: &Stage, what: &str, value: &str) {
+fn wait_for(cluster: &TestCluster, what: &str, value: &str) {
     wait_until(&format!("{what} to be {value}"), TIMEOUT, || {
-        let found = query(stage, what);
+        let found = query(cluster, what);
         Ok((found[0]["value"][1] == value).then_some(()))
     })
     .unwrap();
 }
 
-fn check_values(stage: &Stage) {
+fn check_values(cluster: &TestCluster) {
     let up = wait_until("a scrape", TIMEOUT, || {
-        let up = query(stage, "up");
+        let up = query(cluster, "up");
         Ok((up[0]["value"][1] == "1").then_some(up))
     })
     .unwrap();
     assert_eq!(up[0]["metric"]["job"], "quorate");
-    let status = stage.collector.status(&stage.rack).unwrap();
-    let cluster = &status["clusters"][0];
-    wait_for(stage, "quorate_cluster_votes", "3");
-    wait_for(stage, "quorate_cluster_votes_needed", "2");
-    wait_for(stage, "quorate_cluster_votes_margin", "1");
-    wait_for(stage, "quorate_cluster_quorate", "1");
-    wait_for(stage, "quorate_cluster_nodes{standing=\"connected\"}", "3");
-    wait_for(stage, "quorate_ledger_writable", "1");
-    wait_for(stage, "quorate_connections >= bool 3", "1");
-    wait_for(stage, "quorate_ledger_size_bytes > bool 4096", "1");
+    let status = cluster.collector.status(&cluster.rack).unwrap();
+    let view = &status["clusters"][0];
+    wait_for(cluster, "quorate_cluster_votes", "3");
+    wait_for(cluster, "quorate_cluster_votes_needed", "2");
+    wait_for(cluster, "quorate_cluster_votes_margin", "1");
+    wait_for(cluster, "quorate_cluster_quorate", "1");
     wait_for(
-        stage,
+        cluster,
+        "quorate_cluster_nodes{standing=\"connected\"}",
+        "3",
+    );
+    wait_for(cluster, "quorate_ledger_writable", "1");
+    wait_for(cluster, "quorate_connections >= bool 3", "1");
+    wait_for(cluster, "quorate_ledger_size_bytes > bool 4096", "1");
+    wait_for(
+        cluster,
         "count(quorate_node_last_heard_age_seconds < 10)",
         "3",
     );
-    let labels = query(stage, "quorate_cluster_lease_held")[0]["metric"].clone();
-    assert_eq!(labels["cluster"], cluster["name"], "{labels} {cluster:#}");
-    assert_eq!(labels["cluster_id"], cluster["id"], "{labels} {cluster:#}");
+    let labels = query(cluster, "quorate_cluster_lease_held")[0]["metric"].clone();
+    assert_eq!(labels["cluster"], view["name"], "{labels} {view:#}");
+    assert_eq!(labels["cluster_id"], view["id"], "{labels} {view:#}");
 
     // A verdict is counted as what it is.
     let check = ["check", "pve-01", "--json"];
-    let checked = stage.collector.asked(&stage.rack, &check).unwrap();
+    let checked = cluster.collector.asked(&cluster.rack, &check).unwrap();
     let verdict: Value = serde_json::from_slice(&checked.stdout).unwrap();
     let answer = verdict["answer"].as_str().unwrap();
     let counted = format!("quorate_verdicts_total{{answer=\"{answer}\"}}");
-    wait_for(stage, &counted, "1");
+    wait_for(cluster, &counted, "1");
 
-    let known = api(stage, "metadata", &[]);
+    let known = api(cluster, "metadata", &[]);
     assert_eq!(
         known["data"]["quorate_verdicts_total"][0]["type"], "counter",
         "{known:#}"
     );
-    let rules = api(stage, "rules", &[]);
+    let rules = api(cluster, "rules", &[]);
     let rules = rules["data"]["groups"][0]["rules"]
         .as_array()
         .unwrap()
@@ -214,7 +217,7 @@ fn check_values(stage: &Stage) {
     );
     // An alert may have fired before the first scrape.
     wait_until("no alert", TIMEOUT, || {
-        let alerts = query(stage, "ALERTS");
+        let alerts = query(cluster, "ALERTS");
         Ok((alerts == Value::Array(Vec::new())).then_some(()))
     })
     .unwrap();

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quorate_tests::truth::{Stage, switch_name};
-use quorate_tests::{Collector, Plan, Rack, TIMEOUT, children, wait_until};
+use quorate_tests::truth::switch_name;
+use quorate_tests::{Collector, Plan, Rack, TIMEOUT, TestCluster, children, wait_until};
 use serde_json::Value;
 
 use super::{ask, json, text, wanted};
@@ -35,8 +35,8 @@ fn begin<'a>(node: &'a str, reason: &'a str) -> [&'a str; 8] {
     ]
 }
 
-fn held(stage: &Stage) -> Option<Value> {
-    let list = json(&ask(stage, &["maintenance", "list", "--json"]));
+fn held(cluster: &TestCluster) -> Option<Value> {
+    let list = json(&ask(cluster, &["maintenance", "list", "--json"]));
     let leases = list["leases"].as_array().unwrap();
     let held = |lease: &&Value| lease["state"] != "ended" && lease["state"] != "broken";
     assert!(leases.iter().filter(held).count() <= 1, "{list:#}");
@@ -76,10 +76,10 @@ fn told(askers: Vec<Asker>) -> Vec<u64> {
     told
 }
 
-fn give_up(stage: &Stage, lease: &Value) {
+fn give_up(cluster: &TestCluster, lease: &Value) {
     let node = lease["nodes"][0].as_str().unwrap();
     let args = ["maintenance", "break", node, "--reason", "the next round"];
-    assert_eq!(ask(stage, &args).status.code(), Some(0));
+    assert_eq!(ask(cluster, &args).status.code(), Some(0));
 }
 
 /// The collector is killed at a random moment during the requests. A lease reported as granted must
@@ -87,19 +87,19 @@ fn give_up(stage: &Stage, lease: &Value) {
 #[test]
 #[ignore = "needs root"]
 fn never_two_get_it_whenever_the_collector_is_killed() {
-    let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     fastrand::seed(wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..)));
     let (mut given, mut silently) = (0, 0);
     let rounds = wanted("QUORATE_ROUNDS").unwrap_or(ROUNDS);
     for _ in 0..rounds {
-        let askers = all_ask(&stage.rack, &stage.collector);
+        let askers = all_ask(&cluster.rack, &cluster.collector);
         sleep(Duration::from_millis(fastrand::u64(0..400)));
-        stage.collector.kill().unwrap();
-        stage.collector.run(&stage.rack).unwrap();
+        cluster.collector.kill().unwrap();
+        cluster.collector.run(&cluster.rack).unwrap();
         let told = told(askers);
         assert!(told.len() <= 1, "{told:?}");
-        stage.wait_until_seen().unwrap();
-        let held = held(&stage);
+        cluster.wait_until_seen().unwrap();
+        let held = held(&cluster);
         if let Some(number) = told.first() {
             let lease = held.as_ref().unwrap();
             assert_eq!(lease["number"], *number);
@@ -107,7 +107,7 @@ fn never_two_get_it_whenever_the_collector_is_killed() {
         if let Some(lease) = held {
             given += 1;
             silently += usize::from(told.is_empty());
-            give_up(&stage, &lease);
+            give_up(&cluster, &lease);
         }
     }
     eprintln!(
@@ -118,56 +118,56 @@ fn never_two_get_it_whenever_the_collector_is_killed() {
 #[test]
 #[ignore = "needs root"]
 fn lease_is_exclusive_durable_and_explains_downtime() {
-    let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
     let plain = ["maintenance", "begin", "pve-03", "--reason", "new kernel"];
-    let refused = ask(&stage, &plain);
+    let refused = ask(&cluster, &plain);
     assert_eq!(refused.status.code(), Some(3), "{}", text(&refused));
-    assert_eq!(held(&stage), None);
+    assert_eq!(held(&cluster), None);
     let slip = [&plain[..], &["--override", "pve-02"]].concat();
-    assert_eq!(ask(&stage, &slip).status.code(), Some(3));
-    assert_eq!(held(&stage), None);
+    assert_eq!(ask(&cluster, &slip).status.code(), Some(3));
+    assert_eq!(held(&cluster), None);
 
     for _ in 0..wanted("QUORATE_ROUNDS").unwrap_or(ROUNDS) {
-        let told = told(all_ask(&stage.rack, &stage.collector));
+        let told = told(all_ask(&cluster.rack, &cluster.collector));
         assert_eq!(told.len(), 1, "{told:?}");
-        let lease = held(&stage).unwrap();
+        let lease = held(&cluster).unwrap();
         assert_eq!(lease["number"], told[0]);
-        give_up(&stage, &lease);
+        give_up(&cluster, &lease);
     }
 
-    let taken = ask(&stage, &begin("pve-03", "new kernel"));
+    let taken = ask(&cluster, &begin("pve-03", "new kernel"));
     assert_eq!(
         (taken.status.code(), &json(&taken)["outcome"]["status"]),
         (Some(3), &"done".into())
     );
-    let lease = held(&stage).unwrap();
-    stage.collector.kill().unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    stage.wait_until_seen().unwrap();
-    let after = held(&stage).unwrap();
+    let lease = held(&cluster).unwrap();
+    cluster.collector.kill().unwrap();
+    cluster.collector.run(&cluster.rack).unwrap();
+    cluster.wait_until_seen().unwrap();
+    let after = held(&cluster).unwrap();
     assert_eq!(
         (&after["number"], &after["owner"], &after["began"]),
         (&lease["number"], &lease["owner"], &lease["began"])
     );
     let second = ask(
-        &stage,
+        &cluster,
         &["maintenance", "begin", "pve-02", "--reason", "me"],
     );
     assert_eq!(second.status.code(), Some(2), "{}", text(&second));
     assert!(text(&second).contains("new kernel"), "{}", text(&second));
-    let early = ask(&stage, &["maintenance", "end", "pve-03", "--json"]);
+    let early = ask(&cluster, &["maintenance", "end", "pve-03", "--json"]);
     assert_eq!(early.status.code(), Some(2), "{}", text(&early));
     assert_eq!(json(&early)["outcome"]["reasons"][0]["kind"], "not-back");
 
-    stage.rack.stop_node("pve-03").unwrap();
+    cluster.rack.stop_node("pve-03").unwrap();
     wait_until("the node to have left", TIMEOUT, || {
-        Ok(held(&stage).filter(|lease| lease["state"] == "departed"))
+        Ok(held(&cluster).filter(|lease| lease["state"] == "departed"))
     })
     .unwrap();
     wait_until("what its leaving means to be told", TIMEOUT, || {
         let rules = ["node-in-maintenance", "corosync-node-left"];
-        let Some([planned, left]) = both(&stage, rules) else {
+        let Some([planned, left]) = both(&cluster, rules) else {
             return Ok(None);
         };
         // No alert is sent for it.
@@ -178,8 +178,8 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
 }
 
 /// The incidents of these two rules, if both exist.
-fn both(stage: &Stage, rules: [&str; 2]) -> Option<[Value; 2]> {
-    let told = json(&ask(stage, &["incidents", "--all", "--json"]));
+fn both(cluster: &TestCluster, rules: [&str; 2]) -> Option<[Value; 2]> {
+    let told = json(&ask(cluster, &["incidents", "--all", "--json"]));
     let all = told["clusters"][0]["incidents"].as_array().unwrap().clone();
     let of = |rule: &str| all.iter().find(|one| one["rule"] == rule).cloned();
     Some([of(rules[0])?, of(rules[1])?])
@@ -188,18 +188,18 @@ fn both(stage: &Stage, rules: [&str; 2]) -> Option<[Value; 2]> {
 #[test]
 #[ignore = "needs root"]
 fn switch_lease_suppresses_alerts_until_switch_returns() {
-    let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let name = switch_name(1);
     let begin = |name: &str| {
         let named = ["maintenance", "begin", "--switch", name, "--override", name];
         ask(
-            &stage,
+            &cluster,
             &[&named[..], &["--reason", "new firmware", "--json"]].concat(),
         )
     };
     let unknown = begin("nowhere");
     assert!(json(&unknown)["error"].is_string(), "{}", text(&unknown));
-    assert_eq!((unknown.status.code(), held(&stage)), (Some(3), None));
+    assert_eq!((unknown.status.code(), held(&cluster)), (Some(3), None));
     let taken = begin(&name);
     assert_eq!(
         json(&taken)["outcome"]["status"],
@@ -207,24 +207,26 @@ fn switch_lease_suppresses_alerts_until_switch_returns() {
         "{}",
         text(&taken)
     );
-    let second = ask(&stage, &["check", "pve-02"]);
+    let second = ask(&cluster, &["check", "pve-02"]);
     assert_eq!(second.status.code(), Some(2), "{}", text(&second));
     assert!(text(&second).contains("new firmware"), "{}", text(&second));
 
-    stage.rack.kill_switch(1).unwrap();
-    let is = |stage: &Stage, state: &str| held(stage).is_some_and(|lease| lease["state"] == state);
+    cluster.rack.kill_switch(1).unwrap();
+    let is = |cluster: &TestCluster, state: &str| {
+        held(cluster).is_some_and(|lease| lease["state"] == state)
+    };
     wait_until("the switch to be seen down", TIMEOUT, || {
-        Ok(is(&stage, "departed").then_some(()))
+        Ok(is(&cluster, "departed").then_some(()))
     })
     .unwrap();
     wait_until("its loss to be filed under its lease", TIMEOUT, || {
         let rules = ["switch-in-maintenance", "switch-down"];
-        Ok(both(&stage, rules).filter(|[planned, down]| down["cause"] == planned["number"]))
+        Ok(both(&cluster, rules).filter(|[planned, down]| down["cause"] == planned["number"]))
     })
     .unwrap();
-    stage.rack.revive_switch(1).unwrap();
+    cluster.rack.revive_switch(1).unwrap();
     wait_until("the lease to end by itself", TIMEOUT * 2, || {
-        Ok(held(&stage).is_none().then_some(()))
+        Ok(held(&cluster).is_none().then_some(()))
     })
     .unwrap();
 }
@@ -232,23 +234,23 @@ fn switch_lease_suppresses_alerts_until_switch_returns() {
 #[test]
 #[ignore = "needs root"]
 fn guard_refuses_waits_and_says_how_it_ended() {
-    let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let guard = |args: &[&str]| {
         let args = [&["guard", "pve-03"], args].concat();
-        ask(&stage, &args)
+        ask(&cluster, &args)
     };
     let code = |output: &Output| output.status.code();
 
     // Not all is known on a rack.
     let unknown = guard(&["--", "touch", "/tmp/guarded"]);
     assert_eq!(code(&unknown), Some(68), "{}", text(&unknown));
-    assert_eq!(held(&stage), None);
+    assert_eq!(held(&cluster), None);
 
-    ask(&stage, &begin("pve-02", "disk"));
+    ask(&cluster, &begin("pve-02", "disk"));
     let over = guard(&["--override", "pve-03", "--", "true"]);
     assert_eq!(code(&over), Some(69), "{}", text(&over));
     ask(
-        &stage,
+        &cluster,
         &["maintenance", "break", "pve-02", "--reason", "done"],
     );
 
@@ -261,21 +263,21 @@ fn guard_refuses_waits_and_says_how_it_ended() {
         (&outcome["command_code"], &outcome["is_lease_held"]),
         (&5.into(), &true.into())
     );
-    let lease = held(&stage).unwrap();
+    let lease = held(&cluster).unwrap();
     assert_eq!(
         (&lease["reason"], &lease["state"]),
         (&"sh -c exit 5".into(), &"granted".into())
     );
     wait_until("the lease to be overdue", TIMEOUT, || {
-        Ok(held(&stage).filter(|lease| lease["is_overdue"] == true))
+        Ok(held(&cluster).filter(|lease| lease["is_overdue"] == true))
     })
     .unwrap();
     let next = ask(
-        &stage,
+        &cluster,
         &["maintenance", "begin", "pve-01", "--reason", "me"],
     );
     assert_eq!(code(&next), Some(2), "{}", text(&next));
-    give_up(&stage, &lease);
+    give_up(&cluster, &lease);
 
     // Terminating the guard is recorded in the lease.
     let args = [
@@ -287,7 +289,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
         "sleep",
         "60",
     ];
-    let mut command = stage.collector.asking(&stage.rack, &args).unwrap();
+    let mut command = cluster.collector.asking(&cluster.rack, &args).unwrap();
     let process = command
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
@@ -299,14 +301,14 @@ fn guard_refuses_waits_and_says_how_it_ended() {
         let Some(guard) = children(entered)?.first().copied() else {
             return Ok(None);
         };
-        let runs = held(&stage).is_some() && !children(guard)?.is_empty();
+        let runs = held(&cluster).is_some() && !children(guard)?.is_empty();
         Ok(runs.then_some(guard))
     })
     .unwrap();
     kill(guard, Signal::SIGTERM).unwrap();
     let interrupted = process.wait_with_output().unwrap();
     assert_eq!(code(&interrupted), Some(70), "{}", text(&interrupted));
-    let lease = held(&stage).unwrap();
+    let lease = held(&cluster).unwrap();
     let words = lease["detail"].as_str().unwrap();
     assert!(words.contains("SIGTERM"), "{words}");
 }
@@ -314,7 +316,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
 #[test]
 #[ignore = "needs root"]
 fn missing_node_can_be_accepted_until_it_returns() {
-    let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let accept = |node: &str| {
         let args = [
             "accept",
@@ -325,19 +327,19 @@ fn missing_node_can_be_accepted_until_it_returns() {
             "--reason",
             "sold",
         ];
-        ask(&stage, &args)
+        ask(&cluster, &args)
     };
     let early = accept("pve-03");
     assert_eq!(early.status.code(), Some(2), "{}", text(&early));
-    stage.rack.stop_node("pve-03").unwrap();
-    let weight = |stage: &Stage| {
-        let verdict = json(&ask(stage, &["check", "pve-02", "--json"]));
+    cluster.rack.stop_node("pve-03").unwrap();
+    let weight = |cluster: &TestCluster| {
+        let verdict = json(&ask(cluster, &["check", "pve-02", "--json"]));
         let reasons = verdict["reasons"].as_array().unwrap().iter();
         let mut down = reasons.filter(|reason| reason["kind"] == "node-down");
         down.next().map(|reason| reason["weight"].clone())
     };
     wait_until("the node to be missed", TIMEOUT, || {
-        Ok(weight(&stage).filter(|weight| *weight == "blocker"))
+        Ok(weight(&cluster).filter(|weight| *weight == "blocker"))
     })
     .unwrap();
     let args = [
@@ -349,37 +351,38 @@ fn missing_node_can_be_accepted_until_it_returns() {
         "--reason",
         "sold",
     ];
-    let accepted = ask(&stage, &args);
+    let accepted = ask(&cluster, &args);
     assert_eq!(accepted.status.code(), Some(0), "{}", text(&accepted));
-    let list = |stage: &Stage| json(&ask(stage, &["accept", "--json"]))["acceptances"].clone();
-    assert_eq!(list(&stage)[0]["reason"], "sold");
-    stage.collector.kill().unwrap();
-    stage.collector.run(&stage.rack).unwrap();
+    let list =
+        |cluster: &TestCluster| json(&ask(cluster, &["accept", "--json"]))["acceptances"].clone();
+    assert_eq!(list(&cluster)[0]["reason"], "sold");
+    cluster.collector.kill().unwrap();
+    cluster.collector.run(&cluster.rack).unwrap();
     wait_until("what is accepted to be a note", TIMEOUT, || {
-        Ok(weight(&stage).filter(|weight| *weight == "note"))
+        Ok(weight(&cluster).filter(|weight| *weight == "note"))
     })
     .unwrap();
 
     // The verdict can be replayed later, with the same result.
-    let verdict = json(&ask(&stage, &["check", "pve-02", "--json"]));
+    let verdict = json(&ask(&cluster, &["check", "pve-02", "--json"]));
     let id = verdict["id"].as_str().unwrap();
-    let replayed = ask(&stage, &["replay", id, "--json"]);
+    let replayed = ask(&cluster, &["replay", id, "--json"]);
     assert_eq!(replayed.status.code(), Some(0), "{}", text(&replayed));
     assert_eq!(json(&replayed)["again"]["sentence"], verdict["sentence"]);
     assert_eq!(json(&replayed)["again"], json(&replayed)["verdict"]);
-    let listed = json(&ask(&stage, &["replay", "--json"]));
+    let listed = json(&ask(&cluster, &["replay", "--json"]));
     assert_eq!(listed["verdicts"][0]["id"], id);
-    let taken = json(&ask(&stage, &begin("pve-02", "disk")));
+    let taken = json(&ask(&cluster, &begin("pve-02", "disk")));
     let id = taken["verdict"]["id"].as_str().unwrap();
-    let replayed = ask(&stage, &["replay", id]);
+    let replayed = ask(&cluster, &["replay", id]);
     assert_eq!(replayed.status.code(), Some(0), "{}", text(&replayed));
-    let replayed = json(&ask(&stage, &["replay", id, "--json"]));
+    let replayed = json(&ask(&cluster, &["replay", id, "--json"]));
     assert_eq!(replayed["again"], replayed["verdict"]);
-    give_up(&stage, &held(&stage).unwrap());
+    give_up(&cluster, &held(&cluster).unwrap());
 
-    stage.rack.start_node("pve-03").unwrap();
+    cluster.rack.start_node("pve-03").unwrap();
     wait_until("it to be over", TIMEOUT, || {
-        Ok(list(&stage).as_array().unwrap().is_empty().then_some(()))
+        Ok(list(&cluster).as_array().unwrap().is_empty().then_some(()))
     })
     .unwrap();
 }

@@ -49,12 +49,12 @@ mod wire;
 
 use std::process::Output;
 
-use quorate_tests::truth::Stage;
+use quorate_tests::TestCluster;
 use serde_json::Value;
 
 /// An operator's command.
-fn ask(stage: &Stage, args: &[&str]) -> Output {
-    stage.collector.asked(&stage.rack, args).unwrap()
+fn ask(cluster: &TestCluster, args: &[&str]) -> Output {
+    cluster.collector.asked(&cluster.rack, args).unwrap()
 }
 
 fn json(output: &Output) -> Value {

@@ -6,8 +6,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use expect_test::expect;
-use quorate_tests::truth::Stage;
-use quorate_tests::{Plan, agent_binary, terminal_binary, wait_until};
+use quorate_tests::{Plan, TestCluster, agent_binary, terminal_binary, wait_until};
 use serde_json::Value;
 
 use super::text;
@@ -17,9 +16,12 @@ const TOKEN_MS: u32 = 2_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `quorate` as root on this node.
-fn ask(stage: &Stage, node: &str, args: &[&str]) -> Output {
+fn ask(cluster: &TestCluster, node: &str, args: &[&str]) -> Output {
     let binary = terminal_binary().unwrap();
-    let mut command = stage.rack.command(node, &binary.to_string_lossy()).unwrap();
+    let mut command = cluster
+        .rack
+        .command(node, &binary.to_string_lossy())
+        .unwrap();
     // No identity file exists there.
     let command = command.env("HOME", "/run").env_remove("QUORATE_IDENTITY");
     command.args(args).output().unwrap()
@@ -41,44 +43,44 @@ fn begin<'a>(node: &'a str, reason: &'a str) -> [&'a str; 8] {
 #[test]
 #[ignore = "needs root"]
 fn root_checks_any_node_but_leases_only_its_own() {
-    let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
-    let status = ask(&stage, "pve-02", &["status", "--json"]);
+    let status = ask(&cluster, "pve-02", &["status", "--json"]);
     assert!(status.status.success(), "{}", text(&status));
-    let other = ask(&stage, "pve-02", &["check", "pve-01", "--json"]);
+    let other = ask(&cluster, "pve-02", &["check", "pve-01", "--json"]);
     let verdict: Value = serde_json::from_slice(&other.stdout).unwrap();
     assert_eq!(other.status.code(), Some(3), "{verdict:#}");
     let sentence = verdict["sentence"].as_str().unwrap();
     expect!["UNKNOWN - cannot tell if it is safe to reboot pve-01"]
         .assert_eq(sentence.split(':').next().unwrap());
 
-    let foreign = ask(&stage, "pve-02", &begin("pve-01", "not mine"));
+    let foreign = ask(&cluster, "pve-02", &begin("pve-01", "not mine"));
     assert_eq!(foreign.status.code(), Some(3), "{}", text(&foreign));
     let answer = crate::json(&foreign);
     let sentence = answer["error"].as_str().unwrap();
     expect!["pve-02 can do this only for itself, not for pve-01"]
         .assert_eq(sentence.rsplit(": ").next().unwrap());
-    let own = ask(&stage, "pve-02", &begin("pve-02", "new kernel"));
+    let own = ask(&cluster, "pve-02", &begin("pve-02", "new kernel"));
     let answer: Value = serde_json::from_slice(&own.stdout).unwrap();
     assert_eq!(answer["outcome"]["status"], "done", "{answer:#}");
     assert_eq!(answer["lease"]["owner"], "root@pve-02");
     let take = ["maintenance", "break", "pve-02", "--reason", "mine now"];
-    let broken = ask(&stage, "pve-02", &take);
+    let broken = ask(&cluster, "pve-02", &take);
     assert_eq!(broken.status.code(), Some(3), "{}", text(&broken));
 
-    stage.collector.kill().unwrap();
-    let gone = ask(&stage, "pve-02", &["check", "pve-02"]);
+    cluster.collector.kill().unwrap();
+    let gone = ask(&cluster, "pve-02", &["check", "pve-02"]);
     assert_eq!(gone.status.code(), Some(3), "{}", text(&gone));
     // The reason follows, and depends on whether the agent has noticed yet.
     expect!["UNKNOWN - cannot reach the quorate-collector service: the agent of this node ("]
         .assert_eq(text(&gone).split_once("/run/quorate/agent.sock").unwrap().0);
-    by_its_own_word(&stage);
+    by_its_own_word(&cluster);
 }
 
 /// Without a collector the local agent answers, at best with WARN. A rack node does not report its
 /// boot state.
-fn by_its_own_word(stage: &Stage) {
-    let local = ask(stage, "pve-02", &["check", "--local", "--json"]);
+fn by_its_own_word(cluster: &TestCluster) {
+    let local = ask(cluster, "pve-02", &["check", "--local", "--json"]);
     assert_eq!(local.status.code(), Some(3), "{}", text(&local));
     let verdict: Value = serde_json::from_slice(&local.stdout).unwrap();
     let reasons = verdict["reasons"].as_array().unwrap();
@@ -87,17 +89,17 @@ fn by_its_own_word(stage: &Stage) {
     let votes = of_kind("votes").unwrap()["headline"].as_str().unwrap();
     expect!["2 of 3 votes remain, 2 needed"].assert_eq(votes);
     assert!(of_kind("own-word-alone").is_some(), "{verdict:#}");
-    let other = ask(stage, "pve-02", &["check", "--local", "pve-01"]);
+    let other = ask(cluster, "pve-02", &["check", "--local", "pve-01"]);
     assert_eq!(other.status.code(), Some(64), "{}", text(&other));
 }
 
 #[test]
 #[ignore = "needs root"]
 fn non_root_user_is_refused() {
-    let stage = Stage::declared(Plan::new(2, 1).token_ms(TOKEN_MS)).unwrap();
+    let cluster = TestCluster::start(Plan::new(2, 1).token_ms(TOKEN_MS)).unwrap();
     let binary = terminal_binary().unwrap();
     let binary = binary.to_string_lossy();
-    let mut command = stage.rack.command("pve-01", "setpriv").unwrap();
+    let mut command = cluster.rack.command("pve-01", "setpriv").unwrap();
     command.args(["--reuid", "65534", "--regid", "65534", "--clear-groups"]);
     command.env("HOME", "/run").env_remove("QUORATE_IDENTITY");
     let said = command.args([&binary, "status"]).output().unwrap();
@@ -111,10 +113,10 @@ fn non_root_user_is_refused() {
 #[test]
 #[ignore = "needs root"]
 fn reboot_guard_requests_a_verdict() {
-    let stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let agent = agent_binary().unwrap();
     let run = |program: &str, args: &[&str]| {
-        let mut command = stage.rack.command("pve-02", program).unwrap();
+        let mut command = cluster.rack.command("pve-02", program).unwrap();
         text(&command.args(args).output().unwrap())
     };
     let status = || run(&agent.to_string_lossy(), &["guard-reboot", "status"]);

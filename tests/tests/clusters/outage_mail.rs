@@ -5,13 +5,12 @@ use std::net::TcpListener;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use quorate_tests::truth::Stage;
-use quorate_tests::{Plan, TIMEOUT, in_network_of};
+use quorate_tests::{Plan, TIMEOUT, TestCluster, in_network_of};
 
 #[test]
 #[ignore = "needs root"]
 fn one_agent_mails_collector_outage_and_recovery() {
-    let mut stage = Stage::declared(Plan::new(3, 1)).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(3, 1)).unwrap();
     let pmxcfs = tempfile::tempdir().unwrap();
     let (mailed, mails) = mpsc::channel();
     for node in ["pve-02", "pve-03"] {
@@ -20,7 +19,7 @@ fn one_agent_mails_collector_outage_and_recovery() {
             pmxcfs.path().display()
         );
         assert!(
-            stage
+            cluster
                 .rack
                 .command(node, "sh")
                 .unwrap()
@@ -29,7 +28,7 @@ fn one_agent_mails_collector_outage_and_recovery() {
                 .unwrap()
                 .success()
         );
-        let server = in_network_of(stage.rack.init(node).unwrap(), || {
+        let server = in_network_of(cluster.rack.init(node).unwrap(), || {
             Ok(TcpListener::bind("127.0.0.1:25")?)
         })
         .unwrap();
@@ -45,8 +44,8 @@ fn one_agent_mails_collector_outage_and_recovery() {
             }
         });
     }
-    stage.agents[0].kill().unwrap();
-    stage.collector.kill().unwrap();
+    cluster.agents[0].kill().unwrap();
+    cluster.collector.kill().unwrap();
     let (from, mail) = mails
         .recv_timeout(Duration::from_secs(120) + TIMEOUT)
         .unwrap();
@@ -56,7 +55,7 @@ fn one_agent_mails_collector_outage_and_recovery() {
         mails.recv_timeout(Duration::from_secs(12)).is_err(),
         "one is enough"
     );
-    stage.collector.run(&stage.rack).unwrap();
+    cluster.collector.run(&cluster.rack).unwrap();
     let (from, mail) = mails.recv_timeout(TIMEOUT).unwrap();
     assert!(
         from == "pve-02" && !mail.contains("systemctl status quorate-collector"),

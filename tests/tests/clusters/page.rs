@@ -4,8 +4,9 @@
 use std::time::Instant;
 
 use nix::sys::signal::Signal;
-use quorate_tests::truth::{Stage, UNHURRIED, declaration};
-use quorate_tests::{Browser, Look, Plan, TIMEOUT, wait_until};
+use quorate_tests::{
+    Browser, Look, Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, declaration, wait_until,
+};
 use serde_json::Value;
 
 use super::{ask, json, text};
@@ -32,8 +33,8 @@ fn is_any_go() -> String {
     format!("{VERDICTS}.some((it) => it === 'GO' || it === 'WARN')")
 }
 
-fn log_in(stage: &Stage, browser: &Browser) {
-    let link = json(&ask(stage, &["login", "--json"]));
+fn log_in(cluster: &TestCluster, browser: &Browser) {
+    let link = json(&ask(cluster, &["login", "--json"]));
     browser.go_to(link["url"].as_str().unwrap()).unwrap();
     is_whole(browser, "the login");
     browser.click("#login button").unwrap();
@@ -55,23 +56,23 @@ fn log_in(stage: &Stage, browser: &Browser) {
 #[ignore = "needs root"]
 fn open_page_stays_current() {
     let plan = Plan::new(3, 2).playing_boot();
-    let toml = format!("{UNHURRIED}\n{}", declaration(&plan));
-    let mut stage = Stage::set(plan, &toml).unwrap();
-    let browser = Browser::open(&stage.rack, stage.collector.station()).unwrap();
-    log_in(&stage, &browser);
+    let toml = format!("{RELAXED_THRESHOLDS}\n{}", declaration(&plan));
+    let mut cluster = TestCluster::with_config(plan, &toml).unwrap();
+    let browser = Browser::open(&cluster.rack, cluster.collector.station()).unwrap();
+    log_in(&cluster, &browser);
     wait_for(&browser, "a verdict", &is_any_go());
     every_page_is_whole(&browser);
-    says_what_the_terminal_says(&stage, &browser);
+    says_what_the_terminal_says(&cluster, &browser);
 
-    maintenance_is_begun_and_ended(&stage, &browser);
-    a_cut_cable_is_shown_and_acknowledged(&mut stage, &browser);
-    a_wall_and_a_page_without_script_keep_no_old_verdict(&stage, &browser);
+    maintenance_is_begun_and_ended(&cluster, &browser);
+    a_cut_cable_is_shown_and_acknowledged(&mut cluster, &browser);
+    a_wall_and_a_page_without_script_keep_no_old_verdict(&cluster, &browser);
 
     // A switch dies. The page is not reloaded.
     open(&browser, "/");
     browser.value("window.isTheSame = true").unwrap();
     let begun = Instant::now();
-    stage.rack.kill_switch(DYING).unwrap();
+    cluster.rack.kill_switch(DYING).unwrap();
     let news = "document.getElementById('news').innerText.includes('sw-1')";
     wait_for(&browser, "the dead switch on the page", news);
     eprintln!(
@@ -83,7 +84,7 @@ fn open_page_stays_current() {
     assert_eq!(browser.value("window.isTheSame").unwrap(), true);
 
     // A frozen collector does not answer, and a stale GO must not be shown.
-    let collector = stage.collector.program().unwrap();
+    let collector = cluster.collector.program().unwrap();
     collector.signal(Signal::SIGSTOP).unwrap();
     let begun = Instant::now();
     let is_unknown = format!("{VERDICTS}.every((it) => it.toUpperCase().endsWith('UNKNOWN'))");
@@ -102,9 +103,9 @@ fn open_page_stays_current() {
     }
 
     // A revoked user loses access.
-    let revoked = stage
+    let revoked = cluster
         .collector
-        .command(&stage.rack, &["operator", "revoke", "anna"]);
+        .command(&cluster.rack, &["operator", "revoke", "anna"]);
     revoked.unwrap();
     wait_for(&browser, "the stream to end", &format!("!({IS_LIVE})"));
     browser.go_to(&format!("{PAGE}/")).unwrap();
@@ -161,7 +162,7 @@ const THINGS: &[(&str, [&str; 2])] = &[
 ];
 
 /// Whatever fails, one or three at once.
-fn says_what_the_terminal_says(stage: &Stage, browser: &Browser) {
+fn says_what_the_terminal_says(cluster: &TestCluster, browser: &Browser) {
     let mut random = fastrand::Rng::with_seed(50);
     for _ in 0..50 {
         let count = random.usize(1..=3);
@@ -174,7 +175,7 @@ fn says_what_the_terminal_says(stage: &Stage, browser: &Browser) {
         browser.go_to(&address).unwrap();
         let options = drawn.iter().flat_map(|(_, option)| option).copied();
         let asked: Vec<&str> = ["what-if", "--json"].into_iter().chain(options).collect();
-        let played = json(&ask(stage, &asked));
+        let played = json(&ask(cluster, &asked));
         let sentence = played["sentence"].as_str().unwrap();
         let shown = browser
             .value("document.getElementById('outcome').innerText")
@@ -207,8 +208,8 @@ fn submit(browser: &Browser, form: &str, fields: &[(&str, &str)]) {
     );
 }
 
-fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
-    let has_begun = || text(&ask(stage, &["maintenance", "list", "--json"])).contains("new fans");
+fn maintenance_is_begun_and_ended(cluster: &TestCluster, browser: &Browser) {
+    let has_begun = || text(&ask(cluster, &["maintenance", "list", "--json"])).contains("new fans");
     let wanted = [("target", "pve-02"), ("reason", "new fans")];
     open(browser, "/maintenance");
     submit(
@@ -223,7 +224,7 @@ fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
         Ok(has_begun().then_some(()))
     });
     begun.unwrap();
-    end_maintenance(stage, browser);
+    end_maintenance(cluster, browser);
     // The end form appears by a live update if somebody else begins, and must work too.
     let begin = [
         "maintenance",
@@ -235,30 +236,30 @@ fn maintenance_is_begun_and_ended(stage: &Stage, browser: &Browser) {
         "pve-02",
         "--json",
     ];
-    let begun = ask(stage, &begin);
+    let begun = ask(cluster, &begin);
     assert_eq!(crate::json(&begun)["outcome"]["status"], "done");
-    end_maintenance(stage, browser);
+    end_maintenance(cluster, browser);
     // The browser complained about the forged form.
     browser.complaints().unwrap();
 }
 
 /// A page can show the previous state until its next live update, so this waits for each form.
-fn end_maintenance(stage: &Stage, browser: &Browser) {
+fn end_maintenance(cluster: &TestCluster, browser: &Browser) {
     let wait_for_form = |id| wait_for(browser, id, &format!("!!document.getElementById('{id}')"));
     let ended = wait_until("maintenance to end", TIMEOUT, || {
         wait_for_form("end-form");
         submit(browser, "end-form", &[("not_rebooted", "yes")]);
-        let list = crate::json(&ask(stage, &["maintenance", "list", "--json"]));
+        let list = crate::json(&ask(cluster, &["maintenance", "list", "--json"]));
         Ok((list["leases"][0]["state"] == "ended").then_some(()))
     });
     ended.unwrap();
     wait_for_form("begin-form");
 }
 
-fn a_cut_cable_is_shown_and_acknowledged(stage: &mut Stage, browser: &Browser) {
+fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Browser) {
     open(browser, "/");
     let begun = Instant::now();
-    stage.rack.cut_cable("pve-03", DYING).unwrap();
+    cluster.rack.cut_cable("pve-03", DYING).unwrap();
     let is_shown = "document.getElementById('news').innerText.includes('eth1') && !!document.querySelector('#links .bad, #links .warn')";
     wait_for(browser, "the cut cable", is_shown);
     eprintln!(
@@ -271,9 +272,9 @@ fn a_cut_cable_is_shown_and_acknowledged(stage: &mut Stage, browser: &Browser) {
         "document.querySelector('link[rel=icon]').href.includes('/bad-')",
     );
     let incident = || {
-        let all = stage
+        let all = cluster
             .collector
-            .cluster(&stage.rack, false)
+            .cluster(&cluster.rack, false)
             .unwrap()
             .incidents;
         all.into_iter()
@@ -286,13 +287,13 @@ fn a_cut_cable_is_shown_and_acknowledged(stage: &mut Stage, browser: &Browser) {
     submit(browser, "acknowledge", &[]);
     submit(browser, "silence", &[]);
     assert!(incident().acknowledgement.is_some() && incident().silence.is_some());
-    stage.rack.plug_cable("pve-03", DYING).unwrap();
+    cluster.rack.plug_cable("pve-03", DYING).unwrap();
 }
 
-fn a_wall_and_a_page_without_script_keep_no_old_verdict(stage: &Stage, browser: &Browser) {
-    let keys = stage
+fn a_wall_and_a_page_without_script_keep_no_old_verdict(cluster: &TestCluster, browser: &Browser) {
+    let keys = cluster
         .collector
-        .command(&stage.rack, &["key", "add", "lobby"])
+        .command(&cluster.rack, &["key", "add", "lobby"])
         .unwrap();
     let address = |of: &str| {
         keys.split(['(', ')', ' ', '\n'])
@@ -302,7 +303,7 @@ fn a_wall_and_a_page_without_script_keep_no_old_verdict(stage: &Stage, browser: 
     browser.go_to(address("/wall/")).unwrap();
     wait_for(browser, "a verdict on the wall", &is_any_go());
     is_whole(browser, "the wall");
-    let (collector, begun) = (stage.collector.program().unwrap(), Instant::now());
+    let (collector, begun) = (cluster.collector.program().unwrap(), Instant::now());
     collector.signal(Signal::SIGSTOP).unwrap();
     wait_for(browser, "no GO on the wall", &format!("!{}", is_any_go()));
     eprintln!(

@@ -6,30 +6,29 @@ use std::thread;
 use std::time::Duration;
 
 use proto::v1;
-use quorate_tests::truth::{Stage, UNHURRIED, declaration};
-use quorate_tests::{Plan, TIMEOUT, wait_until};
+use quorate_tests::{Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, declaration, wait_until};
 
 /// Time for all effects of a failure to appear.
 const AFTERMATH: Duration = Duration::from_secs(20);
 /// With corosync's default token timeout this takes half a minute.
 const TOKEN_MS: u32 = 2_000;
 
-fn stage(nodes: usize, links: usize) -> Stage {
+fn start_cluster(nodes: usize, links: usize) -> TestCluster {
     of_plan(Plan::new(nodes, links))
 }
 
-fn of_plan(plan: Plan) -> Stage {
+fn of_plan(plan: Plan) -> TestCluster {
     let plan = plan.token_ms(TOKEN_MS);
-    let toml = format!("{UNHURRIED}{}", declaration(&plan));
-    Stage::set(plan, &toml).unwrap()
+    let toml = format!("{RELAXED_THRESHOLDS}{}", declaration(&plan));
+    TestCluster::with_config(plan, &toml).unwrap()
 }
 
 /// The finding that a rack with one link always has.
 const STANDING: &str = "corosync-single-link";
 
 /// All incidents except informational ones (such as an even vote count) and `STANDING`.
-fn incidents(stage: &Stage) -> Vec<v1::Incident> {
-    let all = stage.collector.cluster(&stage.rack, true).unwrap();
+fn incidents(cluster: &TestCluster) -> Vec<v1::Incident> {
+    let all = cluster.collector.cluster(&cluster.rack, true).unwrap();
     let counts = |incident: &v1::Incident| {
         incident.severity() != v1::Severity::Info && incident.rule != STANDING
     };
@@ -57,25 +56,25 @@ fn line(incident: &v1::Incident) -> String {
     )
 }
 
-fn lines(stage: &Stage) -> Vec<String> {
-    incidents(stage).iter().map(line).collect()
+fn lines(cluster: &TestCluster) -> Vec<String> {
+    incidents(cluster).iter().map(line).collect()
 }
 
 /// Waits for this incident and its effects. Checks that it is the only cause, open or closed, and
 /// that nothing else was reported.
 #[track_caller]
-fn expect_one_cause(stage: &Stage, rule: &str, subject: &str) -> v1::Incident {
+fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Incident {
     let is_it = |incident: &v1::Incident| {
         incident.rule == rule && incident.subject_label() == subject && incident.cause.is_none()
     };
     let told = wait_until("the failure to be told of", TIMEOUT, || {
-        Ok(incidents(stage).iter().any(is_it).then_some(()))
+        Ok(incidents(cluster).iter().any(is_it).then_some(()))
     });
     thread::sleep(AFTERMATH);
-    let all = lines(stage);
+    let all = lines(cluster);
     eprintln!("{rule} {subject}\n{}", all.join("\n"));
     assert!(told.is_ok(), "{told:?}");
-    let mut roots = incidents(stage)
+    let mut roots = incidents(cluster)
         .into_iter()
         .filter(|incident| incident.cause.is_none());
     let (one, none) = (roots.next().unwrap(), roots.next());
@@ -86,51 +85,51 @@ fn expect_one_cause(stage: &Stage, rule: &str, subject: &str) -> v1::Incident {
 #[test]
 #[ignore = "needs root"]
 fn a_mute_switch_is_one_incident_of_its_network() {
-    let mut stage = stage(4, 2);
-    stage.rack.mute_switch(1).unwrap();
-    expect_one_cause(&stage, "corosync-network-down", "corosync network 1");
+    let mut cluster = start_cluster(4, 2);
+    cluster.rack.mute_switch(1).unwrap();
+    expect_one_cause(&cluster, "corosync-network-down", "corosync network 1");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn a_cable_that_passes_one_way_only_is_one_incident_of_its_node() {
-    let stage = stage(4, 2);
-    stage.rack.deafen("pve-03", 1).unwrap();
-    let told = expect_one_cause(&stage, "corosync-link-down", "pve-03");
+    let cluster = start_cluster(4, 2);
+    cluster.rack.deafen("pve-03", 1).unwrap();
+    let told = expect_one_cause(&cluster, "corosync-link-down", "pve-03");
     assert!(told.text().to_string().contains("link 1"), "{told:#?}");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn a_dead_switch_is_named() {
-    let mut stage = stage(4, 2);
-    stage.rack.kill_switch(1).unwrap();
-    expect_one_cause(&stage, "switch-down", "switch sw-1");
+    let mut cluster = start_cluster(4, 2);
+    cluster.rack.kill_switch(1).unwrap();
+    expect_one_cause(&cluster, "switch-down", "switch sw-1");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn dead_switch_is_named_despite_carrying_agent_streams() {
-    let mut stage = stage(4, 2);
-    stage.rack.kill_switch(0).unwrap();
-    expect_one_cause(&stage, "switch-down", "switch sw-0");
+    let mut cluster = start_cluster(4, 2);
+    cluster.rack.kill_switch(0).unwrap();
+    expect_one_cause(&cluster, "switch-down", "switch sw-0");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn swapped_cables_are_one_incident_of_their_node() {
-    let stage = stage(4, 2);
-    stage.rack.swap_cables("pve-03", 0, 1).unwrap();
-    expect_one_cause(&stage, "corosync-node-left", "pve-03");
+    let cluster = start_cluster(4, 2);
+    cluster.rack.swap_cables("pve-03", 0, 1).unwrap();
+    expect_one_cause(&cluster, "corosync-node-left", "pve-03");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn losing_half_the_nodes_is_one_switch_incident() {
-    let mut stage = of_plan(Plan::new(8, 1).halves());
-    stage.rack.cut_uplink(0).unwrap();
-    expect_one_cause(&stage, "switch-down", "switch sw-1");
-    let quorum = incidents(&stage)
+    let mut cluster = of_plan(Plan::new(8, 1).halves());
+    cluster.rack.cut_uplink(0).unwrap();
+    expect_one_cause(&cluster, "switch-down", "switch sw-1");
+    let quorum = incidents(&cluster)
         .into_iter()
         .filter(|it| it.rule == "corosync-quorum-lost" && it.subject_label() == "the cluster");
     assert_eq!(quorum.count(), 1);
@@ -139,7 +138,7 @@ fn losing_half_the_nodes_is_one_switch_incident() {
 #[test]
 #[ignore = "needs root"]
 fn losing_the_only_switch_makes_cluster_unreachable() {
-    let mut stage = stage(4, 1);
-    stage.rack.kill_switch(0).unwrap();
-    expect_one_cause(&stage, "cluster-out-of-sight", "the cluster");
+    let mut cluster = start_cluster(4, 1);
+    cluster.rack.kill_switch(0).unwrap();
+    expect_one_cause(&cluster, "cluster-out-of-sight", "the cluster");
 }

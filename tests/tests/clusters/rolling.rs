@@ -9,8 +9,7 @@ use std::process::{Child, Output, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quorate_tests::truth::Stage;
-use quorate_tests::{TIMEOUT, gate, wait_until};
+use quorate_tests::{TIMEOUT, TestCluster, gate, wait_until};
 
 use super::{text, wanted};
 
@@ -19,13 +18,16 @@ const RESTARTED: usize = 1;
 const LONGEST: Duration = Duration::from_secs(300);
 
 /// Guards a node; the command that would reboot it leaves this file in the collector's container.
-fn guard(stage: &Stage, node: &str, planned: &str) -> Child {
+fn guard(cluster: &TestCluster, node: &str, planned: &str) -> Child {
     let mark = format!("/run/reboot-{node}");
     let args = ["guard", node, "--for", planned, "--", "touch", &mark];
-    let mut command = stage.collector.asking(&stage.rack, &args).unwrap();
+    let mut command = cluster.collector.asking(&cluster.rack, &args).unwrap();
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let guard = command.spawn().unwrap();
-    let mark = stage.rack.path(stage.collector.station(), &mark).unwrap();
+    let mark = cluster
+        .rack
+        .path(cluster.collector.station(), &mark)
+        .unwrap();
     wait_for(&mark, node);
     guard
 }
@@ -44,7 +46,7 @@ fn code(output: &Output) -> Option<i32> {
 }
 
 /// Checks that maintenance on another node is refused.
-fn nobody_else_may(stage: &Stage, node: &str) {
+fn nobody_else_may(cluster: &TestCluster, node: &str) {
     let args = [
         "maintenance",
         "begin",
@@ -53,15 +55,15 @@ fn nobody_else_may(stage: &Stage, node: &str) {
         "impatience",
         "--json",
     ];
-    let refused = stage.collector.asked(&stage.rack, &args).unwrap();
+    let refused = cluster.collector.asked(&cluster.rack, &args).unwrap();
     assert_eq!(code(&refused), Some(2), "{}", text(&refused));
     assert!(text(&refused).contains("lease-held"), "{}", text(&refused));
 }
 
 /// All nodes with power but this one are quorate.
-fn all_others_are_quorate(stage: &Stage, node: &str) {
-    for other in stage.rack.running().filter(|other| *other != node) {
-        if let Some(said) = stage.rack.membership(other).unwrap() {
+fn all_others_are_quorate(cluster: &TestCluster, node: &str) {
+    for other in cluster.rack.running().filter(|other| *other != node) {
+        if let Some(said) = cluster.rack.membership(other).unwrap() {
             assert!(
                 said.quorate,
                 "{other} lost its quorum while {node} was restarted"
@@ -71,10 +73,10 @@ fn all_others_are_quorate(stage: &Stage, node: &str) {
 }
 
 /// Waits for the guard to exit, checking that the other nodes stay quorate.
-fn end_of(mut guard: Child, stage: &Stage, node: &str) -> Output {
+fn end_of(mut guard: Child, cluster: &TestCluster, node: &str) -> Output {
     let mut waited = Duration::ZERO;
     while guard.try_wait().unwrap().is_none() {
-        all_others_are_quorate(stage, node);
+        all_others_are_quorate(cluster, node);
         assert!(waited < LONGEST, "{node} is not back after {waited:?}");
         sleep(Duration::from_secs(1));
         waited += Duration::from_secs(1);
@@ -85,19 +87,19 @@ fn end_of(mut guard: Child, stage: &Stage, node: &str) -> Output {
 #[test]
 #[ignore = "needs root"]
 fn rolling_restart_stops_at_a_missing_node() {
-    let mut stage = gate::stage().unwrap();
+    let mut cluster = gate::start_cluster().unwrap();
     let many = wanted("QUORATE_NODES").map_or(RESTARTED, |many| many.try_into().unwrap());
-    let nodes: Vec<String> = stage.rack.nodes().map(str::to_owned).collect();
+    let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
 
     for place in 0..many {
         let node = &nodes[place];
         let next = &nodes[(place + 1) % nodes.len()];
-        let guard = guard(&stage, node, "10m");
+        let guard = guard(&cluster, node, "10m");
         // The node keeps voting for a while, but the others must still wait.
-        nobody_else_may(&stage, next);
-        stage.restart(node).unwrap();
-        nobody_else_may(&stage, next);
-        let ended = end_of(guard, &stage, node);
+        nobody_else_may(&cluster, next);
+        cluster.restart(node).unwrap();
+        nobody_else_may(&cluster, next);
+        let ended = end_of(guard, &cluster, node);
         assert_eq!(code(&ended), Some(0), "{node}: {}", text(&ended));
         eprintln!(
             "{node}: {}",
@@ -106,10 +108,10 @@ fn rolling_restart_stops_at_a_missing_node() {
     }
 
     let lost = nodes.last().unwrap();
-    let guard = guard(&stage, lost, "20s");
-    stage.rack.stop_node(lost).unwrap();
-    let ended = end_of(guard, &stage, lost);
+    let guard = guard(&cluster, lost, "20s");
+    cluster.rack.stop_node(lost).unwrap();
+    let ended = end_of(guard, &cluster, lost);
     assert_eq!(code(&ended), Some(70), "{}", text(&ended));
     assert!(text(&ended).contains(lost.as_str()), "{}", text(&ended));
-    nobody_else_may(&stage, &nodes[0]);
+    nobody_else_may(&cluster, &nodes[0]);
 }

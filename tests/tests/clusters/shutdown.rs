@@ -6,42 +6,41 @@ use std::time::Duration;
 use model::rule::{self, RuleId};
 use proto::v1;
 use quorate_collector::RELOADED;
-use quorate_tests::truth::Stage;
-use quorate_tests::{Hook, Line, Plan, Reply, TIMEOUT, wait_until};
+use quorate_tests::{Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
 
 /// Longer than a critical alert waits.
 const QUIET_FOR: Duration = Duration::from_secs(20);
 
-fn wait_for_incident(stage: &Stage, rule: RuleId) {
+fn wait_for_incident(cluster: &TestCluster, rule: RuleId) {
     let is_it = |incident: &v1::Incident| incident.rule == rule.name;
     wait_until(rule.name, TIMEOUT, || {
-        let cluster = stage.collector.cluster(&stage.rack, false)?;
-        Ok(cluster.incidents.iter().any(is_it).then_some(()))
+        let status = cluster.collector.cluster(&cluster.rack, false)?;
+        Ok(status.incidents.iter().any(is_it).then_some(()))
     })
     .unwrap();
 }
 
 /// Builds a cluster with a webhook for critical alerts, and shuts pve-01 down in an orderly way.
-fn shut_down_one_of(nodes: usize) -> (Stage, Hook) {
-    let mut stage = Stage::declared(Plan::new(nodes, 2).playing_boot()).unwrap();
-    let init = stage.rack.init(stage.collector.station()).unwrap();
+fn shut_down_one_of(nodes: usize) -> (TestCluster, Hook) {
+    let mut cluster = TestCluster::start(Plan::new(nodes, 2).playing_boot()).unwrap();
+    let init = cluster.rack.init(cluster.collector.station()).unwrap();
     let hook = Hook::listen(init, |_| Reply::Status(200)).unwrap();
     // A busy machine can make corosync slow, which is no part of this.
     let route = "[[route]]\nto = [\"*\"]\nseverity = \"critical\"\nrules = [\"node-*\", \"switch-*\", \"corosync-[a-km-z]*\", \"corosync-link-*\"]\n";
     let toml = format!("{}{route}", hook.receiver());
-    stage.collector.configure(&stage.rack, &toml).unwrap();
-    let log = &stage.collector.program().unwrap().stderr;
+    cluster.collector.configure(&cluster.rack, &toml).unwrap();
+    let log = &cluster.collector.program().unwrap().stderr;
     log.expect(RELOADED, TIMEOUT, |line: &Line| {
         line.text.contains(RELOADED)
     })
     .unwrap();
 
-    stage.rack.begin_shutdown("pve-01").unwrap();
-    wait_for_incident(&stage, rule::node_shutting_down::RULE);
-    stage.rack.stop_corosync("pve-01").unwrap();
-    stage.rack.stop_node("pve-01").unwrap();
-    stage.bury_agents();
-    (stage, hook)
+    cluster.rack.begin_shutdown("pve-01").unwrap();
+    wait_for_incident(&cluster, rule::node_shutting_down::RULE);
+    cluster.rack.stop_corosync("pve-01").unwrap();
+    cluster.rack.stop_node("pve-01").unwrap();
+    cluster.forget_stopped_agents();
+    (cluster, hook)
 }
 
 #[test]
@@ -58,8 +57,8 @@ fn reboot_that_costs_quorum_is_an_alert() {
 #[test]
 #[ignore = "needs root"]
 fn reboot_that_the_others_survive_is_silent() {
-    let (stage, hook) = shut_down_one_of(3);
-    wait_for_incident(&stage, rule::corosync_node_left::RULE);
+    let (cluster, hook) = shut_down_one_of(3);
+    wait_for_incident(&cluster, rule::corosync_node_left::RULE);
     std::thread::sleep(QUIET_FOR);
     let sent = Vec::from_iter(hook.deliveries().into_iter().map(|one| one.body));
     assert!(sent.is_empty(), "{sent:#?}");

@@ -5,8 +5,7 @@
 use std::process::Output;
 
 use expect_test::expect;
-use quorate_tests::truth::Stage;
-use quorate_tests::{Plan, TIMEOUT, wait_until};
+use quorate_tests::{Plan, TIMEOUT, TestCluster, wait_until};
 use serde_json::Value;
 
 use super::{ask, json, text};
@@ -21,9 +20,9 @@ fn check(output: &Output, code: i32, word: &str, subject: &str) {
 }
 
 /// Waits until the first open incident without a cause satisfies `is_so`.
-fn incident(stage: &Stage, is_so: impl Fn(&Value) -> bool) -> Value {
+fn incident(cluster: &TestCluster, is_so: impl Fn(&Value) -> bool) -> Value {
     wait_until("an incident", TIMEOUT, || {
-        let told = json(&ask(stage, &["incidents", "--json"]));
+        let told = json(&ask(cluster, &["incidents", "--json"]));
         let all = told["clusters"][0]["incidents"].as_array().unwrap();
         let mut open = all.iter().filter(|one| one["cause"].is_null());
         Ok(open.find(|one| is_so(one)).cloned())
@@ -34,30 +33,30 @@ fn incident(stage: &Stage, is_so: impl Fn(&Value) -> bool) -> Value {
 #[test]
 #[ignore = "needs root"]
 fn acknowledgement_and_silence_last_until_ended() {
-    let mut stage = Stage::declared(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
-    stage.rack.stop_node("pve-03").unwrap();
-    let open = incident(&stage, |one| one["severity"] != "info");
+    let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
+    cluster.rack.stop_node("pve-03").unwrap();
+    let open = incident(&cluster, |one| one["severity"] != "info");
     assert_eq!(
         (&open["acknowledgement"], &open["silence"]),
         (&Value::Null, &Value::Null)
     );
     let number = open["number"].to_string();
 
-    let known = ask(&stage, &["ack", &number, "--reason", "on it"]);
+    let known = ask(&cluster, &["ack", &number, "--reason", "on it"]);
     check(&known, 0, "DONE", &format!("#{number}"));
     let add = ["silence", "add", "--incident", &number, "--until", "8h"];
-    let made = ask(&stage, &[&add[..], &["--reason", "sold"]].concat());
+    let made = ask(&cluster, &[&add[..], &["--reason", "sold"]].concat());
     check(&made, 0, "DONE", &format!("#{number}"));
-    let refused = ask(&stage, &["ack", "4711", "--reason", "on it"]);
+    let refused = ask(&cluster, &["ack", "4711", "--reason", "on it"]);
     check(&refused, 2, "REFUSED", "#4711");
     expect!["REFUSED - there is no open incident #4711"].assert_eq(text(&refused).trim_end());
 
-    stage.collector.kill().unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    let said = incident(&stage, |one| one["number"] == open["number"]);
+    cluster.collector.kill().unwrap();
+    cluster.collector.run(&cluster.rack).unwrap();
+    let said = incident(&cluster, |one| one["number"] == open["number"]);
     assert_eq!(said["acknowledgement"]["reason"], "on it", "{said:#}");
     assert_eq!(said["silence"]["id"], 1, "{said:#}");
-    let shown = ask(&stage, &["status"]);
+    let shown = ask(&cluster, &["status"]);
     let shown = text(&shown)
         .split_whitespace()
         .collect::<Vec<_>>()
@@ -65,16 +64,16 @@ fn acknowledgement_and_silence_last_until_ended() {
     assert!(shown.contains("(acknowledged) (silenced)"), "{shown}");
     assert!(!shown.contains("receiver "), "{shown}");
 
-    let ended = ask(&stage, &["silence", "expire", "1"]);
+    let ended = ask(&cluster, &["silence", "expire", "1"]);
     check(&ended, 0, "DONE", &format!("#{number}"));
-    let again = ask(&stage, &["silence", "expire", "1"]);
+    let again = ask(&cluster, &["silence", "expire", "1"]);
     check(&again, 2, "REFUSED", "1");
     expect!["REFUSED - there is no active silence 1: see `quorate silence list`"]
         .assert_eq(text(&again).trim_end());
-    let list = json(&ask(&stage, &["silence", "list", "--json"]));
+    let list = json(&ask(&cluster, &["silence", "list", "--json"]));
     assert_eq!(list["silences"][0]["is_active"], false, "{list:#}");
     assert_eq!(list["acknowledgements"][0]["reason"], "on it", "{list:#}");
-    incident(&stage, |one| {
+    incident(&cluster, |one| {
         one["number"] == open["number"] && one["silence"].is_null()
     });
 }

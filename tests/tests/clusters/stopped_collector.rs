@@ -9,10 +9,10 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use proto::v1::event::Event as Kind;
 use quorate_tests::{
-    Agent, Collector, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, spoken, wait_until,
+    Agent, CLUSTER_ID, Collector, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, spoken,
+    wait_until,
 };
 
-const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// A journal identifier that the agent follows and nothing else on a rack uses.
 const SPEAKER: &str = "pmxcfs";
 const SPOOL: &str = "/var/lib/quorate/agent/spool";
@@ -60,7 +60,7 @@ fn wait_for_overflows(spool: &Path) {
 /// The numbers of the speaker's lines in the collector's order, and how many events are said to be missing.
 fn heard(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
     let (mut lines, mut missing) = (Vec::new(), 0);
-    for kept in collector.events(rack, CLUSTER).unwrap() {
+    for kept in collector.events(rack, CLUSTER_ID).unwrap() {
         match kept.event.unwrap().event {
             Some(Kind::JournalJson(json)) => lines.extend(spoken(&json, SPEAKER).unwrap()),
             Some(Kind::Missing(gap)) => missing += gap.count,
@@ -74,7 +74,7 @@ fn heard(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
 #[ignore = "needs root"]
 fn a_stopped_collector_does_not_grow_the_agent_and_loses_only_what_is_counted() {
     let mut rack = Rack::new(1, 1).unwrap();
-    give_cluster_id(&rack, CLUSTER).unwrap();
+    give_cluster_id(&rack, CLUSTER_ID).unwrap();
     let collector = Collector::start(&mut rack, 1).unwrap();
     let node = rack.nodes().next().unwrap().to_owned();
     let _journal = Journal::start(&rack, &node).unwrap();

@@ -3,8 +3,7 @@
 use facts::name::NodeName;
 use jiff::Timestamp;
 use model::why::{Cause, Restart, restart_lines};
-use quorate_tests::truth::Stage;
-use quorate_tests::{Journal, Plan, TIMEOUT, wait_until};
+use quorate_tests::{Journal, Plan, TIMEOUT, TestCluster, wait_until};
 
 use super::{ask, json, text};
 
@@ -41,10 +40,10 @@ const NODES: [(&str, &str, &str, Cause); 5] = [
 ];
 
 /// Starts journal and agent, writes the lines, and waits until the collector has them.
-fn boot_and_say(stage: &mut Stage, number: usize, lines: &str) -> Journal {
+fn boot_and_say(cluster: &mut TestCluster, number: usize, lines: &str) -> Journal {
     let node = NODES[number].0;
-    let journal = Journal::start(&stage.rack, node).unwrap();
-    stage.agents[number].start(&stage.rack).unwrap();
+    let journal = Journal::start(&cluster.rack, node).unwrap();
+    cluster.agents[number].start(&cluster.rack).unwrap();
     let last = format!("pmxcfs {}", fastrand::u64(..));
     for line in lines
         .lines()
@@ -52,7 +51,7 @@ fn boot_and_say(stage: &mut Stage, number: usize, lines: &str) -> Journal {
     {
         let (head, message) = line.split_once("]: ").unwrap();
         let program = head.split([' ', '[']).nth(2).unwrap();
-        let mut say = stage.rack.command(node, "systemd-cat").unwrap();
+        let mut say = cluster.rack.command(node, "systemd-cat").unwrap();
         assert!(
             say.args(["-p", "warning", "-t", program, "echo", message])
                 .status()
@@ -60,7 +59,7 @@ fn boot_and_say(stage: &mut Stage, number: usize, lines: &str) -> Journal {
                 .success()
         );
     }
-    let events = || text(&ask(stage, &["events", "-n", "all", "--json"]));
+    let events = || text(&ask(cluster, &["events", "-n", "all", "--json"]));
     wait_until("the last line", TIMEOUT, || {
         Ok(events().contains(&last).then_some(()))
     })
@@ -71,15 +70,15 @@ fn boot_and_say(stage: &mut Stage, number: usize, lines: &str) -> Journal {
 #[test]
 #[ignore = "needs root"]
 fn each_restart_has_its_cause() {
-    let mut stage = Stage::declared(Plan::new(NODES.len(), 1).playing_boot()).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(NODES.len(), 1).playing_boot()).unwrap();
     for (number, (node, end, begin, cause)) in NODES.into_iter().enumerate() {
-        stage.agents[number].kill().unwrap();
-        drop(boot_and_say(&mut stage, number, end));
-        stage.rack.stop_node(node).unwrap();
-        stage.bury_agents();
-        stage.rack.start_node(node).unwrap();
-        let _journal = boot_and_say(&mut stage, number, begin);
-        let story = json(&ask(&stage, &["why", node, "--json"]));
+        cluster.agents[number].kill().unwrap();
+        drop(boot_and_say(&mut cluster, number, end));
+        cluster.rack.stop_node(node).unwrap();
+        cluster.forget_stopped_agents();
+        cluster.rack.start_node(node).unwrap();
+        let _journal = boot_and_say(&mut cluster, number, begin);
+        let story = json(&ask(&cluster, &["why", node, "--json"]));
         let restart = Restart {
             node: NodeName::new(node).unwrap(),
             down_at: Timestamp::UNIX_EPOCH,
@@ -97,5 +96,5 @@ fn each_restart_has_its_cause() {
             "{story:#}"
         );
     }
-    eprintln!("{}", text(&ask(&stage, &["why"])));
+    eprintln!("{}", text(&ask(&cluster, &["why"])));
 }

@@ -7,8 +7,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use quorate_tests::truth::{Stage, UNHURRIED, declaration};
-use quorate_tests::{Cable, Hook, Plan, Program, Rack, Reply, TIMEOUT, wait_until};
+use quorate_tests::{
+    Cable, Hook, Plan, Program, RELAXED_THRESHOLDS, Rack, Reply, TIMEOUT, TestCluster, declaration,
+    wait_until,
+};
 use serde_json::Value;
 use xtask::shell;
 
@@ -61,17 +63,17 @@ pub(super) fn run() -> Result<Vec<String>> {
     ] {
         let plan = Plan::new(NODES, LINKS);
         let toml = format!(
-            "alerts.settle_ms = {settle_ms}\n{UNHURRIED}{}",
+            "alerts.settle_ms = {settle_ms}\n{RELAXED_THRESHOLDS}{}",
             declaration(&plan)
         );
-        let stage = Stage::set(plan, &toml)?;
-        let hook = Hook::listen(stage.rack.init(stage.collector.station())?, |_| {
+        let cluster = TestCluster::with_config(plan, &toml)?;
+        let hook = Hook::listen(cluster.rack.init(cluster.collector.station())?, |_| {
             Reply::Status(200)
         })?;
-        stage
+        cluster
             .collector
-            .configure(&stage.rack, &(toml + &hook.receiver()))?;
-        lines.push(pull_each_switch(what, &stage.rack, &hook, 1)?);
+            .configure(&cluster.rack, &(toml + &hook.receiver()))?;
+        lines.push(pull_each_switch(what, &cluster.rack, &hook, 1)?);
     }
     for pace in [TUNED, STOCK] {
         let mut rack = Rack::new(NODES, LINKS)?;

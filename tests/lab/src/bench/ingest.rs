@@ -5,8 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use quorate_tests::truth::{Stage, UNHURRIED};
-use quorate_tests::{Plan, TIMEOUT, in_network_of};
+use quorate_tests::{Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, in_network_of};
 
 use super::simulated::{SimulatedFleet, count};
 use super::sink;
@@ -17,17 +16,20 @@ const PULLS: usize = 200;
 pub(super) fn run() -> Result<Vec<String>> {
     // Use a disk, because a rack keeps its files in memory.
     let state = tempfile::tempdir()?;
-    let mut stage = Stage::set(
+    let mut cluster = TestCluster::with_config(
         Plan::new(3, 2),
-        &format!("state_dir = {:?}\n{UNHURRIED}flaps = 1000\n", state.path()),
+        &format!(
+            "state_dir = {:?}\n{RELAXED_THRESHOLDS}flaps = 1000\n",
+            state.path()
+        ),
     )?;
     let steady = SimulatedFleet::start(
-        &mut stage.rack,
-        &stage.collector,
+        &mut cluster.rack,
+        &cluster.collector,
         0..AGENTS,
         "--events-per-second 1000",
     )?;
-    let (rate, times) = rate_during(&steady, || verdict_times(&stage))?;
+    let (rate, times) = rate_during(&steady, || verdict_times(&cluster))?;
     drop(steady);
     let (median, p99) = times
         .get(PULLS / 2)
@@ -40,15 +42,15 @@ pub(super) fn run() -> Result<Vec<String>> {
     println!("{latency}");
 
     let flood = SimulatedFleet::start(
-        &mut stage.rack,
-        &stage.collector,
+        &mut cluster.rack,
+        &cluster.collector,
         AGENTS..AGENTS * 2,
         "--events-per-second 40000",
     )?;
     let rate =
         || rate_during(&flood, || flood.state().and_then(|_| flood.state())).map(|(rate, _)| rate);
     let own = rate()?;
-    stage.collector.kill()?;
+    cluster.collector.kill()?;
     let mut lines = vec![format!(
         "| | events a second | Quorate's share |\n| --- | --: | --: |\n| Quorate | {own:.0} | |"
     )];
@@ -56,7 +58,7 @@ pub(super) fn run() -> Result<Vec<String>> {
         ("a sink that acknowledges what SQLite has synced", true),
         ("a bare tonic sink", false),
     ] {
-        let _sink = in_network_of(stage.rack.init(stage.collector.station())?, || {
+        let _sink = in_network_of(cluster.rack.init(cluster.collector.station())?, || {
             sink::start(state.path(), syncs)
         })?;
         flood.wait_for("all_welcomed")?;
@@ -79,16 +81,16 @@ fn rate_during<T>(fleet: &SimulatedFleet, work: impl FnOnce() -> Result<T>) -> R
 
 /// Times from pulling a cable until an operator sees the finding, shortest first. The first pull
 /// opens the incident and does not count.
-fn verdict_times(stage: &Stage) -> Result<Vec<Duration>> {
-    let cable = stage.rack.cable("pve-03", 1)?;
+fn verdict_times(cluster: &TestCluster) -> Result<Vec<Duration>> {
+    let cable = cluster.rack.cable("pve-03", 1)?;
     let wait_until_found = |is_found: bool| {
         let begun = Instant::now();
         let is_match = |one: &proto::v1::Incident| {
             one.is_found && one.rule == "corosync-link-down" && one.subject_label() == "pve-03"
         };
-        while stage
+        while cluster
             .collector
-            .incidents(&stage.rack, "rack")?
+            .incidents(&cluster.rack, "rack")?
             .iter()
             .any(is_match)
             != is_found

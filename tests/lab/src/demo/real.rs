@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use nix::sys::signal::Signal;
-use quorate_tests::truth::{UNHURRIED, declaration};
 use quorate_tests::{
-    Agent, Collector, Delivery, Hook, Plan, Rack, Reply, TIMEOUT, give_cluster_id, wait_until,
+    Agent, Collector, Delivery, Hook, Plan, RELAXED_THRESHOLDS, Rack, Reply, TIMEOUT, declaration,
+    give_cluster_id, wait_until,
 };
 
 use super::DemoCluster;
@@ -154,7 +154,7 @@ fn message(scene: &RealCluster, number: usize) -> Result<Delivery> {
 
 fn set() -> Result<RealCluster> {
     let plan = Plan::new(NODES, LINKS).playing_boot();
-    let site = format!("{UNHURRIED}\n{}{DECLARED}", declaration(&plan));
+    let site = format!("{RELAXED_THRESHOLDS}\n{}{DECLARED}", declaration(&plan));
     let mut rack = Rack::build(plan)?;
     give_cluster_id(&rack, CLUSTER)?;
     let collector = Collector::start_configured(&mut rack, 1, &site)?;

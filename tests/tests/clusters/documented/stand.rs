@@ -15,10 +15,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::Signal;
 use quorate_collector::serve::{ENROLMENT_OPEN_ON, LISTENING_ON};
 use quorate_tests::documents::Documented;
-use quorate_tests::truth::declaration;
 use quorate_tests::{
-    Plan, Program, Rack, TIMEOUT, agent_binary, collector_binary, give_cluster_id, is_agent_ready,
-    terminal_binary, wait_until,
+    CLUSTER_ID, Plan, Program, Rack, TIMEOUT, agent_binary, collector_binary, declaration,
+    give_cluster_id, is_agent_ready, terminal_binary, wait_until,
 };
 use serde_json::Value;
 
@@ -28,7 +27,6 @@ const NODES: usize = 3;
 const SYNCED_EVERY: Duration = Duration::from_millis(20);
 const LINKS: usize = 2;
 const TOKEN_MS: u32 = 2_000;
-const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// As the documents call them; there is a third machine wherever a collector moves to.
 const COLLECTOR: &str = "collector";
 const OTHER: &str = "other";
@@ -75,7 +73,7 @@ impl Stand {
         let dependency = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
         let site = format!("{}{dependency}", declaration(&plan));
         let mut rack = Rack::build(plan)?;
-        give_cluster_id(&rack, CLUSTER)?;
+        give_cluster_id(&rack, CLUSTER_ID)?;
         rack.add_station(COLLECTOR)?;
         rack.add_station(OTHER)?;
         rack.wait_for_cluster()?;

@@ -11,7 +11,7 @@ use quorate_collector::keeper::{LEDGER_FAILS, LEDGER_IS_BACK};
 use quorate_collector::ledger::LedgerError;
 use quorate_tests::{Program, TIMEOUT, wait_until};
 
-use super::stage::{Kept, Spool, Stage, acknowledged, is};
+use super::harness::{FleetHarness, Kept, Spool, acknowledged, is};
 use crate::{ANY, has_sentence};
 
 const AGENTS: usize = 4;
@@ -33,28 +33,31 @@ fn not_taken() -> String {
 }
 
 /// It is known what the disk has when it takes no more.
-fn is_told_while_nothing_can_be_kept(stage: &Stage) {
-    stage.wait_for_finding(&not_written(), true);
+fn is_told_while_nothing_can_be_kept(harness: &FleetHarness) {
+    harness.wait_for_finding(&not_written(), true);
     for (service, serves) in [
         ("", false),
         ("quorate.v1.Gate", false),
         ("quorate.v1.Fleet", true),
         ("quorate.v1.Query", true),
     ] {
-        let is_serving = stage.collector.is_serving(&stage.rack, service).unwrap();
+        let is_serving = harness
+            .collector
+            .is_serving(&harness.rack, service)
+            .unwrap();
         assert_eq!(is_serving, serves, "{service:?}");
     }
-    assert_eq!(answered(stage, "readyz"), "503");
-    assert_eq!(answered(stage, "healthz"), "200");
-    let kept = stage.kept();
+    assert_eq!(answered(harness, "readyz"), "503");
+    assert_eq!(answered(harness, "healthz"), "200");
+    let kept = harness.kept();
     assert_eq!(kept.len(), AGENTS, "what was kept can be read");
-    stage.wait_for_finding(&not_taken(), true);
-    assert_eq!(stage.kept(), kept, "nothing more is kept");
+    harness.wait_for_finding(&not_taken(), true);
+    assert_eq!(harness.kept(), kept, "nothing more is kept");
     assert!(
-        stage.are_connected(AGENTS),
+        harness.are_connected(AGENTS),
         "the collector watches from memory"
     );
-    let said = stage.collector.program().unwrap().stderr.rest();
+    let said = harness.collector.program().unwrap().stderr.rest();
     let times = said.matches(LEDGER_FAILS).count();
     assert_eq!(
         times, 1,
@@ -63,9 +66,9 @@ fn is_told_while_nothing_can_be_kept(stage: &Stage) {
 }
 
 /// The HTTP status that a client on the collector's machine gets.
-fn answered(stage: &Stage, path: &str) -> String {
-    let station = stage.collector.station();
-    let mut curl = stage.rack.command(station, "curl").unwrap();
+fn answered(harness: &FleetHarness, path: &str) -> String {
+    let station = harness.collector.station();
+    let mut curl = harness.rack.command(station, "curl").unwrap();
     curl.args([
         "--silent",
         "--output",
@@ -80,9 +83,9 @@ fn answered(stage: &Stage, path: &str) -> String {
 
 /// Checks that all acknowledged events are on disk, and returns what is stored.
 #[track_caller]
-fn check_acknowledged_is_kept(stage: &Stage, fleet: &Program) -> Kept {
+fn check_acknowledged_is_kept(harness: &FleetHarness, fleet: &Program) -> Kept {
     let heard = acknowledged(&fleet.stdout.rest());
-    let kept = stage.kept();
+    let kept = harness.kept();
     for (spool, up_to) in &heard {
         assert!(kept[spool].1 >= *up_to, "{spool:?}: {up_to} {kept:?}");
     }
@@ -98,9 +101,9 @@ fn later(kept: &Kept, events: u64) -> BTreeMap<Spool, u64> {
 }
 
 /// Stops the agents once their earlier events are acknowledged, and checks that these are on disk.
-fn check_exactly_once(stage: &Stage, fleet: &Program, before: &BTreeMap<Spool, u64>) {
+fn check_exactly_once(harness: &FleetHarness, fleet: &Program, before: &BTreeMap<Spool, u64>) {
     let caught_up = wait_until("all to be kept", TIMEOUT, || {
-        let kept = stage.kept();
+        let kept = harness.kept();
         let is_behind =
             |(spool, up_to): (&_, &u64)| kept.get(spool).is_none_or(|(_, last)| last < up_to);
         Ok((kept.len() == AGENTS && !before.iter().any(is_behind)).then_some(()))
@@ -113,122 +116,122 @@ fn check_exactly_once(stage: &Stage, fleet: &Program, before: &BTreeMap<Spool, u
 #[test]
 #[ignore = "needs root"]
 fn full_disk_loses_no_acknowledged_event() {
-    let (stage, disk) = Stage::set_on_disk(DISK_MIB);
-    stage.enrol(AGENTS + 1);
-    let fleet = stage.start(AGENTS, &TELL);
+    let (harness, disk) = FleetHarness::on_disk(DISK_MIB);
+    harness.enrol(AGENTS + 1);
+    let fleet = harness.start(AGENTS, &TELL);
     wait_until("events to be kept", TIMEOUT, || {
-        Ok((stage.kept().len() == AGENTS).then_some(()))
+        Ok((harness.kept().len() == AGENTS).then_some(()))
     })
     .unwrap();
-    disk.fill(&stage.rack).unwrap();
-    is_told_while_nothing_can_be_kept(&stage);
-    let kept = check_acknowledged_is_kept(&stage, &fleet);
+    disk.fill(&harness.rack).unwrap();
+    is_told_while_nothing_can_be_kept(&harness);
+    let kept = check_acknowledged_is_kept(&harness, &fleet);
     let revoke = ["node", "revoke", SILENT];
-    stage.collector.command(&stage.rack, &revoke).unwrap();
-    disk.make_room(&stage.rack).unwrap();
-    stage.wait_for_finding(&not_written(), false);
-    assert!(stage.collector.is_serving(&stage.rack, "").unwrap());
-    stage.wait_for_finding(&not_taken(), false);
-    check_exactly_once(&stage, &fleet, &later(&kept, 4_000));
-    let said = stage.collector.program().unwrap().stderr.rest();
+    harness.collector.command(&harness.rack, &revoke).unwrap();
+    disk.make_room(&harness.rack).unwrap();
+    harness.wait_for_finding(&not_written(), false);
+    assert!(harness.collector.is_serving(&harness.rack, "").unwrap());
+    harness.wait_for_finding(&not_taken(), false);
+    check_exactly_once(&harness, &fleet, &later(&kept, 4_000));
+    let said = harness.collector.program().unwrap().stderr.rest();
     assert!(said.contains(LEDGER_IS_BACK), "{said}");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn collector_starts_on_full_disk_and_recovers() {
-    let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
-    stage.enrol(AGENTS);
-    let fleet = stage.start(AGENTS, &TELL);
-    disk.fill(&stage.rack).unwrap();
-    stage.wait_for_finding(&not_written(), true);
-    stage.collector.kill().unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    stage.wait_for_connected(AGENTS);
-    stage.wait_for_finding(&not_written(), true);
-    let kept = check_acknowledged_is_kept(&stage, &fleet);
-    disk.make_room(&stage.rack).unwrap();
-    stage.wait_for_finding(&not_written(), false);
-    check_exactly_once(&stage, &fleet, &later(&kept, 2_000));
+    let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
+    harness.enrol(AGENTS);
+    let fleet = harness.start(AGENTS, &TELL);
+    disk.fill(&harness.rack).unwrap();
+    harness.wait_for_finding(&not_written(), true);
+    harness.collector.kill().unwrap();
+    harness.collector.run(&harness.rack).unwrap();
+    harness.wait_for_connected(AGENTS);
+    harness.wait_for_finding(&not_written(), true);
+    let kept = check_acknowledged_is_kept(&harness, &fleet);
+    disk.make_room(&harness.rack).unwrap();
+    harness.wait_for_finding(&not_written(), false);
+    check_exactly_once(&harness, &fleet, &later(&kept, 2_000));
 }
 
 #[test]
 #[ignore = "needs root"]
 fn failed_disk_loses_no_acknowledged_event() {
-    let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
-    stage.enrol(AGENTS);
-    let fleet = stage.start(AGENTS, &TELL);
+    let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
+    harness.enrol(AGENTS);
+    let fleet = harness.start(AGENTS, &TELL);
     wait_until("events to be kept", TIMEOUT, || {
-        Ok((stage.kept().len() == AGENTS).then_some(()))
+        Ok((harness.kept().len() == AGENTS).then_some(()))
     })
     .unwrap();
-    disk.fail(&stage.rack).unwrap();
-    is_told_while_nothing_can_be_kept(&stage);
+    disk.fail(&harness.rack).unwrap();
+    is_told_while_nothing_can_be_kept(&harness);
     let heard = acknowledged(&fleet.stdout.rest());
-    stage.collector.kill().unwrap();
-    disk.put_back(&stage.rack).unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    stage.wait_for_connected(AGENTS);
-    check_exactly_once(&stage, &fleet, &heard);
+    harness.collector.kill().unwrap();
+    disk.put_back(&harness.rack).unwrap();
+    harness.collector.run(&harness.rack).unwrap();
+    harness.wait_for_connected(AGENTS);
+    check_exactly_once(&harness, &fleet, &heard);
 }
 
 #[test]
 #[ignore = "needs root"]
 fn collector_starts_on_failed_disk_and_recovers() {
-    let (mut stage, disk) = Stage::set_on_disk(DISK_MIB);
-    stage.enrol(AGENTS);
-    let fleet = stage.start(AGENTS, &TELL);
+    let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
+    harness.enrol(AGENTS);
+    let fleet = harness.start(AGENTS, &TELL);
     wait_until("events to be kept", TIMEOUT, || {
-        Ok((stage.kept().len() == AGENTS).then_some(()))
+        Ok((harness.kept().len() == AGENTS).then_some(()))
     })
     .unwrap();
     // A clean shutdown removes the WAL, without which SQLite cannot open a read-only database.
-    stage.collector.end().unwrap();
-    disk.fail(&stage.rack).unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    stage.wait_for_connected(AGENTS);
-    stage.wait_for_finding(&not_written(), true);
-    stage.collector.kill().unwrap();
-    disk.put_back(&stage.rack).unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    stage.wait_for_connected(AGENTS);
+    harness.collector.end().unwrap();
+    disk.fail(&harness.rack).unwrap();
+    harness.collector.run(&harness.rack).unwrap();
+    harness.wait_for_connected(AGENTS);
+    harness.wait_for_finding(&not_written(), true);
+    harness.collector.kill().unwrap();
+    disk.put_back(&harness.rack).unwrap();
+    harness.collector.run(&harness.rack).unwrap();
+    harness.wait_for_connected(AGENTS);
     let heard = acknowledged(&fleet.stdout.rest());
-    check_exactly_once(&stage, &fleet, &heard);
+    check_exactly_once(&harness, &fleet, &heard);
 }
 
 #[test]
 #[ignore = "needs root"]
 fn damaged_ledger_stops_acks_but_not_monitoring() {
-    let mut stage = Stage::set();
-    stage.enrol(AGENTS);
-    stage.fleet(AGENTS, 3, &TELL);
-    stage.collector.kill().unwrap();
-    let ledger = stage.collector.state(&stage.rack, "ledger.db").unwrap();
+    let mut harness = FleetHarness::new();
+    harness.enrol(AGENTS);
+    harness.fleet(AGENTS, 3, &TELL);
+    harness.collector.kill().unwrap();
+    let ledger = harness.collector.state(&harness.rack, "ledger.db").unwrap();
     let _ = std::fs::remove_file(ledger.with_extension("db-wal"));
     let mut bytes = std::fs::read(&ledger).unwrap();
     let middle = bytes.len() / 2;
     bytes[100..middle].fill(b'x');
     std::fs::write(&ledger, &bytes).unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    let fleet = stage.start(AGENTS, &TELL);
+    harness.collector.run(&harness.rack).unwrap();
+    let fleet = harness.start(AGENTS, &TELL);
     let (path, what) = (ANY.to_string().into(), ANY.to_string());
     let damaged = LedgerError::Damaged { path, what }.to_string();
-    stage.wait_for_finding(&damaged, true);
-    stage.wait_for_finding(&not_taken(), true);
-    assert!(stage.are_connected(AGENTS));
-    assert!(!stage.collector.is_serving(&stage.rack, "").unwrap());
+    harness.wait_for_finding(&damaged, true);
+    harness.wait_for_finding(&not_taken(), true);
+    assert!(harness.are_connected(AGENTS));
+    assert!(!harness.collector.is_serving(&harness.rack, "").unwrap());
     let heard = fleet.stdout.rest();
     assert!(acknowledged(&heard).is_empty(), "{heard}");
-    let said = stage.collector.program().unwrap().stderr.rest();
+    let said = harness.collector.program().unwrap().stderr.rest();
     assert!(has_sentence(&said, &damaged), "{said}");
     assert_eq!(std::fs::read(&ledger).unwrap(), bytes);
     // Following the advice fixes the problem.
-    stage.collector.kill().unwrap();
+    harness.collector.kill().unwrap();
     std::fs::rename(&ledger, ledger.with_extension("damaged")).unwrap();
-    stage.collector.run(&stage.rack).unwrap();
-    stage.wait_for_finding(&not_written(), false);
+    harness.collector.run(&harness.rack).unwrap();
+    harness.wait_for_finding(&not_written(), false);
     wait_until("the agents to tell again", TIMEOUT, || {
-        Ok((stage.kept().len() == AGENTS).then_some(()))
+        Ok((harness.kept().len() == AGENTS).then_some(()))
     })
     .unwrap();
 }

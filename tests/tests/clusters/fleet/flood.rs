@@ -9,7 +9,7 @@ use proto::v1::fact::State;
 use quorate_tests::{Program, TIMEOUT, wait_until};
 use serde_json::Value;
 
-use super::stage::{Stage, acknowledged, is};
+use super::harness::{FleetHarness, acknowledged, is};
 
 const AGENTS: usize = 8;
 /// The first cluster of the fleet.
@@ -40,10 +40,10 @@ fn by_node(lines: &str) -> BTreeMap<String, u64> {
     acks.map(|((_, node, _), up_to)| (node, up_to)).collect()
 }
 
-fn carrier(stage: &Stage, link: usize) -> Option<bool> {
-    let facts = stage
+fn carrier(harness: &FleetHarness, link: usize) -> Option<bool> {
+    let facts = harness
         .collector
-        .report(&stage.rack, CLUSTER, FLAPPING)
+        .report(&harness.rack, CLUSTER, FLAPPING)
         .unwrap();
     let links = facts.into_iter().find_map(|aged| {
         let fact = aged.fact?;
@@ -59,17 +59,17 @@ fn carrier(stage: &Stage, link: usize) -> Option<bool> {
 #[test]
 #[ignore = "needs root"]
 fn flapping_agent_does_not_delay_others() {
-    let stage = Stage::set();
-    stage.enrol(AGENTS);
+    let harness = FleetHarness::new();
+    harness.enrol(AGENTS);
     let tell = ["--events-per-second", "20", "--print-acks"];
     // Baseline: acknowledgements in the same time without a flood.
-    let calm = stage.fleet(AGENTS, 10, &tell);
+    let calm = harness.fleet(AGENTS, 10, &tell);
     let calm: Vec<String> = calm.iter().map(Value::to_string).collect();
     let calm = by_node(&calm.join("\n"));
-    let collector = stage.collector.program().unwrap();
+    let collector = harness.collector.program().unwrap();
     let before_mib = rss_mib(collector);
     let flood = ["--flap", "--flap-for", "10"];
-    let fleet = stage.start(AGENTS, &[&tell[..], &flood[..]].concat());
+    let fleet = harness.start(AGENTS, &[&tell[..], &flood[..]].concat());
     let (mut most_mib, mut lines) = (before_mib, String::new());
     let over = wait_until("the flood to be over", TIMEOUT, || {
         most_mib = most_mib.max(rss_mib(collector));
@@ -98,7 +98,7 @@ fn flapping_agent_does_not_delay_others() {
     let last = rest.lines().next().unwrap();
     let is_up = last.contains("\"carrier\":true");
     let shown = wait_until("the last state to be shown", TIMEOUT, || {
-        Ok((carrier(&stage, 2) == Some(is_up)).then_some(()))
+        Ok((carrier(&harness, 2) == Some(is_up)).then_some(()))
     });
     shown.unwrap();
     let left_out = |line: Value| line["deltas_left_out"].as_u64().unwrap_or_default();
@@ -107,7 +107,7 @@ fn flapping_agent_does_not_delay_others() {
         .filter_map(|line| serde_json::from_str(line).ok());
     if states.map(left_out).max() > Some(0) {
         wait_until("what was left out to be counted", TIMEOUT, || {
-            let status = stage.collector.status(&stage.rack)?;
+            let status = harness.collector.status(&harness.rack)?;
             let mut nodes = status["clusters"][0]["nodes"]
                 .as_array()
                 .into_iter()

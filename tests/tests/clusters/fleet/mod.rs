@@ -5,13 +5,13 @@
 //! Needs root, corosync, iproute2, util-linux and e2fsprogs.
 mod disk;
 mod flood;
-mod stage;
+mod harness;
 mod storm;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use stage::{Stage, is, of, spool};
+use harness::{FleetHarness, is, of, spool};
 
 /// `cargo xtask bench fleet` starts many more.
 const MANY: usize = 200;
@@ -19,13 +19,13 @@ const MANY: usize = 200;
 #[test]
 #[ignore = "needs root"]
 fn agents_enrol_and_acknowledged_events_are_stored() {
-    let stage = Stage::set();
-    let first = stage.enrol(40);
+    let harness = FleetHarness::new();
+    let first = harness.enrol(40);
     for event in ["enrolled", "all_welcomed", "all_answered", "summary"] {
         assert_eq!(of(&first, event).count(), 1, "{event}: {first:#?}");
     }
     assert_eq!(of(&first, "error").count(), 0, "{first:#?}");
-    let second = stage.fleet(
+    let second = harness.fleet(
         40,
         5,
         &["--events-per-second", "5", "--flap", "--print-acks"],
@@ -34,7 +34,7 @@ fn agents_enrol_and_acknowledged_events_are_stored() {
     let summary = second.last().unwrap();
     assert_eq!(summary["errors"], json!({}), "{summary}");
     assert!(summary["deltas"].as_u64() > Some(0), "{summary}");
-    let kept = stage.kept();
+    let kept = harness.kept();
     assert!(of(&second, "ack").count() > 0, "{summary}");
     for ack in of(&second, "ack") {
         let last = kept.get(&spool(ack)).map(|(_, last)| *last);
@@ -45,26 +45,26 @@ fn agents_enrol_and_acknowledged_events_are_stored() {
 #[test]
 #[ignore = "needs root"]
 fn agents_reconnect_without_loss_or_duplicates() {
-    let mut stage = Stage::set();
-    stage.enrol(MANY);
-    let fleet = stage.start(MANY, &["--events-per-second", "0.5"]);
-    stage.collector.kill().unwrap();
-    stage.collector.run(&stage.rack).unwrap();
+    let mut harness = FleetHarness::new();
+    harness.enrol(MANY);
+    let fleet = harness.start(MANY, &["--events-per-second", "0.5"]);
+    harness.collector.kill().unwrap();
+    harness.collector.run(&harness.rack).unwrap();
     fleet.expect_line("all", is("all_answered")).unwrap();
-    stage.wait_for_connected(MANY);
+    harness.wait_for_connected(MANY);
     fleet.signal(Signal::SIGTERM).unwrap();
     let summary = fleet.expect_line("summary", is("summary")).unwrap();
     let summary = summary.json().unwrap();
-    let kept: u64 = stage.kept().values().map(|(count, _)| count).sum();
+    let kept: u64 = harness.kept().values().map(|(count, _)| count).sum();
     assert!(Some(kept) >= summary["events_kept"].as_u64(), "{summary}");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn an_agent_that_speaks_as_another_node_is_refused() {
-    let stage = Stage::set();
-    stage.enrol(1);
-    let lines = stage.fleet(1, 3, &["--claim-node", "pve-02"]);
+    let harness = FleetHarness::new();
+    harness.enrol(1);
+    let lines = harness.fleet(1, 3, &["--claim-node", "pve-02"]);
     let summary = lines.last().unwrap();
     assert_eq!(summary["streams"], 0, "{summary}");
     let errors = summary["errors"].to_string();
@@ -72,22 +72,22 @@ fn an_agent_that_speaks_as_another_node_is_refused() {
         assert!(errors.contains(word), "{errors}");
     }
     // The real node is still accepted afterwards.
-    let lines = stage.fleet(1, 3, &[]);
+    let lines = harness.fleet(1, 3, &[]);
     assert_eq!(lines.last().unwrap()["welcomed"], 1, "{lines:#?}");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn agents_outside_the_version_window_are_refused() {
-    let stage = Stage::set();
-    stage.enrol(1);
+    let harness = FleetHarness::new();
+    harness.enrol(1);
     let own = env!("CARGO_PKG_VERSION").split('.');
     let own: Vec<u64> = own.map(|number| number.parse().unwrap()).collect();
     let (major, minor) = (own[0], own[1]);
     let taken = minor.saturating_sub(2)..=minor + 1;
     for said in minor.saturating_sub(3)..=minor + 2 {
         let version = format!("{major}.{said}.0");
-        let lines = stage.fleet(1, 3, &["--agent-version", &version]);
+        let lines = harness.fleet(1, 3, &["--agent-version", &version]);
         let summary = lines.last().unwrap();
         let is_taken = taken.contains(&said);
         assert_eq!(summary["welcomed"] == 1, is_taken, "{version}: {summary}");

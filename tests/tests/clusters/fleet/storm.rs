@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use quorate_tests::Program;
 
-use super::stage::{FLEET, Stage, is};
+use super::harness::{FLEET, FleetHarness, is};
 
 /// The last one's key is stolen.
 const AGENTS: usize = 9;
@@ -19,12 +19,12 @@ const SLOWER: u32 = 6;
 const UNIT: &str = include_str!("../../../../systemd/quorate-collector.service");
 
 /// How long `quorate check` takes, from the command line to its answer.
-fn check_time(stage: &Stage) -> Duration {
+fn check_time(harness: &FleetHarness) -> Duration {
     let began = Instant::now();
     for _ in 0..CHECKS {
-        let output = stage
+        let output = harness
             .collector
-            .asked(&stage.rack, &["check", "pve-01", "--json"]);
+            .asked(&harness.rack, &["check", "pve-01", "--json"]);
         let said = String::from_utf8(output.unwrap().stdout).unwrap();
         assert!(said.contains("\"sentence\""), "{said}");
     }
@@ -48,22 +48,22 @@ fn memory_max_mib() -> u64 {
 #[test]
 #[ignore = "needs root"]
 fn stolen_key_attacks_do_not_affect_others() {
-    let stage = Stage::set();
-    stage.enrol(AGENTS);
+    let harness = FleetHarness::new();
+    harness.enrol(AGENTS);
     let honest = ["--events-per-second", EVENTS_PER_SECOND];
-    let fleet = stage.start(AGENTS - 1, &honest);
-    let calm = check_time(&stage);
+    let fleet = harness.start(AGENTS - 1, &honest);
+    let calm = check_time(&harness);
 
-    let stolen = stage.identity(STOLEN);
-    let node = stage.rack.nodes().next().unwrap();
+    let stolen = harness.identity(STOLEN);
+    let node = harness.rack.nodes().next().unwrap();
     // Low priority: the attacker's own CPU use must not slow the collector.
     let words = ["-n", "19", FLEET, "--attack", &stolen];
-    let thief = stage.rack.start(node, "nice", &words).unwrap();
+    let thief = harness.rack.start(node, "nice", &words).unwrap();
     thief
         .expect_line("each attack played", is("all_attacked"))
         .unwrap();
     std::thread::sleep(STORM);
-    let stormy = check_time(&stage);
+    let stormy = check_time(&harness);
     thief.signal(Signal::SIGTERM).unwrap();
     let attacks = thief.expect_line("attacks", is("attacks")).unwrap();
     let attacks = attacks.json().unwrap();
@@ -81,14 +81,14 @@ fn stolen_key_attacks_do_not_affect_others() {
     fleet.signal(Signal::SIGTERM).unwrap();
     let summary = fleet.expect_line("summary", is("summary")).unwrap();
     let summary = summary.json().unwrap();
-    let peak_mib = peak_mib(stage.collector.program().unwrap());
+    let peak_mib = peak_mib(harness.collector.program().unwrap());
     eprintln!(
         "check: {calm:?}, in the storm {stormy:?}; {peak_mib} MiB at most; {summary}; {attacks:#}"
     );
     assert_eq!(summary["errors"], serde_json::json!({}), "{summary}");
     assert_eq!(summary["events_not_made"], 0, "{summary}");
     // `kept` asserts that no spool has a gap.
-    stage.kept();
+    harness.kept();
     assert!(stormy <= calm * SLOWER, "{calm:?}, and {stormy:?}");
     assert!(peak_mib < memory_max_mib() / 2, "{peak_mib} MiB");
 }

@@ -24,10 +24,10 @@ enum MemberFault {
 
 impl MemberFault {
     fn set(self, site: &mut MemberSite, victim: usize, is_broken: bool) {
-        let rack = &mut site.stage.rack;
+        let rack = &mut site.cluster.rack;
         let member = victim
             .checked_sub(1)
-            .map_or(&mut site.stage.collector, |other| &mut site.others[other]);
+            .map_or(&mut site.cluster.collector, |other| &mut site.others[other]);
         let done = match (self, is_broken) {
             (Self::Killed, true) => member.kill(),
             (Self::Killed, false) => member.run(rack),
@@ -144,7 +144,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
         let status = crate::json(
             &site
                 .member(victim)
-                .asked(&site.stage.rack, &["status", "--json"])
+                .asked(&site.cluster.rack, &["status", "--json"])
                 .unwrap(),
         );
         let store = &status["store"];

@@ -23,7 +23,7 @@ fn database_outage_allows_alerts_but_no_leases() {
     assert_eq!(site.check(), 3, "UNKNOWN from the first moment");
     let begun = site.asking_to_begin(0, "pve-02").output().unwrap();
     assert_eq!(begun.status.code(), Some(3));
-    site.stage.rack.kill_switch(1).unwrap();
+    site.cluster.rack.kill_switch(1).unwrap();
     wait("the alert", || {
         site.alerts()
             .iter()
@@ -32,7 +32,7 @@ fn database_outage_allows_alerts_but_no_leases() {
     wait("status to say it", || {
         site.status()["store"]["error"].is_string()
     });
-    site.stage.rack.revive_switch(1).unwrap();
+    site.cluster.rack.revive_switch(1).unwrap();
     let acknowledged = site::next_state(&fleet)["events_kept"].clone();
     std::thread::sleep(Duration::from_secs(60).saturating_sub(gone.elapsed()));
     assert_eq!(site::next_state(&fleet)["events_kept"], acknowledged);
@@ -45,7 +45,7 @@ fn database_outage_allows_alerts_but_no_leases() {
 #[ignore = "needs root"]
 fn members_share_identities_and_the_database_cannot_invent_one() {
     let site = MemberSite::build(2);
-    let (rack, first, second) = (&site.stage.rack, site.member(0), site.member(1));
+    let (rack, first, second) = (&site.cluster.rack, site.member(0), site.member(1));
     eprintln!("{}", text(&second.asked(rack, &["status"]).unwrap()));
     assert_eq!(
         site.status()["store"]["synchronous_standbys"],
@@ -111,7 +111,7 @@ fn members_share_identities_and_the_database_cannot_invent_one() {
 #[ignore = "needs root"]
 fn unreachable_member_loses_the_cluster() {
     let site = MemberSite::build(2);
-    let (rack, deaf) = (&site.stage.rack, site.member(site.deciding()).station());
+    let (rack, deaf) = (&site.cluster.rack, site.member(site.deciding()).station());
     for node in rack.nodes() {
         for link in 0..2 {
             let route = [

@@ -4,20 +4,21 @@ use std::collections::BTreeSet;
 use std::process::{Command, Output, Stdio};
 
 use quorate_collector::sql_backend::testing::PostgresTrio;
-use quorate_tests::truth::{Stage, UNHURRIED, declaration};
-use quorate_tests::{Collector, Delivery, Hook, Plan, Program, Rack, Reply, TIMEOUT, wait_until};
+use quorate_tests::{
+    CLUSTER_ID, Collector, Delivery, Hook, Plan, Program, RELAXED_THRESHOLDS, Rack, Reply, TIMEOUT,
+    TestCluster, declaration, wait_until,
+};
 use serde_json::Value;
 
 use crate::{ask, json};
 
 const OTHERS: [&str; 4] = ["member-b", "member-c", "member-d", "member-e"];
 pub(super) const DATABASE: &str = "database";
-const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 
 pub(super) struct MemberSite {
     pub(super) postgres: PostgresTrio,
     pub(super) others: Vec<Collector>,
-    pub(super) stage: Stage,
+    pub(super) cluster: TestCluster,
     hooks: Vec<Hook>,
 }
 
@@ -46,13 +47,13 @@ impl MemberSite {
     pub(super) fn build(members: usize) -> Self {
         let plan = Plan::new(3, 2).token_ms(5_000).playing_boot();
         let toml = format!(
-            "{UNHURRIED}{}[[dependency]]\nservice = \"collector\"\non = \"external\"\n",
+            "{RELAXED_THRESHOLDS}{}[[dependency]]\nservice = \"collector\"\non = \"external\"\n",
             declaration(&plan)
         );
-        let mut stage = Stage::set(plan, &toml).unwrap();
-        let Stage {
+        let mut cluster = TestCluster::with_config(plan, &toml).unwrap();
+        let TestCluster {
             rack, collector, ..
-        } = &mut stage;
+        } = &mut cluster;
         rack.add_station(DATABASE).unwrap();
         let postgres = PostgresTrio::start(
             rack.command(DATABASE, "sh").unwrap(),
@@ -68,11 +69,11 @@ impl MemberSite {
         let mut site = Self {
             postgres,
             others,
-            stage,
+            cluster,
             hooks: Vec::new(),
         };
         for number in 0..members {
-            let (rack, member) = (&site.stage.rack, site.member(number));
+            let (rack, member) = (&site.cluster.rack, site.member(number));
             let hook =
                 Hook::listen(rack.init(member.station()).unwrap(), |_| Reply::Status(200)).unwrap();
             member
@@ -81,9 +82,9 @@ impl MemberSite {
             site.hooks.push(hook);
         }
         // The agents learn of the new members only from the collector.
-        for node in site.stage.rack.nodes() {
+        for node in site.cluster.rack.nodes() {
             let last = site.address(members - 1);
-            let mut grep = site.stage.rack.command(node, "grep").unwrap();
+            let mut grep = site.cluster.rack.command(node, "grep").unwrap();
             grep.args(["-rqF", &last, "/var/lib/quorate/agent/enrolment"]);
             wait("the agents to know all members", || {
                 grep.status().unwrap().success()
@@ -96,13 +97,13 @@ impl MemberSite {
     pub(super) fn member(&self, number: usize) -> &Collector {
         number
             .checked_sub(1)
-            .map_or(&self.stage.collector, |other| &self.others[other])
+            .map_or(&self.cluster.collector, |other| &self.others[other])
     }
 
     fn address(&self, member: usize) -> String {
         format!(
             "{}:7460",
-            self.stage
+            self.cluster
                 .rack
                 .address(self.member(member).station(), 0)
                 .unwrap()
@@ -112,16 +113,16 @@ impl MemberSite {
     /// Eight more clusters, whose agents send events all the time.
     pub(super) fn start_fleet(&self) -> Program {
         let invitation = self
-            .stage
+            .cluster
             .collector
-            .tokens(&self.stage.rack, 8, &[])
+            .tokens(&self.cluster.rack, 8, &[])
             .unwrap();
         let words = format!(
             "--agents 16 --per-cluster 2 --events-per-second 1 --enrolment {} --token {}",
             invitation.enrolment, invitation.token
         );
         let fleet = self
-            .stage
+            .cluster
             .rack
             .start(
                 "pve-01",
@@ -143,9 +144,17 @@ impl MemberSite {
 
     /// `quorate` on a member, about the real cluster.
     fn asking(&self, member: usize, words: &[&str]) -> Command {
-        let mut command = self.member(member).asking(&self.stage.rack, words).unwrap();
+        let mut command = self
+            .member(member)
+            .asking(&self.cluster.rack, words)
+            .unwrap();
         command
-            .args(["--cluster", CLUSTER, "--collector", &self.address(member)])
+            .args([
+                "--cluster",
+                CLUSTER_ID,
+                "--collector",
+                &self.address(member),
+            ])
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         command
@@ -156,7 +165,7 @@ impl MemberSite {
     }
 
     pub(super) fn status(&self) -> Value {
-        json(&ask(&self.stage, &["status", "--json"]))
+        json(&ask(&self.cluster, &["status", "--json"]))
     }
 
     /// The member that answers for the real cluster.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use proto::v1;
 use quorate_tests::{Program, Speaker, TIMEOUT, wait_until};
 
-use super::stage::{CLUSTER, NODES, SPEAKER, Stage};
+use super::chaos::{Chaos, NODES, SPEAKER};
 
 const LINES: u64 = 1_000;
 const LINK: usize = 1;
@@ -37,12 +37,12 @@ fn open(incidents: &[v1::Incident]) -> Vec<&v1::Incident> {
 #[test]
 #[ignore = "needs root"]
 fn log_flood_is_one_incident_in_bounded_memory() {
-    let mut stage = Stage::set(1);
-    stage.rack.wait_for_cluster().unwrap();
-    let told = stage.silence();
-    stage.check_events(&told);
+    let mut chaos = Chaos::start(1);
+    chaos.cluster.rack.wait_for_cluster().unwrap();
+    let told = chaos.silence();
+    chaos.check_events(&told);
     let calm = wait_until("what the start left to be over", SETTLED, || {
-        let incidents = stage.collector.incidents(&stage.rack, CLUSTER)?;
+        let incidents = chaos.cluster.incidents()?;
         let is_over = open(&incidents)
             .iter()
             .all(|incident| !incident.rule.starts_with("corosync-link"));
@@ -52,22 +52,23 @@ fn log_flood_is_one_incident_in_bounded_memory() {
         .iter()
         .map(|incident| incident.number)
         .collect();
-    let collector = stage.collector.program().unwrap();
+    let collector = chaos.cluster.collector.program().unwrap();
     let before_kib = pss_kib(collector);
-    stage.rack.kill_switch(LINK).unwrap();
-    let nodes: Vec<String> = stage
+    chaos.cluster.rack.kill_switch(LINK).unwrap();
+    let nodes: Vec<String> = chaos
+        .cluster
         .agents
         .iter()
         .map(|agent| agent.node().to_owned())
         .collect();
     for node in &nodes {
-        let speaker = Speaker::start_flood(&stage.rack, node, SPEAKER, LINES).unwrap();
-        stage.speakers.push(speaker);
+        let speaker = Speaker::start_flood(&chaos.cluster.rack, node, SPEAKER, LINES).unwrap();
+        chaos.speakers.push(speaker);
     }
     let (mut most_kib, mut last) = (before_kib, Vec::new());
     let one = wait_until("one cause", TIMEOUT, || {
-        most_kib = most_kib.max(pss_kib(stage.collector.program()?));
-        last = stage.collector.incidents(&stage.rack, CLUSTER)?;
+        most_kib = most_kib.max(pss_kib(chaos.cluster.collector.program()?));
+        last = chaos.cluster.incidents()?;
         let new = open(&last)
             .into_iter()
             .filter(|incident| !before.contains(&incident.number));
@@ -79,15 +80,15 @@ fn log_flood_is_one_incident_in_bounded_memory() {
         Ok(is_one.then_some(()))
     });
     assert!(one.is_ok(), "{one:?}: {last:#?}");
-    for speaker in &stage.speakers {
+    for speaker in &chaos.speakers {
         speaker.wait_for_all().unwrap();
     }
-    let written = stage.silence();
+    let written = chaos.silence();
     assert!(written.values().all(|lines| *lines == LINES), "{written:?}");
-    stage.check_flood(&told, LINES, || {
-        most_kib = most_kib.max(pss_kib(stage.collector.program().unwrap()))
+    chaos.check_flood(&told, LINES, || {
+        most_kib = most_kib.max(pss_kib(chaos.cluster.collector.program().unwrap()))
     });
-    let after_kib = pss_kib(stage.collector.program().unwrap());
+    let after_kib = pss_kib(chaos.cluster.collector.program().unwrap());
     most_kib = most_kib.max(after_kib);
     assert!(
         most_kib <= before_kib + MOST_GROWN_KIB,

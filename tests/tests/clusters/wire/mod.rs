@@ -5,11 +5,11 @@
 //!
 //! `QUORATE_RESTARTS` says how often the collector is killed, and as often an agent; docs/testing.md names the full volume.
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
+mod chaos;
 mod flood;
-mod stage;
 
 use super::wanted;
-use stage::{NODES, Stage};
+use chaos::{Chaos, NODES};
 
 const RESTARTS: u64 = 20;
 /// Rounds between waits for all agents to reconnect. Without them nothing would make progress.
@@ -23,36 +23,36 @@ fn every_event_and_incident_survives_kills_exactly_once() {
     let restarts = wanted("QUORATE_RESTARTS").unwrap_or(RESTARTS);
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));
     eprintln!("seed {seed}");
-    let mut stage = Stage::set(seed);
+    let mut chaos = Chaos::start(seed);
     for round in 1..=restarts {
-        stage.pause();
-        stage.kill_the_collector();
-        stage.pause();
-        stage.kill_an_agent();
-        stage.pause();
-        stage.cut();
+        chaos.pause();
+        chaos.kill_the_collector();
+        chaos.pause();
+        chaos.kill_an_agent();
+        chaos.pause();
+        chaos.cut();
         match round % (ROUNDS_PULLED + 1) {
-            1 => stage.pull(),
-            0 => stage.plug(),
+            1 => chaos.pull(),
+            0 => chaos.plug(),
             _ => {}
         }
-        stage.look();
+        chaos.look();
         if round % ROUNDS_BETWEEN_RESTS == 0 {
-            stage.rest();
+            chaos.cluster.wait_for_agents().unwrap();
         }
     }
-    stage.plug();
-    let written = stage.silence();
-    stage.rack.wait_for_cluster().unwrap();
-    stage.rest();
-    stage.check_events(&written);
-    stage.check_state();
-    stage.check_incidents();
+    chaos.plug();
+    let written = chaos.silence();
+    chaos.cluster.rack.wait_for_cluster().unwrap();
+    chaos.cluster.wait_for_agents().unwrap();
+    chaos.check_events(&written);
+    chaos.check_state();
+    chaos.check_incidents();
     let lines: u64 = written.values().sum();
     eprintln!(
         "{restarts} times the collector and {restarts} times an agent killed: {lines} events of {NODES} nodes, each once; \
          {} incidents, which came back {} times, none lost, doubled or renamed",
-        stage.history.count(),
-        stage.history.returns()
+        chaos.history.count(),
+        chaos.history.returns()
     );
 }

@@ -1,4 +1,4 @@
-//! A rack with a collector, an agent on each node, and programs that write to the journals.
+//! Injects random faults into a cluster, and checks that no event or incident is lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,14 +9,11 @@ use facts::report::Family;
 use proto::v1;
 use proto::v1::event::Event as Kind;
 use proto::v1::fact::State;
-use quorate_tests::{
-    Agent, Collector, History, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, spoken, wait_until,
-};
+use quorate_tests::{CLUSTER_ID, History, Speaker, TIMEOUT, TestCluster, spoken, wait_until};
 use serde_json::Value;
 
 pub(crate) const NODES: usize = 8;
 const LINKS: usize = 2;
-pub(crate) const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 /// A journal identifier that the agent follows and nothing else on a rack uses.
 pub(crate) const SPEAKER: &str = "pmxcfs";
 const LONGEST_PAUSE_MS: u64 = 1_500;
@@ -39,11 +36,9 @@ const COMPARED: &[Family] = &[
     Family::Boot,
 ];
 
-pub(crate) struct Stage {
-    pub(crate) rack: Rack,
-    pub(crate) collector: Collector,
-    pub(crate) agents: Vec<Agent>,
-    _journals: Vec<Journal>,
+/// A cluster whose nodes log continuously, and the state of the faults injected so far.
+pub(crate) struct Chaos {
+    pub(crate) cluster: TestCluster,
     pub(crate) speakers: Vec<Speaker>,
     random: fastrand::Rng,
     pub(crate) history: History,
@@ -57,40 +52,18 @@ struct Pulled {
     incident: u64,
 }
 
-impl Stage {
-    pub(crate) fn set(seed: u64) -> Self {
-        let mut rack = Rack::new(NODES, LINKS).unwrap();
-        give_cluster_id(&rack, CLUSTER).unwrap();
-        let collector = Collector::start(&mut rack, LINKS).unwrap();
-        let agents = Agent::on_every_node(&rack, &collector).unwrap();
-        let (journals, agents): (Vec<_>, Vec<_>) = agents.into_iter().unzip();
-        let speaker = |node| Speaker::start(&rack, node, SPEAKER).unwrap();
-        let speakers = rack.nodes().map(speaker).collect();
-        let stage = Self {
-            rack,
-            collector,
-            agents,
-            _journals: journals,
+impl Chaos {
+    pub(crate) fn start(seed: u64) -> Self {
+        let cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
+        let speakers = cluster.start_speakers(SPEAKER).unwrap();
+        cluster.wait_for_agents().unwrap();
+        Self {
+            cluster,
             speakers,
             random: fastrand::Rng::with_seed(seed),
             history: History::default(),
             pulled: None,
-        };
-        stage.rest();
-        stage
-    }
-
-    /// Waits until every node is connected.
-    pub(crate) fn rest(&self) {
-        let mut last = Value::Null;
-        let all = wait_until("all nodes to be connected", TIMEOUT, || {
-            last = self.collector.status(&self.rack)?;
-            let nodes = last["clusters"][0]["nodes"].as_array();
-            let connected = nodes.into_iter().flatten();
-            let connected = connected.filter(|node| node["agent_state"] == "connected");
-            Ok((connected.count() == NODES).then_some(()))
-        });
-        assert!(all.is_ok(), "{all:?}: {last:#}");
+        }
     }
 
     /// Sleeps for a random time.
@@ -99,75 +72,70 @@ impl Stage {
     }
 
     pub(crate) fn kill_an_agent(&mut self) {
-        let which = self.random.usize(0..self.agents.len());
-        self.agents[which].kill().unwrap();
+        let which = self.random.usize(0..self.cluster.agents.len());
+        self.cluster.agents[which].kill().unwrap();
         self.pause();
-        self.agents[which].start(&self.rack).unwrap();
+        self.cluster.agents[which]
+            .start(&self.cluster.rack)
+            .unwrap();
     }
 
     pub(crate) fn kill_the_collector(&mut self) {
-        self.collector.kill().unwrap();
+        self.cluster.collector.kill().unwrap();
         self.pause();
-        self.collector.run(&self.rack).unwrap();
+        self.cluster.collector.run(&self.cluster.rack).unwrap();
     }
 
     /// Pulls the cable of a node or of the collector, or kills a switch, for a moment.
     pub(crate) fn cut(&mut self) {
         let link = self.random.usize(0..LINKS);
-        let who = self.random.usize(0..self.agents.len() + 2);
-        let station = match self.agents.get(who) {
+        let who = self.random.usize(0..self.cluster.agents.len() + 2);
+        let station = match self.cluster.agents.get(who) {
             Some(agent) => agent.node().to_owned(),
-            None => self.collector.station().to_owned(),
+            None => self.cluster.collector.station().to_owned(),
         };
         let pulled = self.pulled.as_ref();
         if pulled.is_some_and(|pulled| pulled.node == station && pulled.link == link) {
             // It is cut already, and is not to be plugged in yet.
             self.pause();
-        } else if who > self.agents.len() {
-            self.rack.kill_switch(link).unwrap();
+        } else if who > self.cluster.agents.len() {
+            self.cluster.rack.kill_switch(link).unwrap();
             self.pause();
-            self.rack.revive_switch(link).unwrap();
+            self.cluster.rack.revive_switch(link).unwrap();
         } else {
-            self.rack.cut_cable(&station, link).unwrap();
+            self.cluster.rack.cut_cable(&station, link).unwrap();
             self.pause();
-            self.rack.plug_cable(&station, link).unwrap();
+            self.cluster.rack.plug_cable(&station, link).unwrap();
         }
     }
 
     /// Pulls a cable, for as long as it is not plugged in again, and waits for its incident.
     pub(crate) fn pull(&mut self) {
         let link = self.random.usize(0..LINKS);
-        let node = self.random.usize(0..self.agents.len());
-        let node = self.agents[node].node().to_owned();
-        self.rack.cut_cable(&node, link).unwrap();
-        let mut last = Vec::new();
-        let told = wait_until("the cable's incident", TIMEOUT, || {
-            last = self.collector.incidents(&self.rack, CLUSTER)?;
-            let mut open = last
-                .iter()
-                .filter(|incident| incident.closed_unix_ms.is_none());
-            let told =
-                open.find(|incident| incident.rule == PULLED && incident.subject_label() == node);
-            Ok(told.map(|incident| incident.number))
-        });
-        let told = told.unwrap_or_else(|error| panic!("{node} link {link}: {error}: {last:#?}"));
+        let node = self.random.usize(0..self.cluster.agents.len());
+        let node = self.cluster.agents[node].node().to_owned();
+        self.cluster.rack.cut_cable(&node, link).unwrap();
+        let incident = self.cluster.wait_for_incident(PULLED, &node).unwrap();
         self.pulled = Some(Pulled {
             node,
             link,
-            incident: told,
+            incident,
         });
         self.look();
     }
 
     pub(crate) fn plug(&mut self) {
         if let Some(pulled) = self.pulled.take() {
-            self.rack.plug_cable(&pulled.node, pulled.link).unwrap();
+            self.cluster
+                .rack
+                .plug_cable(&pulled.node, pulled.link)
+                .unwrap();
         }
     }
 
     /// Compares the incidents with those seen earlier and with the pulled cable.
     pub(crate) fn look(&mut self) -> Vec<v1::Incident> {
-        let incidents = self.collector.incidents(&self.rack, CLUSTER).unwrap();
+        let incidents = self.cluster.incidents().unwrap();
         self.history.look(&incidents).unwrap();
         if let Some(pulled) = &self.pulled {
             let told = incidents.iter().find(|told| told.number == pulled.incident);
@@ -190,7 +158,11 @@ impl Stage {
 
     /// Ends the speakers, and gives for each node how many lines it wrote.
     pub(crate) fn silence(&mut self) -> BTreeMap<String, u64> {
-        let nodes = self.agents.iter().map(|agent| agent.node().to_owned());
+        let nodes = self
+            .cluster
+            .agents
+            .iter()
+            .map(|agent| agent.node().to_owned());
         let speakers = self.speakers.drain(..);
         nodes
             .zip(speakers)
@@ -249,7 +221,7 @@ impl Stage {
         let mut heard: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         let mut keys = BTreeMap::new();
         let mut place = 0;
-        for kept in self.collector.events(&self.rack, CLUSTER).unwrap() {
+        for kept in self.cluster.events().unwrap() {
             assert!(kept.position > place, "places go up");
             place = kept.position;
             let event = kept.event.unwrap();
@@ -269,10 +241,10 @@ impl Stage {
     }
 
     pub(crate) fn check_state(&self) {
-        for agent in &self.agents {
+        for agent in &self.cluster.agents {
             let (mut own, mut known) = (BTreeMap::new(), BTreeMap::new());
             let same = wait_until("the state to be the node's own", TIMEOUT, || {
-                own = own_facts(&agent.report(&self.rack)?);
+                own = own_facts(&agent.report(&self.cluster.rack)?);
                 known = self.known_facts(agent.node());
                 Ok((own == known).then_some(()))
             });
@@ -281,7 +253,11 @@ impl Stage {
     }
 
     fn known_facts(&self, node: &str) -> BTreeMap<&'static str, Value> {
-        let facts = self.collector.report(&self.rack, CLUSTER, node).unwrap();
+        let facts = self
+            .cluster
+            .collector
+            .report(&self.cluster.rack, CLUSTER_ID, node)
+            .unwrap();
         let mut known = BTreeMap::new();
         for aged in facts {
             let fact = aged.fact.unwrap();

@@ -16,22 +16,23 @@ pub(crate) type Spool = (String, String, String);
 /// For each spool, the count of stored events and the last sequence number.
 pub(crate) type Kept = BTreeMap<Spool, (u64, u64)>;
 
-pub(crate) struct Stage {
+/// A real collector without real agents. The `fleet` program simulates them.
+pub(crate) struct FleetHarness {
     pub(crate) rack: Rack,
     pub(crate) collector: Collector,
     /// The agents' certificates.
     identities: tempfile::TempDir,
 }
 
-impl Stage {
-    pub(crate) fn set() -> Self {
+impl FleetHarness {
+    pub(crate) fn new() -> Self {
         let mut rack = Rack::new(1, 1).unwrap();
         let collector = Collector::start(&mut rack, 1).unwrap();
         Self::of(rack, collector)
     }
 
     /// Puts the collector's state on a separate disk.
-    pub(crate) fn set_on_disk(mib: u32) -> (Self, Disk) {
+    pub(crate) fn on_disk(mib: u32) -> (Self, Disk) {
         let mut rack = Rack::new(1, 1).unwrap();
         let (collector, disk) = Collector::start_on_disk(&mut rack, 1, mib).unwrap();
         (Self::of(rack, collector), disk)

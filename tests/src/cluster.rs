@@ -1,0 +1,245 @@
+//! The fixture of most cluster tests: a rack with a collector and an agent on every node.
+
+use std::fmt::Write as _;
+
+use anyhow::{Context as _, Result};
+use proto::v1;
+use serde_json::Value;
+
+use crate::agent::{Agent, give_cluster_id};
+use crate::clock::{TIMEOUT, wait_until};
+use crate::collector::Collector;
+use crate::journal::{Journal, Speaker};
+use crate::plan::Plan;
+use crate::rack::Rack;
+use crate::truth::switch_name;
+
+/// The ID of every [`TestCluster`].
+pub const CLUSTER_ID: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";
+
+/// A rack with a collector and an enrolled, running agent on every node.
+#[derive(Debug)]
+pub struct TestCluster {
+    pub rack: Rack,
+    pub collector: Collector,
+    pub agents: Vec<Agent>,
+    _journals: Vec<Journal>,
+}
+
+impl TestCluster {
+    /// Starts a cluster whose collector.toml declares the plan's switches, and waits until the
+    /// collector's view matches the rack.
+    pub fn start(plan: Plan) -> Result<Self> {
+        let toml = declaration(&plan);
+        Self::with_config(plan, &toml)
+    }
+
+    /// Like `start`, with this text as collector.toml.
+    pub fn with_config(plan: Plan, toml: &str) -> Result<Self> {
+        let links = plan.links;
+        let mut rack = Rack::build(plan)?;
+        give_cluster_id(&rack, CLUSTER_ID)?;
+        let collector = Collector::start_configured(&mut rack, links, toml)?;
+        let invitation = collector.token(&rack, &[])?;
+        let nodes: Vec<String> = rack.nodes().map(str::to_owned).collect();
+        let mut agents = Vec::new();
+        for node in &nodes {
+            let (enrolment, token) = (&invitation.enrolment, &invitation.token);
+            let mut agent = Agent::join(&rack, node, enrolment, token)?;
+            agent.start(&rack)?;
+            agents.push(agent);
+        }
+        let cluster = Self {
+            rack,
+            collector,
+            agents,
+            _journals: Vec::new(),
+        };
+        cluster.wait_until_seen()?;
+        Ok(cluster)
+    }
+
+    /// Starts a cluster with a journald on every node and the default collector configuration.
+    /// Does not wait for the agents to connect.
+    pub fn with_journals(nodes: usize, links: usize) -> Result<Self> {
+        let mut rack = Rack::new(nodes, links)?;
+        give_cluster_id(&rack, CLUSTER_ID)?;
+        let collector = Collector::start(&mut rack, links)?;
+        let (journals, agents) = Agent::on_every_node(&rack, &collector)?.into_iter().unzip();
+        Ok(Self {
+            rack,
+            collector,
+            agents,
+            _journals: journals,
+        })
+    }
+
+    /// Starts a program on every node that logs numbered lines under this journal identifier.
+    pub fn start_speakers(&self, identifier: &str) -> Result<Vec<Speaker>> {
+        let start = |node| Speaker::start(&self.rack, node, identifier);
+        self.rack.nodes().map(start).collect()
+    }
+
+    /// Returns all stored events, in the collector's order.
+    pub fn events(&self) -> Result<Vec<v1::StoredEvent>> {
+        self.collector.events(&self.rack, CLUSTER_ID)
+    }
+
+    /// Returns the open and closed incidents.
+    pub fn incidents(&self) -> Result<Vec<v1::Incident>> {
+        self.collector.incidents(&self.rack, CLUSTER_ID)
+    }
+
+    /// Waits until the agents of all nodes are connected.
+    pub fn wait_for_agents(&self) -> Result<()> {
+        self.collector
+            .wait_for_agents(&self.rack, self.agents.len())
+    }
+
+    /// Waits until this cluster's part of `quorate status --json` satisfies `condition`, and
+    /// returns it.
+    pub fn wait_for_status(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Result<Value> {
+        let mut last = Value::Null;
+        let found = wait_until(what, TIMEOUT, || {
+            last = self.collector.status(&self.rack)?;
+            let status = last.pointer("/clusters/0");
+            Ok(status.filter(|status| condition(status)).cloned())
+        });
+        found.with_context(|| format!("last status: {last:#}"))
+    }
+
+    /// Waits for an open incident of this rule about this subject, and returns its number.
+    pub fn wait_for_incident(&self, rule: &str, subject: &str) -> Result<u64> {
+        let mut last = Vec::new();
+        let found = wait_until(&format!("{rule} about {subject}"), TIMEOUT, || {
+            last = self.incidents()?;
+            let mut open = last
+                .iter()
+                .filter(|incident| incident.closed_unix_ms.is_none());
+            let found =
+                open.find(|incident| incident.rule == rule && incident.subject_label() == subject);
+            Ok(found.map(|incident| incident.number))
+        });
+        found.with_context(|| format!("last incidents: {last:#?}"))
+    }
+
+    /// Waits until the collector's view matches the rack: every running agent is connected, and its
+    /// node reaches its peers over all working links.
+    pub fn wait_until_seen(&self) -> Result<()> {
+        let mut difference = String::new();
+        let seen = wait_until("the collector to see the cluster as it is", TIMEOUT, || {
+            let status = self.collector.cluster(&self.rack, false)?;
+            difference = self.difference(&status)?;
+            Ok(difference.is_empty().then_some(()))
+        });
+        seen.with_context(|| difference.clone())
+    }
+
+    fn has_agent(&self, node: &str) -> bool {
+        let mut agents = self.agents.iter();
+        agents.any(|agent| agent.node() == node && agent.program().is_ok())
+    }
+
+    /// Describes the first difference between the collector's view and the rack. Empty if there is
+    /// none.
+    fn difference(&self, status: &v1::ClusterStatus) -> Result<String> {
+        let running: Vec<&str> = self.rack.running().collect();
+        for name in &running {
+            let Some(node) = status.nodes.iter().find(|node| node.node == *name) else {
+                return Ok(format!("{name} is not known"));
+            };
+            let is_connected = node.agent_state() == v1::AgentState::Connected;
+            if is_connected != self.has_agent(name) {
+                return Ok(format!(
+                    "{name} has the wrong state: connected is {is_connected}"
+                ));
+            }
+            if !is_connected {
+                continue;
+            }
+            let members = self
+                .rack
+                .membership(name)?
+                .map(|membership| membership.members.len());
+            if node.total_votes.map(usize::try_from).transpose()? != members {
+                return Ok(format!("{name} counts {:?} votes", node.total_votes));
+            }
+            for link in 0..self.rack.plan().links {
+                let mut expected = 0;
+                for other in running.iter().filter(|other| *other != name) {
+                    expected += u32::from(self.rack.reaches_over(name, other, link)?);
+                }
+                let reported = node
+                    .links
+                    .iter()
+                    .find(|reported| reported.link as usize == link);
+                if reported.map(|reported| reported.peers_connected) != Some(expected) {
+                    return Ok(format!(
+                        "link {link} of {name} is reported as {reported:?}, not {expected} peers"
+                    ));
+                }
+            }
+        }
+        Ok(String::new())
+    }
+
+    /// Forgets the agents of nodes without power.
+    pub fn forget_stopped_agents(&mut self) {
+        let running: Vec<String> = self.rack.running().map(str::to_owned).collect();
+        for agent in &mut self.agents {
+            if !running.iter().any(|node| node == agent.node()) {
+                agent.lost();
+            }
+        }
+    }
+
+    /// Power-cycles a node and restarts its agent.
+    pub fn restart(&mut self, node: &str) -> Result<()> {
+        self.rack.stop_node(node)?;
+        self.forget_stopped_agents();
+        self.rack.start_node(node)?;
+        self.start_agents()
+    }
+
+    /// Restarts the agents, and waits until the cluster is healthy again.
+    pub(crate) fn recover(&mut self) -> Result<()> {
+        self.start_agents()?;
+        self.rack.wait_for_cluster()?;
+        self.wait_until_seen()
+    }
+
+    fn start_agents(&mut self) -> Result<()> {
+        for agent in &mut self.agents {
+            if agent.program().is_err() {
+                agent.start(&self.rack)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Thresholds that make tests independent of this machine's speed, which affects latency and
+/// apparent clock skew. More keys of the collector's table can be appended.
+pub const RELAXED_THRESHOLDS: &str = "[thresholds]\nlatency_warning_us = 60000000\nlatency_critical_us = 60000000\n\
+                           clock_skew_ms = 60000\nretransmits = 1000000\n";
+
+/// The switches of a plan as collector.toml declares them.
+#[must_use]
+pub fn declaration(plan: &Plan) -> String {
+    let mut text = String::new();
+    for switch in 0..plan.switches() {
+        let link = switch % plan.links;
+        let nodes = (1..=plan.nodes).filter(|number| plan.switch_of(*number, link) == switch);
+        let ports: Vec<String> = nodes
+            .map(|number| format!("\"pve-{number:02}/eth{link}\""))
+            .collect();
+        // Writing to a String cannot fail.
+        let _ = writeln!(
+            text,
+            "[[switch]]\nname = \"{}\"\nports = [{}]\n",
+            switch_name(switch),
+            ports.join(", ")
+        );
+    }
+    text
+}
