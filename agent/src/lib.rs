@@ -26,6 +26,8 @@ mod snapshot;
 mod source;
 
 pub mod spool;
+#[cfg(test)]
+mod testing;
 pub mod uplink;
 mod watch;
 

@@ -7,14 +7,13 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::testing::wait_for;
 
 pub(super) struct Rack {
     dir: TempDir,
@@ -173,15 +172,10 @@ impl Rack {
     }
 
     pub(super) fn wait_until(&self, node: usize, condition: impl Fn(&str) -> bool) {
-        let began = Instant::now();
-        loop {
+        wait_for(|| {
             let output = self.tool(node, &["corosync-quorumtool", "-s"]);
-            if condition(&output) {
-                return;
-            }
-            assert!(began.elapsed() < TIMEOUT, "{output}");
-            thread::sleep(Duration::from_millis(200));
-        }
+            condition(&output).then_some(()).ok_or(output)
+        });
     }
 
     /// Runs `work` on a thread in the node's namespaces. Its threads and processes inherit them.

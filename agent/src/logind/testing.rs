@@ -6,14 +6,14 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe;
-use tokio::time::sleep;
 use zbus::object_server::SignalEmitter;
 use zbus::zvariant::{self, Value};
 use zbus::{Connection, connection, fdo, interface};
+
+use crate::testing::wait_until_async;
 
 const PATH: &str = "/org/freedesktop/login1";
 const CONFIGURATION: &str = r#"<busconfig>
@@ -47,9 +47,7 @@ impl FakeBus {
             .stderr(Stdio::null())
             .spawn()
             .expect("dbus-daemon is needed for this test");
-        while !socket.exists() {
-            sleep(Duration::from_millis(5)).await;
-        }
+        wait_until_async(|| socket.exists()).await;
         Self { daemon, socket }
     }
 
@@ -85,11 +83,7 @@ impl Given {
     }
 
     pub(crate) async fn is_let_go(&self) {
-        let began = Instant::now();
-        while self.is_held() {
-            assert!(began.elapsed() < Duration::from_secs(20));
-            sleep(Duration::from_millis(5)).await;
-        }
+        wait_until_async(|| !self.is_held()).await;
     }
 }
 

@@ -5,6 +5,7 @@ use facts::power::ShutdownMode;
 
 use super::testing::{FakeBus, FakeLogind};
 use super::*;
+use crate::testing::wait_until_async;
 
 /// Starts following the bus and returns the event receiver.
 fn listening(bus: &FakeBus) -> mpsc::Receiver<LogindEvent> {
@@ -36,14 +37,6 @@ async fn expect_watching(events: &mut mpsc::Receiver<LogindEvent>) {
     assert!(matches!(next, LogindEvent::Watching), "{next:?}");
 }
 
-async fn until(what: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !what() {
-        assert!(began.elapsed() < Duration::from_secs(20));
-        sleep(Duration::from_millis(5)).await;
-    }
-}
-
 #[tokio::test]
 #[ignore = "needs dbus-daemon"]
 async fn shutdown_is_delayed_until_reported_or_timeout() {
@@ -62,18 +55,18 @@ async fn shutdown_is_delayed_until_reported_or_timeout() {
     sleep(Duration::from_millis(100)).await;
     assert!(lock.is_held(), "nobody has told it yet");
     reported.send(()).unwrap();
-    until(|| !lock.is_held()).await;
+    wait_until_async(|| !lock.is_held()).await;
 
     // The shutdown is cancelled. The next one is never reported, so the delay times out.
     logind.announce(false, "reboot").await;
     assert!(matches!(next(&mut events).await, LogindEvent::TakenBack));
-    until(|| logind.last_lock().unwrap().1 == 2).await;
+    wait_until_async(|| logind.last_lock().unwrap().1 == 2).await;
     let (lock, _) = logind.last_lock().unwrap();
     logind.announce(true, "poweroff").await;
     let (mode, reported) = going_down(&mut events).await;
     let began = Instant::now();
     assert_eq!(mode, Some(ShutdownMode::PowerOff));
-    until(|| !lock.is_held()).await;
+    wait_until_async(|| !lock.is_held()).await;
     assert!(began.elapsed() < MAX_SHUTDOWN_DELAY + Duration::from_secs(1));
     drop(reported);
 }
@@ -116,7 +109,7 @@ async fn lock_is_retaken_after_logind_or_bus_restart() {
     expect_watching(&mut events).await;
     drop(logind);
     let logind = FakeLogind::start(&bus).await;
-    until(|| logind.last_lock().is_some()).await;
+    wait_until_async(|| logind.last_lock().is_some()).await;
     assert!(logind.last_lock().unwrap().0.is_held());
 
     drop(bus);

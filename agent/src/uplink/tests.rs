@@ -29,6 +29,7 @@ use crate::identity::membership::{self, ClusterMembership};
 use crate::identity::testing::{Asked, FakeCollector, node, node_of};
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{MIN_MAX_BYTES, NewRecord, RecordKind, Spool};
+use crate::testing::wait_until_async;
 
 /// A generous timeout, for busy machines.
 const LONG: Duration = Duration::from_secs(60);
@@ -365,12 +366,7 @@ async fn damaged_enrolment_is_reported() {
     let damaged = std::fs::canonicalize(stage.join().await.dir).unwrap();
     std::fs::write(damaged.join("collector.json"), "{").unwrap();
     let uplink = stage.begin();
-    let reported = timeout(LONG, async {
-        while status(&uplink)["last_error"].is_null() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    });
-    reported.await.unwrap();
+    wait_until_async(|| !status(&uplink)["last_error"].is_null()).await;
     assert_eq!(uplink.state(), UplinkState::Disconnected);
     let json = status(&uplink);
     let why = json["last_error"].as_str().unwrap();
@@ -434,12 +430,7 @@ async fn stores_and_confirms_only_valid_trust_updates() {
     assert_eq!(kept(), [print(&own), print(&new)], "on the disk");
     stream.send_message(send_trust(vec![new.clone()])).await;
     let json = async |what: &str| {
-        let found = timeout(LONG, async {
-            while !uplink.to_json().contains(what) {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        });
-        found.await.unwrap();
+        wait_until_async(|| uplink.to_json().contains(what)).await;
     };
     json(&crate::identity::enrolled::EnrolledError::OtherTrust.to_string()).await;
     assert_eq!(kept(), [print(&own), print(&new)]);
@@ -490,12 +481,7 @@ async fn rejects_collector_with_untrusted_ca() {
     let text = text.replace(&enrolled.addresses[0], &untrusted.fleet_address());
     std::fs::write(&about, text).unwrap();
     let uplink = stage.begin();
-    let refused = timeout(LONG, async {
-        while !uplink.to_json().contains("invalid peer certificate") {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    });
-    refused.await.unwrap();
+    wait_until_async(|| uplink.to_json().contains("invalid peer certificate")).await;
     let opened = timeout(Duration::from_millis(200), untrusted.stream()).await;
     assert!(opened.is_err(), "it was spoken to");
     let now = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();

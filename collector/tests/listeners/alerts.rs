@@ -1,7 +1,5 @@
 //! Silences and acknowledgements over real TLS: permissions, results and log lines.
 
-use std::time::Duration;
-
 use facts::identity::Role;
 use jiff::Timestamp;
 use proto::role::ON_BEHALF_OF;
@@ -10,12 +8,13 @@ use proto::v1::agent_message::Message;
 use proto::v1::alerts_client::AlertsClient;
 use proto::v1::query_client::QueryClient;
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use crate::fixture::{ClientCert, Fixture, TIMEOUT, VERSION};
 use crate::fleet::{Line, hello};
+use crate::house::{Badge, House, VERSION};
+use crate::wait::wait_until;
 
 type Alerts = AlertsClient<Channel>;
 
@@ -155,26 +154,22 @@ async fn incident(
     is_so: fn(&v1::Incident) -> bool,
 ) -> v1::Incident {
     let mut query = QueryClient::new(fixture.connect(cert).await);
-    let found = timeout(TIMEOUT, async {
-        for number in 1.. {
-            line.send(Message::Heartbeat(v1::Heartbeat {
-                number,
-                revision: 1,
-                ..v1::Heartbeat::default()
-            }))
-            .await;
-            let status = query.get_status(v1::GetStatusRequest::default()).await;
-            let clusters = status.unwrap().into_inner().clusters.into_iter();
-            let mut all = clusters.flat_map(|cluster| cluster.incidents);
-            let is_it = |one: &v1::Incident| one.rule == "bond-degraded" && is_so(one);
-            if let Some(found) = all.find(is_it) {
-                return found;
-            }
-            sleep(Duration::from_millis(500)).await;
-        }
-        unreachable!("the numbers have no end")
-    });
-    found.await.expect("there is no such incident")
+    let mut number = 0;
+    wait_until("the incident", async || {
+        number += 1;
+        line.send(Message::Heartbeat(v1::Heartbeat {
+            number,
+            revision: 1,
+            ..v1::Heartbeat::default()
+        }))
+        .await;
+        let status = query.get_status(v1::GetStatusRequest::default()).await;
+        let clusters = status.unwrap().into_inner().clusters.into_iter();
+        let mut all = clusters.flat_map(|cluster| cluster.incidents);
+        let is_it = |one: &v1::Incident| one.rule == "bond-degraded" && is_so(one);
+        all.find(is_it)
+    })
+    .await
 }
 
 #[tokio::test]

@@ -24,3 +24,4 @@ mod program;
 mod refusal;
 mod roles;
 mod slow_readers;
+mod wait;

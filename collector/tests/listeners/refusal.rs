@@ -20,6 +20,7 @@ use rustls::pki_types::CertificateDer;
 use tonic::Status;
 
 use crate::fixture::{ClientCert, Fixture, csr};
+use crate::wait::wait_until;
 
 /// Makes one call. In TLS 1.3 the client finishes its handshake before the server checks the
 /// certificate, so only a call shows a refusal.
@@ -121,10 +122,10 @@ async fn revoking_a_node_closes_and_blocks_it() {
     assert!(line.contains(CONNECTION_CLOSED), "{line}");
 
     ask(&fixture, bad.config()).await.unwrap_err();
-    let again = |line: &str| fixture.log.count(line);
-    while again(RefusalReason::Revoked.sentence()) < 2 {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the second refusal", async || {
+        (fixture.log.count(RefusalReason::Revoked.sentence()) >= 2).then_some(())
+    })
+    .await;
     other.answers(2).await;
     fixture.assert_serves(&good).await;
 }

@@ -17,6 +17,7 @@ use crate::corosync::supervisor::{Supervisor, run};
 use crate::corosync::testing::{Rack, ip};
 use crate::host::{Host, Timeouts};
 use crate::source::corosync::{cmap, collect};
+use crate::testing::wait_until;
 
 /// Generous, because the machine may be busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -125,11 +126,7 @@ fn libraries_agree_with_tools() {
         let map = read_with_libraries(rack, 0).1;
         map.count("stats.knet.node2.link1.connected") == Some(0)
     };
-    let began = Instant::now();
-    while !is_cut(&mut rack) {
-        assert!(began.elapsed() < TIMEOUT);
-        thread::sleep(Duration::from_millis(200));
-    }
+    wait_until(|| is_cut(&mut rack));
     check_same(&mut rack, 0);
 
     rack.kill(2);

@@ -4,15 +4,13 @@
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use facts::link::BridgePortState;
 use nix::sched::{CloneFlags, unshare};
 
 use super::*;
-
-/// Generous, for slow machines. No test normally waits this long.
-const TIMEOUT: Duration = Duration::from_secs(20);
+use crate::testing::wait_until;
 
 /// Runs `work` in a new network namespace.
 fn in_namespace(work: impl FnOnce() + Send + 'static) {
@@ -186,13 +184,4 @@ fn listening(work: impl FnOnce(&Mutex<Vec<KernelNotice>>)) -> Vec<KernelNotice> 
     assert!(listener.is_none(), "{listener:?}");
     let notices = notices.lock().unwrap();
     notices.clone()
-}
-
-#[track_caller]
-fn wait_until(mut condition: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < TIMEOUT, "it never was so");
-        thread::sleep(Duration::from_millis(5));
-    }
 }

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Child, Command as Process, Stdio};
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use facts::ovs::{OvsBondMode, OvsLacpStatus};
 use facts::read_error::ReadErrorKind;
@@ -15,6 +15,7 @@ use facts::reading::ReadingState;
 
 use super::*;
 use crate::host::Timeouts;
+use crate::testing::wait_until;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -79,11 +80,7 @@ impl Switch {
     }
 
     fn wait_for(&self, name: &str) {
-        let began = Instant::now();
-        while !Path::new(&self.run(name)).exists() {
-            assert!(began.elapsed() < MINUTE, "{name} does not come");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait_until(|| Path::new(&self.run(name)).exists());
     }
 
     fn vsctl(&self, args: &[&str]) -> String {

@@ -6,12 +6,12 @@ use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::journal::JournalSettings;
+use crate::testing::wait_until;
 
 static COUNT: AtomicU32 = AtomicU32::new(0);
 
@@ -46,14 +46,14 @@ impl Journald {
 
     fn wait_for_socket(&mut self) {
         let sender = UnixDatagram::unbound().unwrap();
-        while sender.connect(self.socket()).is_err() {
+        wait_until(|| {
             assert_eq!(
                 self.child.try_wait().unwrap(),
                 None,
                 "/lib/systemd/systemd-journald ended; it needs root and /etc/machine-id"
             );
-            std::thread::sleep(Duration::from_millis(5));
-        }
+            sender.connect(self.socket()).is_ok()
+        });
     }
 
     pub(super) fn settings(&self) -> JournalSettings {
@@ -107,9 +107,7 @@ impl Journald {
             .status();
         assert!(status.unwrap().success());
         let Some(last) = lines.last() else { return };
-        while !self.holds(name, last) {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        wait_until(|| self.holds(name, last));
     }
 
     fn holds(&self, name: &str, line: &str) -> bool {

@@ -14,6 +14,7 @@ use facts::journal::Meaning;
 use super::*;
 use crate::identity::testing::masked;
 use crate::spool::{MIN_MAX_BYTES, SpoolItem};
+use crate::testing::wait_for;
 use journald::{Journald, send};
 
 /// As in the default configuration.
@@ -73,15 +74,10 @@ impl Following {
     }
 
     fn until(&self, condition: impl Fn(&Reading<Journal>) -> bool) -> Reading<Journal> {
-        let begun = Instant::now();
-        loop {
-            let reading = self.view.reading();
-            if condition(&reading) {
-                return reading;
-            }
-            assert!(begun.elapsed() < LONG, "{reading:?}");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait_for(|| match self.view.reading() {
+            reading if condition(&reading) => Ok(reading),
+            reading => Err(format!("{reading:?}")),
+        })
     }
 
     fn stop(self) {

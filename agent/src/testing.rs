@@ -1,0 +1,40 @@
+//! Polling helpers for tests.
+
+use std::time::{Duration, Instant};
+
+/// Generous, because it only ends a test that will never pass.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Polls `check` until it succeeds. Panics with its last error on timeout.
+#[track_caller]
+pub(crate) fn wait_for<T>(mut check: impl FnMut() -> Result<T, String>) -> T {
+    let start = Instant::now();
+    loop {
+        match check() {
+            Ok(value) => return value,
+            Err(last) => std::thread::sleep(next_pause(start, &last)),
+        }
+    }
+}
+
+/// Polls `condition` until it is true. Panics on timeout.
+#[track_caller]
+pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
+    wait_for(|| condition().then_some(()).ok_or_else(String::new));
+}
+
+/// Like [`wait_until`], but does not block the runtime.
+pub(crate) async fn wait_until_async(mut condition: impl FnMut() -> bool) {
+    let start = Instant::now();
+    while !condition() {
+        tokio::time::sleep(next_pause(start, "")).await;
+    }
+}
+
+/// The pause grows with the time waited, because some checks start a process.
+#[track_caller]
+fn next_pause(start: Instant, last: &str) -> Duration {
+    let waited = start.elapsed();
+    assert!(waited < TIMEOUT, "timed out after {TIMEOUT:?} {last}");
+    (waited / 10).clamp(Duration::from_millis(5), Duration::from_millis(200))
+}
