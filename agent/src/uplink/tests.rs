@@ -35,15 +35,15 @@ use crate::testing::wait_until_async;
 const LONG: Duration = Duration::from_secs(60);
 
 /// A test node and its collector. The node is not enrolled at first.
-struct Stage {
+struct UplinkFixture {
     root: tempfile::TempDir,
     collector: FakeCollector,
     spool: SharedSpool,
     latest_facts: LatestFacts,
 }
 
-impl Stage {
-    async fn set() -> Self {
+impl UplinkFixture {
+    async fn start() -> Self {
         let root = tempfile::tempdir().unwrap();
         node(root.path(), "pve-01\n");
         let spool = Spool::open(&root.path().join("spool"), MIN_MAX_BYTES).unwrap();
@@ -192,12 +192,12 @@ fn acknowledged(uplink: &Uplink) -> u64 {
 
 #[tokio::test]
 async fn stream_delivers_everything_and_resumes() {
-    let mut stage = Stage::set().await;
-    stage.join().await;
-    stage.happen(10);
-    stage.post("switch-1");
-    let uplink = stage.begin();
-    let mut stream = stage.stream(0).await;
+    let mut fixture = UplinkFixture::start().await;
+    fixture.join().await;
+    fixture.happen(10);
+    fixture.post("switch-1");
+    let uplink = fixture.begin();
+    let mut stream = fixture.stream(0).await;
     let report = stream.wait(|message| match message {
         Message::Report(report) => Some(report),
         _ => None,
@@ -206,8 +206,8 @@ async fn stream_delivers_everything_and_resumes() {
     assert_eq!((report.revision, report.facts.len()), (1, 1));
     let first: Vec<u64> = (1..=10).collect();
     assert_eq!(stream.events(10).await, first);
-    stage.post("switch-2");
-    stage.happen(5);
+    fixture.post("switch-2");
+    fixture.happen(5);
     let delta = stream.wait(|message| match message {
         Message::Delta(delta) => Some(delta),
         _ => None,
@@ -219,7 +219,7 @@ async fn stream_delivers_everything_and_resumes() {
         stream.next().await;
     }
     drop(stream);
-    let mut stream = stage.stream(7).await;
+    let mut stream = fixture.stream(7).await;
     let again: Vec<u64> = (8..=15).collect();
     assert_eq!(stream.events(15).await, again);
     // Answer a heartbeat and send a probe.
@@ -251,17 +251,17 @@ async fn stream_delivers_everything_and_resumes() {
 
 #[tokio::test]
 async fn protocol_error_ends_stream_and_is_reported() {
-    let mut stage = Stage::set().await;
-    stage.join().await;
-    let uplink = stage.begin();
-    let mut stream = stage.stream(0).await;
+    let mut fixture = UplinkFixture::start().await;
+    fixture.join().await;
+    let uplink = fixture.begin();
+    let mut stream = fixture.stream(0).await;
     stream.keep(99).await;
     while timeout(LONG, stream.inbound.message())
         .await
         .unwrap()
         .is_ok_and(|inbound| inbound.is_some())
     {}
-    stage.stream(0).await;
+    fixture.stream(0).await;
     let json: serde_json::Value = serde_json::from_str(&uplink.to_json()).unwrap();
     expect!["the collector acknowledges event 99, which does not exist"]
         .assert_eq(json["last_error"].as_str().unwrap());
@@ -269,83 +269,83 @@ async fn protocol_error_ends_stream_and_is_reported() {
 
 #[tokio::test]
 async fn renews_due_certificate_and_reconnects() {
-    let mut stage = Stage::set().await;
+    let mut fixture = UplinkFixture::start().await;
     let day = jiff::SignedDuration::from_hours(24);
-    stage
+    fixture
         .collector
         .answers(|answers| answers.certificate_life = (-day * 29, day));
-    let old = stage.join().await;
-    stage
+    let old = fixture.join().await;
+    fixture
         .collector
         .answers(|answers| answers.certificate_life = (-day, day * 29));
-    let _uplink = stage.begin();
-    let _first = stage.stream(0).await;
-    let _second = stage.stream(0).await;
-    assert_eq!(stage.collector.asked(|asked| asked.renewed), 1);
-    let new = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();
+    let _uplink = fixture.begin();
+    let _first = fixture.stream(0).await;
+    let _second = fixture.stream(0).await;
+    assert_eq!(fixture.collector.asked(|asked| asked.renewed), 1);
+    let new = NodeEnrolment::load(fixture.state_dir()).unwrap().unwrap();
     assert!(new.not_after() > old.not_after());
 }
 
 #[tokio::test]
 async fn rejoins_by_invitation_after_certificate_expires() {
-    let mut stage = Stage::set().await;
-    let living = stage.join().await;
-    let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
+    let mut fixture = UplinkFixture::start().await;
+    let living = fixture.join().await;
+    let host = Host::live_below(fixture.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
     let own = [living.node.clone()];
     let standing = join_file::ask(&living, &own, Timestamp::now()).await;
     join_file::put(&host, &living.cluster, standing.unwrap()).unwrap();
     let hour = jiff::SignedDuration::from_hours(1);
-    stage
+    fixture
         .collector
         .answers(|answers| answers.certificate_life = (-hour * 720, -hour));
-    let ended = stage.join_at(Timestamp::now() - hour * 2, true).await;
+    let ended = fixture.join_at(Timestamp::now() - hour * 2, true).await;
     assert!(ended.not_after() < Timestamp::now());
-    stage
+    fixture
         .collector
         .answers(|answers| answers.certificate_life = (-hour, hour * 720));
-    let _uplink = stage.begin();
-    stage.stream(0).await;
-    let stored = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();
+    let _uplink = fixture.begin();
+    fixture.stream(0).await;
+    let stored = NodeEnrolment::load(fixture.state_dir()).unwrap().unwrap();
     assert!(stored.not_after() > Timestamp::now());
 }
 
 #[tokio::test]
 async fn rejoins_by_invitation_in_another_cluster() {
-    let mut stage = Stage::set().await;
-    let before = stage.join().await;
-    let host = Host::live_below(stage.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
+    let mut fixture = UplinkFixture::start().await;
+    let before = fixture.join().await;
+    let host = Host::live_below(fixture.root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
     let own = [before.node.clone()];
     let standing = join_file::ask(&before, &own, Timestamp::now()).await;
     let other = "aaaaaaaa-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-    node_of(other, stage.root.path(), "pve-01\n");
+    node_of(other, fixture.root.path(), "pve-01\n");
     let cluster = ClusterId::new(other).unwrap();
     join_file::put(&host, &cluster, standing.unwrap()).unwrap();
-    let _uplink = stage.begin();
-    while NodeEnrolment::load(stage.state_dir())
+    let _uplink = fixture.begin();
+    while NodeEnrolment::load(fixture.state_dir())
         .unwrap()
         .unwrap()
         .cluster
         != cluster
     {
-        stage.stream(0).await;
+        fixture.stream(0).await;
     }
     // The node presents its former identity.
     let former = |asked: &Asked| asked.enrol.last().unwrap().former.is_some();
-    assert!(stage.collector.asked(former));
+    assert!(fixture.collector.asked(former));
 }
 
 #[tokio::test]
 async fn stalled_collector_does_not_block_the_agent() {
-    let mut stage = Stage::set().await;
-    stage.join().await;
-    stage.happen(1);
-    let _uplink = stage.begin();
-    let mut stream = stage.stream(0).await;
+    let mut fixture = UplinkFixture::start().await;
+    fixture.join().await;
+    fixture.happen(1);
+    let _uplink = fixture.begin();
+    let mut stream = fixture.stream(0).await;
     // Nobody reads. Only the newest fact waits, plus one or two messages in flight.
     for number in 0..2000 {
-        stage.post(&format!("switch-{number} {}", "x".repeat(10_000)));
+        fixture.post(&format!("switch-{number} {}", "x".repeat(10_000)));
         if number % 50 == 0 {
-            stage.happen(50);
+            fixture.happen(50);
             tokio::task::yield_now().await;
         }
     }
@@ -362,10 +362,10 @@ async fn stalled_collector_does_not_block_the_agent() {
 
 #[tokio::test]
 async fn damaged_enrolment_is_reported() {
-    let stage = Stage::set().await;
-    let damaged = std::fs::canonicalize(stage.join().await.dir).unwrap();
+    let fixture = UplinkFixture::start().await;
+    let damaged = std::fs::canonicalize(fixture.join().await.dir).unwrap();
     std::fs::write(damaged.join("collector.json"), "{").unwrap();
-    let uplink = stage.begin();
+    let uplink = fixture.begin();
     wait_until_async(|| !status(&uplink)["last_error"].is_null()).await;
     assert_eq!(uplink.state(), UplinkState::Disconnected);
     let json = status(&uplink);
@@ -375,21 +375,21 @@ async fn damaged_enrolment_is_reported() {
 
 #[tokio::test]
 async fn replaces_invitation_with_outdated_nodelist() {
-    let mut stage = Stage::set().await;
-    let enrolled = stage.join().await;
-    let root = stage.root.path().to_owned();
+    let mut fixture = UplinkFixture::start().await;
+    let enrolled = fixture.join().await;
+    let root = fixture.root.path().to_owned();
     let host = || Host::live_below(&root, &Timeouts::new(Timeouts::FOR_REPORT));
     let alone = [enrolled.node.clone()];
     let standing = join_file::ask(&enrolled, &alone, Timestamp::now()).await;
     join_file::put(&host(), &enrolled.cluster, standing.unwrap()).unwrap();
     let before = JoinFile::read(&host()).unwrap().unwrap();
-    join_file_watch::tests::lowest_of_two(&stage.latest_facts);
-    let _uplink = stage.begin();
-    let mut stream = stage.stream(0).await;
+    join_file_watch::tests::lowest_of_two(&fixture.latest_facts);
+    let _uplink = fixture.begin();
+    let mut stream = fixture.stream(0).await;
     while JoinFile::read(&host()).unwrap().unwrap() == before {
         stream.next().await;
     }
-    let asked = stage
+    let asked = fixture
         .collector
         .asked(|asked| asked.cluster_token[1].nodelist.clone());
     assert_eq!(asked, ["a", "b"]);
@@ -399,19 +399,19 @@ async fn replaces_invitation_with_outdated_nodelist() {
 /// stored.
 #[tokio::test]
 async fn stores_and_confirms_only_valid_trust_updates() {
-    let mut stage = Stage::set().await;
-    stage.join().await;
+    let mut fixture = UplinkFixture::start().await;
+    fixture.join().await;
     let other = FakeCollector::start().await;
-    let (own, new) = (stage.collector.ca(), other.ca());
+    let (own, new) = (fixture.collector.ca(), other.ca());
     let print = |ca: &[u8]| proto::token::fingerprint(ca).to_vec();
     let send_trust = |trust: Vec<Vec<u8>>| {
         let signs = print(&own);
         FromCollector::NewTrust(v1::NewTrust { trust, signs })
     };
-    let state = stage.state_dir().to_owned();
+    let state = fixture.state_dir().to_owned();
     let kept = || NodeEnrolment::load(&state).unwrap().unwrap().trust();
-    let uplink = stage.begin();
-    let mut stream = stage.stream(0).await;
+    let uplink = fixture.begin();
+    let mut stream = fixture.stream(0).await;
     for bad in [vec![], vec![new.clone()], vec![b"nonsense".to_vec()]] {
         stream.send_message(send_trust(bad)).await;
     }
@@ -446,13 +446,13 @@ async fn stores_and_confirms_only_valid_trust_updates() {
 
 #[tokio::test]
 async fn trust_updates_are_rate_limited() {
-    let mut stage = Stage::set().await;
-    stage.join().await;
+    let mut fixture = UplinkFixture::start().await;
+    fixture.join().await;
     let other = FakeCollector::start().await;
-    let (own, new) = (stage.collector.ca(), other.ca());
+    let (own, new) = (fixture.collector.ca(), other.ca());
     let signs = proto::token::fingerprint(&own).to_vec();
-    let _uplink = stage.begin();
-    let mut stream = stage.stream(0).await;
+    let _uplink = fixture.begin();
+    let mut stream = fixture.stream(0).await;
     let mut written = 0;
     let flood = async {
         for turn in 0.. {
@@ -473,17 +473,17 @@ async fn trust_updates_are_rate_limited() {
 /// The agent opens no stream to another collector with its own CA at the configured address.
 #[tokio::test]
 async fn rejects_collector_with_untrusted_ca() {
-    let stage = Stage::set().await;
-    let enrolled = stage.join().await;
+    let fixture = UplinkFixture::start().await;
+    let enrolled = fixture.join().await;
     let mut untrusted = FakeCollector::start().await;
     let about = enrolled.dir.join("collector.json");
     let text = std::fs::read_to_string(&about).unwrap();
     let text = text.replace(&enrolled.addresses[0], &untrusted.fleet_address());
     std::fs::write(&about, text).unwrap();
-    let uplink = stage.begin();
+    let uplink = fixture.begin();
     wait_until_async(|| uplink.to_json().contains("invalid peer certificate")).await;
     let opened = timeout(Duration::from_millis(200), untrusted.stream()).await;
     assert!(opened.is_err(), "it was spoken to");
-    let now = NodeEnrolment::load(stage.state_dir()).unwrap().unwrap();
+    let now = NodeEnrolment::load(fixture.state_dir()).unwrap().unwrap();
     assert_eq!(now.trust(), enrolled.trust());
 }

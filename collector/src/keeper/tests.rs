@@ -124,7 +124,7 @@ fn events(numbers: impl IntoIterator<Item = u64>) -> FromAgent {
 }
 
 /// A collector with its ledger. The test plays the agents.
-struct World {
+struct KeeperHarness {
     state: KeeperState,
     ledger: Arc<Memory>,
     intakes: BTreeMap<StreamId, Intake>,
@@ -148,7 +148,7 @@ fn own() -> CollectorRole {
     }
 }
 
-impl World {
+impl KeeperHarness {
     fn new() -> Self {
         Self::with(Arc::new(Memory::new()), 1)
     }
@@ -397,12 +397,12 @@ fn invalid_hello_names_the_field() {
 #[test]
 fn invalid_message_ends_the_stream() {
     let end_of = |message: FromAgent| {
-        let mut world = World::new();
-        let stream = world.open(hello("pve-01"));
-        world.say(stream, report(1, vec![]));
-        world.say(stream, message);
-        assert_eq!(world.ended.len(), 1);
-        world.ended.remove(0).1
+        let mut harness = KeeperHarness::new();
+        let stream = harness.open(hello("pve-01"));
+        harness.say(stream, report(1, vec![]));
+        harness.say(stream, message);
+        assert_eq!(harness.ended.len(), 1);
+        harness.ended.remove(0).1
     };
     let second = end_of(FromAgent::Hello(hello("pve-01")));
     assert_eq!(second, StreamRefusal::SecondHello);
@@ -449,8 +449,8 @@ fn invalid_message_ends_the_stream() {
 
 #[test]
 fn malformed_family_fails_without_ending_the_stream() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     let bad = known(v1::Family::Links, r#"[{"mtu_bytes":"big"}]"#, UP_MS);
     let strange = known(v1::Family::Links, "{}", UP_MS);
     let strange = v1::Fact {
@@ -458,14 +458,14 @@ fn malformed_family_fails_without_ending_the_stream() {
         ..strange
     };
     let good = known(v1::Family::Lldp, "[]", UP_MS);
-    world.say(stream, report(1, vec![bad, strange, good]));
-    assert!(world.ended.is_empty());
-    let node = world.node("pve-01");
+    harness.say(stream, report(1, vec![bad, strange, good]));
+    assert!(harness.ended.is_empty());
+    let node = harness.node("pve-01");
     let failed = node.facts[&Family::Links].fact.clone();
     assert!(failed.standing().failed.is_some());
     assert!(node.facts[&Family::Lldp].fact.standing().known);
     let (node, version) = (name("pve-01"), "0.1.0".to_owned());
-    let findings = &world.view().findings;
+    let findings = &harness.view().findings;
     let families = vec!["links"];
     assert!(findings.contains(&FleetFinding::NotUnderstood {
         node: node.clone(),
@@ -481,13 +481,13 @@ fn malformed_family_fails_without_ending_the_stream() {
 
 #[test]
 fn reading_from_the_future_is_rejected() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.say(
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.say(
         stream,
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS + 500)]),
     );
-    let fact = world.node("pve-01").facts[&Family::Lldp].fact.clone();
+    let fact = harness.node("pve-01").facts[&Family::Lldp].fact.clone();
     let why = &fact.standing().failed.unwrap().detail;
     assert!(
         why.contains("1000500 ms") && why.contains("1000000 ms"),
@@ -504,8 +504,8 @@ fn delta(base: u64, ports: &[&str]) -> FromAgent {
     })
 }
 
-fn ports(world: &mut World) -> Option<Vec<String>> {
-    let aged = world.node("pve-01").facts[&Family::Lldp].clone();
+fn ports(harness: &mut KeeperHarness) -> Option<Vec<String>> {
+    let aged = harness.node("pve-01").facts[&Family::Lldp].clone();
     let json = aged.fact.to_json();
     let all: Vec<Neighbour> = serde_json::from_value(json.known()?.clone()).unwrap();
     Some(
@@ -517,81 +517,81 @@ fn ports(world: &mut World) -> Option<Vec<String>> {
 
 #[test]
 fn deltas_add_up() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     let fact = known(v1::Family::Lldp, &neighbours(&["a", "b"]), UP_MS);
-    world.say(stream, report(7, vec![fact]));
-    world.say(stream, delta(7, &["a", "c"]));
-    world.say(stream, delta(8, &["c"]));
-    assert_eq!(ports(&mut world).unwrap(), ["c"]);
-    assert!(world.asked_reports().is_empty());
+    harness.say(stream, report(7, vec![fact]));
+    harness.say(stream, delta(7, &["a", "c"]));
+    harness.say(stream, delta(8, &["c"]));
+    assert_eq!(ports(&mut harness).unwrap(), ["c"]);
+    assert!(harness.asked_reports().is_empty());
 }
 
 #[test]
 fn mismatched_delta_requests_one_report() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     let fact = known(v1::Family::Lldp, &neighbours(&["a"]), UP_MS);
-    world.say(stream, report(7, vec![fact.clone()]));
+    harness.say(stream, report(7, vec![fact.clone()]));
     for base in [5, 6, 7] {
-        world.say(stream, delta(base, &[]));
+        harness.say(stream, delta(base, &[]));
     }
-    assert_eq!(world.asked_reports().len(), 1);
-    assert_eq!(ports(&mut world).unwrap(), ["a"]);
-    world.say(stream, report(9, vec![fact]));
-    world.say(stream, delta(9, &[]));
-    assert!(ports(&mut world).unwrap().is_empty());
+    assert_eq!(harness.asked_reports().len(), 1);
+    assert_eq!(ports(&mut harness).unwrap(), ["a"]);
+    harness.say(stream, report(9, vec![fact]));
+    harness.say(stream, delta(9, &[]));
+    assert!(ports(&mut harness).unwrap().is_empty());
 }
 
 #[test]
 fn heartbeat_refreshes_facts_of_the_same_revision() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.say(
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.say(
         stream,
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS - 3_000)]),
     );
-    assert_eq!(world.age("pve-01", Family::Lldp), 3_000);
-    world.advance(5_000);
-    assert_eq!(world.age("pve-01", Family::Lldp), 8_000);
+    assert_eq!(harness.age("pve-01", Family::Lldp), 3_000);
+    harness.advance(5_000);
+    assert_eq!(harness.age("pve-01", Family::Lldp), 8_000);
     let aged = v1::Heartbeat {
         aged: vec![v1::Family::Lldp.into()],
         age_s: vec![2],
         ..heartbeat(1, 1)
     };
-    world.say(stream, FromAgent::Heartbeat(aged.clone()));
-    assert_eq!(world.age("pve-01", Family::Lldp), 2_000);
-    world.advance(4_000);
+    harness.say(stream, FromAgent::Heartbeat(aged.clone()));
+    assert_eq!(harness.age("pve-01", Family::Lldp), 2_000);
+    harness.advance(4_000);
     let other = v1::Heartbeat {
         revision: 2,
         ..aged
     };
-    world.say(stream, FromAgent::Heartbeat(other));
-    assert_eq!(world.age("pve-01", Family::Lldp), 6_000);
-    assert_eq!(world.asked_reports().len(), 1);
+    harness.say(stream, FromAgent::Heartbeat(other));
+    assert_eq!(harness.age("pve-01", Family::Lldp), 6_000);
+    assert_eq!(harness.asked_reports().len(), 1);
 }
 
 #[test]
 fn delay_never_makes_facts_look_younger() {
     for late_ms in [0, 1, 40, 3_000, 20_000] {
-        let mut world = World::new();
-        world.set(50_000);
-        let stream = world.open(hello("pve-01"));
-        world.say(stream, report(1, vec![]));
+        let mut harness = KeeperHarness::new();
+        harness.set(50_000);
+        let stream = harness.open(hello("pve-01"));
+        harness.say(stream, report(1, vec![]));
         for number in 1..=5 {
-            world.advance(2_000);
-            world.say_late(
+            harness.advance(2_000);
+            harness.say_late(
                 stream,
                 FromAgent::Heartbeat(heartbeat(number, 0)),
                 late_ms % 5,
             );
         }
-        world.advance(3_000);
+        harness.advance(3_000);
         // Read and sent at the same moment, `late_ms` ago.
-        let read_at = UP_MS + world.now.mono_ms - late_ms;
+        let read_at = UP_MS + harness.now.mono_ms - late_ms;
         let message = report(1, vec![known(v1::Family::Lldp, "[]", read_at)]);
-        world.say_late(stream, message, late_ms);
-        let age = world.age("pve-01", Family::Lldp);
+        harness.say_late(stream, message, late_ms);
+        let age = harness.age("pve-01", Family::Lldp);
         assert!(
             (late_ms..=late_ms + 5).contains(&age),
             "{age} for {late_ms}"
@@ -601,87 +601,87 @@ fn delay_never_makes_facts_look_younger() {
 
 #[test]
 fn reboot_discards_facts() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.say(
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.say(
         stream,
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
     );
-    world.open(hello("pve-01"));
-    assert!(!world.node("pve-01").facts.is_empty());
+    harness.open(hello("pve-01"));
+    assert!(!harness.node("pve-01").facts.is_empty());
     let mut booted = hello("pve-01");
     booted.boot_id = OTHER.to_owned();
-    world.open(booted);
-    assert!(world.node("pve-01").facts.is_empty());
+    harness.open(booted);
+    assert!(harness.node("pve-01").facts.is_empty());
 }
 
 #[test]
 fn view_includes_the_history_of_nodes() {
-    let mut world = World::new();
-    world.open(hello("pve-01"));
-    world.advance(MAX_RULE_DELAY_MS);
+    let mut harness = KeeperHarness::new();
+    harness.open(hello("pve-01"));
+    harness.advance(MAX_RULE_DELAY_MS);
     let mut booted = hello("pve-01");
     booted.boot_id = OTHER.to_owned();
-    world.open(booted);
-    world.advance(MAX_RULE_DELAY_MS);
-    let past = world.view().seen.nodes[&name("pve-01")].past.clone();
-    assert_eq!(past.boots.within(MAX_RULE_DELAY_MS, world.now), 1);
+    harness.open(booted);
+    harness.advance(MAX_RULE_DELAY_MS);
+    let past = harness.view().seen.nodes[&name("pve-01")].past.clone();
+    assert_eq!(past.boots.within(MAX_RULE_DELAY_MS, harness.now), 1);
 }
 
 #[test]
 fn three_missed_heartbeats_make_a_node_silent() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.advance(5_999);
-    assert_eq!(world.node("pve-01").hearing, Hearing::Connected);
-    world.advance(1);
-    assert_eq!(world.node("pve-01").hearing, Hearing::Silent);
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.advance(5_999);
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
+    harness.advance(1);
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Silent);
     let node = name("pve-01");
     assert!(
-        world
+        harness
             .view()
             .findings
             .contains(&FleetFinding::Silent { node })
     );
-    world.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
-    assert_eq!(world.node("pve-01").hearing, Hearing::Connected);
-    world.advance(6_000);
-    assert_eq!(world.node("pve-01").hearing, Hearing::Silent);
-    world.advance(24_000);
-    assert_eq!(world.ended[0].1, StreamRefusal::Silent { seconds: 30 });
-    assert_eq!(world.node("pve-08").hearing, Hearing::NeverHeard);
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
+    harness.advance(6_000);
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Silent);
+    harness.advance(24_000);
+    assert_eq!(harness.ended[0].1, StreamRefusal::Silent { seconds: 30 });
+    assert_eq!(harness.node("pve-08").hearing, Hearing::NeverHeard);
 }
 
 #[test]
 fn detects_agent_that_receives_nothing() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     let deaf = v1::Heartbeat {
         unanswered_ms: 34_500,
         ..heartbeat(9, 0)
     };
-    world.say(stream, FromAgent::Heartbeat(deaf));
+    harness.say(stream, FromAgent::Heartbeat(deaf));
     let is_deaf: fn(&FleetFinding) -> bool =
         |found| matches!(found, FleetFinding::HearsNothing { .. });
     let node = name("pve-01");
     assert_eq!(
-        world.finding(is_deaf),
+        harness.finding(is_deaf),
         Some(FleetFinding::HearsNothing { node, for_s: 34 })
     );
-    assert_eq!(world.node("pve-01").hearing, Hearing::Connected);
-    world.say(stream, FromAgent::Heartbeat(heartbeat(10, 0)));
-    assert_eq!(world.finding(is_deaf), None);
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(10, 0)));
+    assert_eq!(harness.finding(is_deaf), None);
 }
 
 #[test]
 fn heartbeats_are_answered_every_ten_seconds() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     for number in 1..=11 {
-        world.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
-        world.advance(2_000);
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
+        harness.advance(2_000);
     }
-    let answered: Vec<u64> = world
+    let answered: Vec<u64> = harness
         .sent
         .iter()
         .filter_map(|(_, message)| match message {
@@ -694,18 +694,18 @@ fn heartbeats_are_answered_every_ten_seconds() {
 
 #[test]
 fn clock_skew_is_measured_and_reported() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     let ahead = v1::Heartbeat {
-        unix_ms: world.now.unix_ms + 2_490,
+        unix_ms: harness.now.unix_ms + 2_490,
         round_trip_us: 20_000,
         ..heartbeat(1, 0)
     };
-    world.say(stream, FromAgent::Heartbeat(ahead));
-    assert_eq!(world.node("pve-01").skew_ms, Some(2_500));
+    harness.say(stream, FromAgent::Heartbeat(ahead));
+    assert_eq!(harness.node("pve-01").skew_ms, Some(2_500));
     let (node, skew_ms) = (name("pve-01"), 2_500);
     assert!(
-        world
+        harness
             .view()
             .findings
             .contains(&FleetFinding::Skewed { node, skew_ms })
@@ -715,86 +715,86 @@ fn clock_skew_is_measured_and_reported() {
 #[test]
 fn slow_round_trip_does_not_distort_skew() {
     for skew_ms in [0, 2_500, -2_500] {
-        let mut world = World::new();
-        let stream = world.open(hello("pve-01"));
+        let mut harness = KeeperHarness::new();
+        let stream = harness.open(hello("pve-01"));
         for (number, round_trip_us) in [(1, 300), (2, 4_000_000)] {
             let sent = v1::Heartbeat {
-                unix_ms: world.now.unix_ms + skew_ms,
+                unix_ms: harness.now.unix_ms + skew_ms,
                 round_trip_us,
                 ..heartbeat(number, 0)
             };
-            world.say(stream, FromAgent::Heartbeat(sent));
-            assert_eq!(world.node("pve-01").skew_ms, Some(skew_ms));
+            harness.say(stream, FromAgent::Heartbeat(sent));
+            assert_eq!(harness.node("pve-01").skew_ms, Some(skew_ms));
         }
     }
 }
 
 #[test]
 fn queueing_delay_is_not_skew() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
-    world.advance(10_000);
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
+    harness.advance(10_000);
     let late = v1::Heartbeat {
-        unix_ms: world.now.unix_ms - 4_000,
+        unix_ms: harness.now.unix_ms - 4_000,
         ..heartbeat(2, 0)
     };
-    world.say_late(stream, FromAgent::Heartbeat(late), 4_000);
-    assert_eq!(world.node("pve-01").skew_ms, Some(0));
+    harness.say_late(stream, FromAgent::Heartbeat(late), 4_000);
+    assert_eq!(harness.node("pve-01").skew_ms, Some(0));
     assert_eq!(
-        world.finding(|found| matches!(found, FleetFinding::Skewed { .. })),
+        harness.finding(|found| matches!(found, FleetFinding::Skewed { .. })),
         None
     );
 }
 
 #[test]
 fn restarted_agent_replaces_stream_without_clone_warning() {
-    let mut world = World::new();
-    let first = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let first = harness.open(hello("pve-01"));
     for instance in [b"two", b"thr", b"fou", b"fiv"] {
         let mut again = hello("pve-01");
         again.instance = instance.to_vec();
-        world.open(again);
+        harness.open(again);
     }
-    assert_eq!(world.ended.len(), 4);
-    assert_eq!(world.ended[0].0, first);
-    assert_eq!(world.ended[0].1.code(), tonic::Code::Aborted);
+    assert_eq!(harness.ended.len(), 4);
+    assert_eq!(harness.ended[0].0, first);
+    assert_eq!(harness.ended[0].1.code(), tonic::Code::Aborted);
     assert_eq!(
-        world.finding(|found| matches!(found, FleetFinding::ClonedIdentity { .. })),
+        harness.finding(|found| matches!(found, FleetFinding::ClonedIdentity { .. })),
         None
     );
-    assert_eq!(world.node("pve-01").hearing, Hearing::Connected);
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
 }
 
 #[test]
 fn alternating_agents_are_a_cloned_identity() {
-    let mut world = World::new();
+    let mut harness = KeeperHarness::new();
     for instance in [b"one", b"two", b"one"] {
         let mut clone = hello("pve-01");
         clone.instance = instance.to_vec();
-        world.open(clone);
-        world.advance(1_000);
+        harness.open(clone);
+        harness.advance(1_000);
     }
     let is_cloned: fn(&FleetFinding) -> bool =
         |found| matches!(found, FleetFinding::ClonedIdentity { .. });
-    assert_eq!(world.finding(is_cloned), None);
+    assert_eq!(harness.finding(is_cloned), None);
     let mut clone = hello("pve-01");
     clone.instance = b"two".to_vec();
-    world.open(clone);
+    harness.open(clone);
     let node = name("pve-01");
     assert_eq!(
-        world.finding(is_cloned),
+        harness.finding(is_cloned),
         Some(FleetFinding::ClonedIdentity { node, times: 3 })
     );
-    world.advance(600_000);
-    assert_eq!(world.finding(is_cloned), None);
+    harness.advance(600_000);
+    assert_eq!(harness.finding(is_cloned), None);
 }
 
 #[test]
 fn rival_authority_contests_the_claim() {
-    let mut world = World::new();
-    world.open(hello("pve-01"));
-    assert!(world.view().is_authority());
+    let mut harness = KeeperHarness::new();
+    harness.open(hello("pve-01"));
+    assert!(harness.view().is_authority());
     for (collector, epoch, is_authority) in [
         (COLLECTOR, 3, true),
         (OTHER, 2, true),
@@ -808,13 +808,13 @@ fn rival_authority_contests_the_claim() {
             collector: collector.to_owned(),
             epoch,
         });
-        world.open(message);
+        harness.open(message);
         assert_eq!(
-            world.view().is_authority(),
+            harness.view().is_authority(),
             is_authority,
             "{collector} {epoch}"
         );
-        let found = world.finding(|found| matches!(found, FleetFinding::OtherAuthority { .. }));
+        let found = harness.finding(|found| matches!(found, FleetFinding::OtherAuthority { .. }));
         assert_eq!(found.is_some(), !is_authority, "{found:?}");
     }
 }
@@ -829,11 +829,14 @@ fn hello_with_authority(node: &str, collector: &str, epoch: u64) -> v1::Hello {
 }
 
 /// Returns the `NewTrust` messages sent to a stream.
-fn sent_trust(world: &World, stream: StreamId) -> Vec<v1::NewTrust> {
-    let sent = world.sent.iter().filter_map(|(to, message)| match message {
-        ToAgent::NewTrust(trust) if *to == stream => Some(trust.clone()),
-        _ => None,
-    });
+fn sent_trust(harness: &KeeperHarness, stream: StreamId) -> Vec<v1::NewTrust> {
+    let sent = harness
+        .sent
+        .iter()
+        .filter_map(|(to, message)| match message {
+            ToAgent::NewTrust(trust) if *to == stream => Some(trust.clone()),
+            _ => None,
+        });
     sent.collect()
 }
 
@@ -845,22 +848,22 @@ fn new_cas_reach_connected_and_outdated_agents() {
         trust: cas.iter().map(|ca| (*ca).clone()).collect(),
         signs: known_by(signs).to_vec(),
     };
-    let mut world = World::new();
-    let first = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let first = harness.open(hello("pve-01"));
     let both = trust(&[&old, &new], &old);
-    world.state.new_trust(both.clone());
-    world.state.new_trust(both.clone());
-    world.work();
+    harness.state.new_trust(both.clone());
+    harness.state.new_trust(both.clone());
+    harness.work();
     assert_eq!(
-        sent_trust(&world, first),
+        sent_trust(&harness, first),
         std::slice::from_ref(&both),
         "once"
     );
     let mut knows = |node: &str, cas: &[&[u8]], certified: &[u8]| {
         let mut hello = hello(node);
         hello.trust = cas.iter().map(|ca| known_by(ca).to_vec()).collect();
-        let stream = world.open_certified(hello, Some(known_by(certified)));
-        sent_trust(&world, stream).len()
+        let stream = harness.open_certified(hello, Some(known_by(certified)));
+        sent_trust(&harness, stream).len()
     };
     assert_eq!(knows("pve-02", &[b"old"], b"old"), 1);
     assert_eq!(
@@ -882,54 +885,54 @@ fn new_cas_reach_connected_and_outdated_agents() {
 
 #[test]
 fn revoking_the_contesting_node_ends_the_contest() {
-    let mut world = World::new();
-    world.open(hello("pve-01"));
-    world.open(hello_with_authority("pve-02", OTHER, 9));
-    world.advance(100);
-    assert!(!world.view().is_authority());
-    world.state.revoked(&name("pve-02"));
-    world.advance(10_000);
-    assert!(world.view().is_authority());
+    let mut harness = KeeperHarness::new();
+    harness.open(hello("pve-01"));
+    harness.open(hello_with_authority("pve-02", OTHER, 9));
+    harness.advance(100);
+    assert!(!harness.view().is_authority());
+    harness.state.revoked(&name("pve-02"));
+    harness.advance(10_000);
+    assert!(harness.view().is_authority());
 }
 
 #[test]
 fn events_are_acknowledged_only_once_persisted() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.is_stuck = true;
-    world.say(stream, events(1..=3));
-    world.say(stream, events(4..=5));
-    assert_eq!(world.acknowledged_events(stream), [0]);
-    world.unstick();
-    assert_eq!(world.acknowledged_events(stream), [0, 3, 5]);
-    assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3, 4, 5]);
-    assert_eq!(world.node("pve-01").events_kept, 5);
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.is_stuck = true;
+    harness.say(stream, events(1..=3));
+    harness.say(stream, events(4..=5));
+    assert_eq!(harness.acknowledged_events(stream), [0]);
+    harness.unstick();
+    assert_eq!(harness.acknowledged_events(stream), [0, 3, 5]);
+    assert_eq!(harness.kept_numbers("pve-01"), [1, 2, 3, 4, 5]);
+    assert_eq!(harness.node("pve-01").events_kept, 5);
 }
 
 #[test]
 fn resent_events_are_stored_once() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.say(stream, events(1..=3));
-    world.say(stream, events(1..=4));
-    let again = world.open(hello("pve-01"));
-    assert_eq!(world.acknowledged_events(again), [4]);
-    world.say(again, events(2..=6));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.say(stream, events(1..=3));
+    harness.say(stream, events(1..=4));
+    let again = harness.open(hello("pve-01"));
+    assert_eq!(harness.acknowledged_events(again), [4]);
+    harness.say(again, events(2..=6));
     // The collector restarts with the same ledger.
-    let mut world = World::with(world.ledger, 2);
-    let stream = world.open(hello("pve-01"));
-    assert_eq!(world.acknowledged_events(stream), [6]);
-    world.say(stream, events(5..=7));
-    assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3, 4, 5, 6, 7]);
-    assert!(world.ended.is_empty());
+    let mut harness = KeeperHarness::with(harness.ledger, 2);
+    let stream = harness.open(hello("pve-01"));
+    assert_eq!(harness.acknowledged_events(stream), [6]);
+    harness.say(stream, events(5..=7));
+    assert_eq!(harness.kept_numbers("pve-01"), [1, 2, 3, 4, 5, 6, 7]);
+    assert!(harness.ended.is_empty());
 }
 
 #[test]
 fn missing_events_fill_gaps_and_new_spools_restart() {
-    let mut world = World::new();
+    let mut harness = KeeperHarness::new();
     let mut late = hello("pve-01");
     late.spool_first = 40;
-    let stream = world.open(late.clone());
+    let stream = harness.open(late.clone());
     let missing = v1::Event {
         number: 1,
         event: Some(v1::event::Event::Missing(v1::MissingEvents {
@@ -941,16 +944,16 @@ fn missing_events_fill_gaps_and_new_spools_restart() {
         spool_id: SPOOL.to_vec(),
         events: vec![missing],
     });
-    world.say(stream, gap);
-    world.say(stream, events([40]));
-    assert_eq!(world.acknowledged_events(stream), [0, 39, 40]);
-    assert_eq!(world.node("pve-01").events_kept, 1);
+    harness.say(stream, gap);
+    harness.say(stream, events([40]));
+    assert_eq!(harness.acknowledged_events(stream), [0, 39, 40]);
+    assert_eq!(harness.node("pve-01").events_kept, 1);
     late.spool_id = vec![4; 16];
     late.spool_first = 1;
-    let stream = world.open(late);
-    assert_eq!(world.acknowledged_events(stream), [0]);
+    let stream = harness.open(late);
+    assert_eq!(harness.acknowledged_events(stream), [0]);
     assert!(
-        world
+        harness
             .ended
             .iter()
             .all(|(_, refusal)| matches!(refusal, StreamRefusal::Newer { .. }))
@@ -959,12 +962,12 @@ fn missing_events_fill_gaps_and_new_spools_restart() {
 
 #[test]
 fn detects_spool_that_went_backwards() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    world.say(stream, events(1..=9));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    harness.say(stream, events(1..=9));
     let mut back = hello("pve-01");
     back.spool_next = 5;
-    world.open(back);
+    harness.open(back);
     let went_back: fn(&FleetFinding) -> bool =
         |found| matches!(found, FleetFinding::SpoolWentBack { .. });
     let (node, next, kept_up_to) = (name("pve-01"), 5, 9);
@@ -973,9 +976,9 @@ fn detects_spool_that_went_backwards() {
         next,
         kept_up_to,
     };
-    assert_eq!(world.finding(went_back), Some(expect));
-    world.open(hello("pve-01"));
-    assert_eq!(world.finding(went_back), None);
+    assert_eq!(harness.finding(went_back), Some(expect));
+    harness.open(hello("pve-01"));
+    assert_eq!(harness.finding(went_back), None);
 }
 
 #[test]
@@ -984,54 +987,54 @@ fn unwritable_ledger_accepts_facts_but_acknowledges_nothing() {
         unknown_lost: 1_000,
         ..Faults::default()
     };
-    let mut world = World::with(Arc::new(Memory::nasty(1, broken)), 1);
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::with(Arc::new(Memory::nasty(1, broken)), 1);
+    let stream = harness.open(hello("pve-01"));
     for number in 0..30 {
-        world.say(stream, events(number * 100 + 1..=number * 100 + 100));
+        harness.say(stream, events(number * 100 + 1..=number * 100 + 100));
     }
-    assert!(world.state.wants(stream, world.now));
-    world.say(
+    assert!(harness.state.wants(stream, harness.now));
+    harness.say(
         stream,
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
     );
-    assert!(!world.node("pve-01").facts.is_empty());
-    assert_eq!(world.acknowledged_events(stream), [0]);
+    assert!(!harness.node("pve-01").facts.is_empty());
+    assert_eq!(harness.acknowledged_events(stream), [0]);
     let not_written: fn(&FleetFinding) -> bool =
         |found| matches!(found, FleetFinding::LedgerNotWritten { .. });
     let not_taken: fn(&FleetFinding) -> bool =
         |found| matches!(found, FleetFinding::EventsNotTaken { .. });
-    assert!(world.finding(not_written).is_some());
-    assert!(world.finding(not_taken).is_some());
-    world.ledger.set_faults(Faults::default());
-    world.advance(1_000);
+    assert!(harness.finding(not_written).is_some());
+    assert!(harness.finding(not_taken).is_some());
+    harness.ledger.set_faults(Faults::default());
+    harness.advance(1_000);
     // Only a new stream makes the agent resend the dropped events.
-    let ended: Vec<&StreamRefusal> = world.ended.iter().map(|(_, refusal)| refusal).collect();
+    let ended: Vec<&StreamRefusal> = harness.ended.iter().map(|(_, refusal)| refusal).collect();
     assert_eq!(ended, [&StreamRefusal::EventsNotTaken]);
-    let again = world.open(hello("pve-01"));
-    let from = world.acknowledged_events(again)[0] + 1;
-    world.say(again, events(from..=3_000));
-    assert_eq!(world.acknowledged_events(again).last(), Some(&3_000));
-    assert_eq!(world.finding(not_written), None);
-    assert_eq!(world.finding(not_taken), None);
+    let again = harness.open(hello("pve-01"));
+    let from = harness.acknowledged_events(again)[0] + 1;
+    harness.say(again, events(from..=3_000));
+    assert_eq!(harness.acknowledged_events(again).last(), Some(&3_000));
+    assert_eq!(harness.finding(not_written), None);
+    assert_eq!(harness.finding(not_taken), None);
 }
 
 #[test]
 fn full_queue_pauses_only_its_stream() {
-    let mut world = World::new();
-    let flood = world.open(hello("pve-01"));
-    let quiet = world.open(hello("pve-02"));
-    world.is_stuck = true;
+    let mut harness = KeeperHarness::new();
+    let flood = harness.open(hello("pve-01"));
+    let quiet = harness.open(hello("pve-02"));
+    harness.is_stuck = true;
     for number in 0..21 {
-        world.say(flood, events(number * 100 + 1..=number * 100 + 100));
+        harness.say(flood, events(number * 100 + 1..=number * 100 + 100));
     }
-    assert!(!world.state.wants(flood, world.now));
-    assert!(world.state.wants(quiet, world.now));
-    world.say(quiet, events([1]));
-    world.advance(2_000);
-    world.unstick();
-    assert!(world.state.wants(flood, world.now));
-    assert_eq!(world.acknowledged_events(quiet), [0, 1]);
-    assert_eq!(world.acknowledged_events(flood).last(), Some(&2_100));
+    assert!(!harness.state.wants(flood, harness.now));
+    assert!(harness.state.wants(quiet, harness.now));
+    harness.say(quiet, events([1]));
+    harness.advance(2_000);
+    harness.unstick();
+    assert!(harness.state.wants(flood, harness.now));
+    assert_eq!(harness.acknowledged_events(quiet), [0, 1]);
+    assert_eq!(harness.acknowledged_events(flood).last(), Some(&2_100));
 }
 
 #[test]
@@ -1041,22 +1044,22 @@ fn higher_ledger_epoch_supersedes_the_keeper() {
         ..Faults::default()
     };
     let ledger = Arc::new(Memory::nasty(1, taken_over));
-    let mut world = World::with(Arc::clone(&ledger), 1);
+    let mut harness = KeeperHarness::with(Arc::clone(&ledger), 1);
     // The other writer starts at epoch 1, and keeps taking over until its epoch is higher.
-    let stream = world.open(hello("pve-01"));
+    let stream = harness.open(hello("pve-01"));
     for number in 1..=8 {
-        world.say(stream, events([number]));
-        world.advance(1_000);
-        world.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
+        harness.say(stream, events([number]));
+        harness.advance(1_000);
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
     }
-    let found = world.finding(|found| matches!(found, FleetFinding::Superseded { .. }));
+    let found = harness.finding(|found| matches!(found, FleetFinding::Superseded { .. }));
     assert!(
         matches!(found, Some(FleetFinding::Superseded { epoch: 4, .. })),
         "{found:?}"
     );
-    assert!(!world.view().is_authority());
-    assert!(!world.view().sends_alerts());
-    assert_eq!(world.acknowledged_events(stream), [0]);
+    assert!(!harness.view().is_authority());
+    assert!(!harness.view().sends_alerts());
+    assert_eq!(harness.acknowledged_events(stream), [0]);
 }
 
 #[test]
@@ -1073,26 +1076,26 @@ fn events_persist_exactly_once_despite_faults() {
         let ledger = Arc::new(Memory::nasty(seed, faults));
         let mut acknowledged = 0;
         for life in 1..=8 {
-            let mut world = World::with(Arc::clone(&ledger), life);
-            let stream = world.open(hello("pve-01"));
-            let from = world.acknowledged_events(stream)[0];
+            let mut harness = KeeperHarness::with(Arc::clone(&ledger), life);
+            let stream = harness.open(hello("pve-01"));
+            let from = harness.acknowledged_events(stream)[0];
             assert!(from >= acknowledged, "seed {seed}");
-            world.say(stream, events(from + 1..=from + 5));
-            world.say(stream, events(from + 3..=from + 9));
-            world.advance(seed % 3 * 1_000);
-            acknowledged = world.acknowledged_events(stream).last().copied().unwrap();
+            harness.say(stream, events(from + 1..=from + 5));
+            harness.say(stream, events(from + 3..=from + 9));
+            harness.advance(seed % 3 * 1_000);
+            acknowledged = harness.acknowledged_events(stream).last().copied().unwrap();
             if seed % 2 == 0 {
                 ledger.power_cut();
             }
         }
         ledger.set_faults(Faults::default());
-        let mut world = World::with(Arc::clone(&ledger), 99);
-        let stream = world.open(hello("pve-01"));
-        let from = world.acknowledged_events(stream)[0];
+        let mut harness = KeeperHarness::with(Arc::clone(&ledger), 99);
+        let stream = harness.open(hello("pve-01"));
+        let from = harness.acknowledged_events(stream)[0];
         assert!(from >= acknowledged, "seed {seed}");
-        world.say(stream, events(from + 1..=from + 3));
+        harness.say(stream, events(from + 1..=from + 3));
         // A delayed append from an earlier run may have added more.
-        let kept = world.kept_numbers("pve-01");
+        let kept = harness.kept_numbers("pve-01");
         assert!(kept.len() as u64 >= from + 3, "seed {seed}");
         let expect: Vec<u64> = (1..=kept.len() as u64).collect();
         assert_eq!(kept, expect, "seed {seed}");
@@ -1101,35 +1104,35 @@ fn events_persist_exactly_once_despite_faults() {
 
 #[test]
 fn revoked_node_stays_out_until_enrolled_again() {
-    let mut world = World::new();
-    world.open(hello("pve-01"));
-    world.state.revoked(&name("pve-01"));
-    world.work();
+    let mut harness = KeeperHarness::new();
+    harness.open(hello("pve-01"));
+    harness.state.revoked(&name("pve-01"));
+    harness.work();
     let node = name("pve-01");
-    assert_eq!(world.ended[0].1, StreamRefusal::Revoked { node });
-    assert_eq!(world.node("pve-01").hearing, Hearing::Revoked);
-    world.open(hello("pve-01"));
-    assert_eq!(world.ended[1].1.code(), tonic::Code::PermissionDenied);
-    world.state.enrolled(&name("pve-01"));
-    world.open(hello("pve-01"));
-    assert_eq!(world.node("pve-01").hearing, Hearing::Connected);
+    assert_eq!(harness.ended[0].1, StreamRefusal::Revoked { node });
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Revoked);
+    harness.open(hello("pve-01"));
+    assert_eq!(harness.ended[1].1.code(), tonic::Code::PermissionDenied);
+    harness.state.enrolled(&name("pve-01"));
+    harness.open(hello("pve-01"));
+    assert_eq!(harness.node("pve-01").hearing, Hearing::Connected);
 }
 
 #[test]
 fn question_gets_an_answer_or_an_error() {
-    let mut world = World::new();
+    let mut harness = KeeperHarness::new();
     let question = || v1::probe::Question::EtcPve(v1::EtcPve {});
-    let error = world
+    let error = harness
         .state
-        .ask(&name("pve-01"), question(), world.now)
+        .ask(&name("pve-01"), question(), harness.now)
         .unwrap_err();
     let node = name("pve-01");
     assert_eq!(error, QuestionError::NotConnected { node });
-    let stream = world.open(hello("pve-01"));
-    let other = world.open(hello("pve-02"));
-    let id = world
+    let stream = harness.open(hello("pve-01"));
+    let other = harness.open(hello("pve-02"));
+    let id = harness
         .state
-        .ask(&name("pve-01"), question(), world.now)
+        .ask(&name("pve-01"), question(), harness.now)
         .unwrap();
     let answer = |id| {
         FromAgent::ProbeAnswer(v1::ProbeAnswer {
@@ -1137,26 +1140,29 @@ fn question_gets_an_answer_or_an_error() {
             answer: Some(v1::probe_answer::Answer::Json("{}".to_owned())),
         })
     };
-    world.say(other, answer(id));
-    assert!(world.answers.is_empty());
-    world.say(stream, answer(id));
-    assert_eq!(world.answers, [Ok("{}".to_owned())]);
-    world
+    harness.say(other, answer(id));
+    assert!(harness.answers.is_empty());
+    harness.say(stream, answer(id));
+    assert_eq!(harness.answers, [Ok("{}".to_owned())]);
+    harness
         .state
-        .ask(&name("pve-01"), question(), world.now)
+        .ask(&name("pve-01"), question(), harness.now)
         .unwrap();
     for number in 1..=6 {
-        world.advance(5_000);
-        world.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
+        harness.advance(5_000);
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
     }
     let (node, seconds) = (name("pve-01"), 30);
-    assert_eq!(world.answers[1], Err(QuestionError::Late { node, seconds }));
-    world
+    assert_eq!(
+        harness.answers[1],
+        Err(QuestionError::Late { node, seconds })
+    );
+    harness
         .state
-        .ask(&name("pve-01"), question(), world.now)
+        .ask(&name("pve-01"), question(), harness.now)
         .unwrap();
-    world.state.closed(stream);
-    world.work();
+    harness.state.closed(stream);
+    harness.work();
     let node = name("pve-01");
-    assert_eq!(world.answers[2], Err(QuestionError::Ended { node }));
+    assert_eq!(harness.answers[2], Err(QuestionError::Ended { node }));
 }

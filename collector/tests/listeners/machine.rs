@@ -80,7 +80,7 @@ async fn witness(fixture: &Fixture, cert: &ClientCert, node: &str, announced: &A
 }
 
 /// Four nodes, three of them connected. pve-04 is lost, and a client claims its name.
-struct Stage {
+struct LostNodeFixture {
     fixture: Fixture,
     pve: Pve,
     token: JoinToken,
@@ -88,8 +88,8 @@ struct Stage {
     seen: Announced,
 }
 
-impl Stage {
-    async fn set() -> Self {
+impl LostNodeFixture {
+    async fn start() -> Self {
         let (fixture, pve) = (Fixture::whole().await, Pve::new());
         let token = fixture.token(20).await;
         let seen = Announced::default();
@@ -158,30 +158,30 @@ impl Stage {
 
 #[tokio::test]
 async fn long_absent_node_rejoins_without_approval() {
-    let stage = Stage::set().await;
+    let fixture = LostNodeFixture::start().await;
     let show = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
-        request.machine = Some(stage.pve.prove(&stage.token, "pve-04", csr));
-        *stage.seen.lock().unwrap() = announced(csr);
+        request.machine = Some(fixture.pve.prove(&fixture.token, "pve-04", csr));
+        *fixture.seen.lock().unwrap() = announced(csr);
     };
     // A node that reported recently may just be rebooting.
-    expect!["another machine is enrolled as pve-04: if that one stays silent, this one can join in 30 min at most. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(show).await);
+    expect!["another machine is enrolled as pve-04: if that one stays silent, this one can join in 30 min at most. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(show).await);
 
-    let database = stage.fixture.state.path().join("identity.db");
+    let database = fixture.fixture.state.path().join("identity.db");
     let database = rusqlite::Connection::open(database).unwrap();
     let sql =
         "UPDATE certificate SET not_after_unix_s = made_unix_s WHERE identity LIKE '%/pve-04'";
     database.execute(sql, []).unwrap();
-    let new = stage
+    let new = fixture
         .ask(&KeyPair::generate().unwrap(), show)
         .await
         .unwrap();
-    Line::open(&stage.fixture, &new, hello("pve-04", VERSION))
+    Line::open(&fixture.fixture, &new, hello("pve-04", VERSION))
         .await
         .unwrap();
-    let old = stage.fixture.identities.certificate(&stage.lost.chain[0]);
+    let old = fixture.fixture.identities.certificate(&fixture.lost.chain[0]);
     assert!(old.unwrap().unwrap().revoked.is_some());
-    let endings = stage.fixture.identities.endings(Timestamp::now()).unwrap();
+    let endings = fixture.fixture.identities.endings(Timestamp::now()).unwrap();
     let (news, _date) = endings[0].sentence.split_once(" on ").unwrap();
     expect!["pve-04 joined as a new machine"].assert_eq(news);
 }
@@ -190,33 +190,33 @@ async fn long_absent_node_rejoins_without_approval() {
 /// collector does not know the certificates that it issued after the backup.
 #[tokio::test]
 async fn former_holder_regains_its_name_immediately() {
-    let stage = Stage::set().await;
-    let _thief = Line::open(&stage.fixture, &stage.lost, hello("pve-04", VERSION))
+    let fixture = LostNodeFixture::start().await;
+    let _thief = Line::open(&fixture.fixture, &fixture.lost, hello("pve-04", VERSION))
         .await
         .unwrap();
     let show = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
-        request.machine = Some(stage.pve.prove(&stage.token, "pve-04", csr));
-        request.former = stage.former(CLUSTER, csr);
-        *stage.seen.lock().unwrap() = announced(csr);
+        request.machine = Some(fixture.pve.prove(&fixture.token, "pve-04", csr));
+        request.former = fixture.former(CLUSTER, csr);
+        *fixture.seen.lock().unwrap() = announced(csr);
     };
-    let new = stage
+    let new = fixture
         .ask(&KeyPair::generate().unwrap(), show)
         .await
         .unwrap();
-    Line::open(&stage.fixture, &new, hello("pve-04", VERSION))
+    Line::open(&fixture.fixture, &new, hello("pve-04", VERSION))
         .await
         .unwrap();
-    let address = stage.fixture.fleet.to_string();
-    let refused = dial(&address, stage.lost.config()).await.unwrap_err();
+    let address = fixture.fixture.fleet.to_string();
+    let refused = dial(&address, fixture.lost.config()).await.unwrap_err();
     assert!(matches!(refused, DialError::Refused { .. }), "{refused:?}");
 }
 
 #[tokio::test]
 async fn moved_machine_is_removed_from_old_cluster() {
-    let stage = Stage::set().await;
+    let fixture = LostNodeFixture::start().await;
     let other = "aaaaaaaa-6a36-4d0a-9f3c-0c6f7f1e2d3c";
-    let token = stage.fixture.token(1).await;
+    let token = fixture.fixture.token(1).await;
     let key = KeyPair::generate().unwrap();
     let mut request = request(&token, "pve-04", &key);
     request.cluster = Some(v1::Cluster {
@@ -224,9 +224,9 @@ async fn moved_machine_is_removed_from_old_cluster() {
         name: "other".to_owned(),
     });
     request.nodelist = vec!["pve-04".to_owned()];
-    request.former = stage.former(other, &request.certificate_request);
-    stage.fixture.ask_to_enrol(&token, request).await.unwrap();
-    let nodes = stage.fixture.identities.nodes(Timestamp::now()).unwrap();
+    request.former = fixture.former(other, &request.certificate_request);
+    fixture.fixture.ask_to_enrol(&token, request).await.unwrap();
+    let nodes = fixture.fixture.identities.nodes(Timestamp::now()).unwrap();
     let standings = nodes.iter().filter(|node| node.name.as_str() == "pve-04");
     let standings: Vec<_> = standings
         .map(|node| (&*node.cluster.name, node.standing))
@@ -242,54 +242,54 @@ async fn moved_machine_is_removed_from_old_cluster() {
 
 #[tokio::test]
 async fn stolen_key_or_copied_disk_cannot_enrol() {
-    let stage = Stage::set().await;
-    let proof = |csr: &[u8]| Some(stage.pve.prove(&stage.token, "pve-04", csr));
+    let fixture = LostNodeFixture::start().await;
+    let proof = |csr: &[u8]| Some(fixture.pve.prove(&fixture.token, "pve-04", csr));
     let stolen = |request: &mut v1::EnrolRequest| {
-        request.former = stage.former(CLUSTER, &request.certificate_request);
+        request.former = fixture.former(CLUSTER, &request.certificate_request);
     };
-    expect!["cannot verify that this machine is pve-04: it did not sign with a Proxmox VE node key. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(stolen).await);
+    expect!["cannot verify that this machine is pve-04: it did not sign with a Proxmox VE node key. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(stolen).await);
     // The copied disk has the keys of all nodes, but the running cluster sees no announcement.
     let copied = |request: &mut v1::EnrolRequest| {
         request.machine = proof(&request.certificate_request);
     };
-    expect!["too few nodes of its cluster confirm that pve-04 joins. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(copied).await);
+    expect!["too few nodes of its cluster confirm that pve-04 joins. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(copied).await);
     // A replayed proof was signed for another key.
     let replayed = |request: &mut v1::EnrolRequest| {
         request.machine = proof(b"another request");
-        *stage.seen.lock().unwrap() = announced(&request.certificate_request);
+        *fixture.seen.lock().unwrap() = announced(&request.certificate_request);
     };
-    expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(replayed).await);
+    expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(replayed).await);
     let made_up = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
-        request.machine = Some(Pve::new().prove(&stage.token, "pve-04", csr));
-        *stage.seen.lock().unwrap() = announced(csr);
+        request.machine = Some(Pve::new().prove(&fixture.token, "pve-04", csr));
+        *fixture.seen.lock().unwrap() = announced(csr);
     };
-    expect!["cannot verify that this machine is pve-04: its Proxmox VE CA differs from the known CA of its cluster. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(made_up).await);
+    expect!["cannot verify that this machine is pve-04: its Proxmox VE CA differs from the known CA of its cluster. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(made_up).await);
     let of_another = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
-        request.machine = Some(stage.pve.prove(&stage.token, "pve-01", csr));
-        *stage.seen.lock().unwrap() = announced(csr);
+        request.machine = Some(fixture.pve.prove(&fixture.token, "pve-01", csr));
+        *fixture.seen.lock().unwrap() = announced(csr);
     };
-    expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(of_another).await);
+    expect!["cannot verify that this machine is pve-04: its Proxmox VE certificate does not prove its identity. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(of_another).await);
 }
 
 /// Each invented node vouches for the claim to pve-04.
 #[tokio::test]
 async fn invented_nodes_are_not_witnesses() {
-    let stage = Stage::set().await;
+    let fixture = LostNodeFixture::start().await;
     let seen = Announced::default();
     for node in ["pve-81", "pve-82", "pve-83", "pve-84", "pve-85"] {
         let key = KeyPair::generate().unwrap();
-        let mut request = request(&stage.token, node, &key);
+        let mut request = request(&fixture.token, node, &key);
         request.nodelist.push(node.to_owned());
-        request.machine = Some(
-            stage
-                .pve
-                .prove(&stage.token, node, &request.certificate_request),
-        );
-        let answer = stage.fixture.ask_to_enrol(&stage.token, request).await;
+        request.machine = Some(fixture.pve.prove(
+            &fixture.token,
+            node,
+            &request.certificate_request,
+        ));
+        let answer = fixture.fixture.ask_to_enrol(&fixture.token, request).await;
         witness(
-            &stage.fixture,
+            &fixture.fixture,
             &ClientCert::of(answer.unwrap(), &key),
             node,
             &seen,
@@ -298,31 +298,31 @@ async fn invented_nodes_are_not_witnesses() {
     }
     let show = |request: &mut v1::EnrolRequest| {
         let csr = &request.certificate_request;
-        request.machine = Some(stage.pve.prove(&stage.token, "pve-04", csr));
+        request.machine = Some(fixture.pve.prove(&fixture.token, "pve-04", csr));
         *seen.lock().unwrap() = announced(csr);
     };
-    expect!["too few nodes of its cluster confirm that pve-04 joins. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&stage.refusal(show).await);
+    expect!["too few nodes of its cluster confirm that pve-04 joins. If you know this machine, run `quorate-collector node approve pve-04 --key KEY` on the collector, and join again"].assert_eq(&fixture.refusal(show).await);
 }
 
 #[tokio::test]
 async fn approval_applies_to_one_key() {
-    let stage = Stage::set().await;
+    let fixture = LostNodeFixture::start().await;
     let (wanted, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
-    let refused = stage.ask(&wanted, |_| {}).await.unwrap_err();
-    stage.ask(&other, |_| {}).await.unwrap_err();
+    let refused = fixture.ask(&wanted, |_| {}).await.unwrap_err();
+    fixture.ask(&other, |_| {}).await.unwrap_err();
     let approve = |key| {
         let now = Timestamp::now();
-        stage.fixture.identities.approve("pve-04", None, key, now)
+        fixture.fixture.identities.approve("pve-04", None, key, now)
     };
     let several = approve(None).unwrap_err().to_string();
     let (_, key) = refused.message().split_once("--key ").unwrap();
     let (key, _) = key.split_once('`').unwrap();
     assert!(several.contains(key), "{several}");
-    let endings = stage.fixture.identities.endings(Timestamp::now()).unwrap();
+    let endings = fixture.fixture.identities.endings(Timestamp::now()).unwrap();
     expect!["pve-04 needs your approval to join: `journalctl -u 'quorate-agent*'` there shows the reason and the command"].assert_eq(&endings[0].sentence);
     approve(Some(key)).unwrap();
-    stage.ask(&other, |_| {}).await.unwrap_err();
-    stage.ask(&wanted, |_| {}).await.unwrap();
+    fixture.ask(&other, |_| {}).await.unwrap_err();
+    fixture.ask(&wanted, |_| {}).await.unwrap();
     // The approval is used up.
-    stage.ask(&other, |_| {}).await.unwrap_err();
+    fixture.ask(&other, |_| {}).await.unwrap_err();
 }

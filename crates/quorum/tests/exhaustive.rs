@@ -46,7 +46,7 @@ struct Twins {
     dumb: Dumb,
 }
 
-struct World<'a> {
+struct Explorer<'a> {
     tally: &'a mut Tally,
     text: String,
     /// The events since the start.
@@ -65,7 +65,7 @@ fn answers(cluster: &Voters) -> Vec<Answer> {
     cluster.partitions().into_iter().map(answer).collect()
 }
 
-impl World<'_> {
+impl Explorer<'_> {
     /// Applies one event to both and compares them. Returns `None` to end the sequence if the
     /// message order decided the result.
     fn play(&mut self, twins: &Twins, event: Event) -> Option<Twins> {
@@ -106,7 +106,7 @@ impl World<'_> {
 }
 
 /// Each of these methods runs all event sequences of one kind from the given state.
-impl World<'_> {
+impl Explorer<'_> {
     fn all_stories(&mut self, start: &Twins, nodes: u32) {
         self.lost_together(start, nodes);
         self.fallen_apart(start, nodes);
@@ -145,10 +145,10 @@ impl World<'_> {
             let Some(rest) = self.play_on(start, down.clone()) else {
                 continue;
             };
-            self.then(down, |world| {
-                world.play_on(&rest, Event::Up(lost.clone()));
+            self.then(down, |explorer| {
+                explorer.play_on(&rest, Event::Up(lost.clone()));
                 for node in &lost {
-                    world.play_on(&rest, Event::Up(BTreeSet::from([*node])));
+                    explorer.play_on(&rest, Event::Up(BTreeSet::from([*node])));
                 }
             });
         }
@@ -170,16 +170,16 @@ impl World<'_> {
             let Some(apart) = self.play_on(start, split.clone()) else {
                 continue;
             };
-            self.then(split, |world| {
-                world.play_on(&apart, Event::Join);
-                world.play_on(&apart, Event::Reform(*other.first().unwrap()));
+            self.then(split, |explorer| {
+                explorer.play_on(&apart, Event::Join);
+                explorer.play_on(&apart, Event::Reform(*other.first().unwrap()));
                 let config = start.model.config();
                 let memory =
                     config.wait_for_all || config.last_man_standing || config.allow_downscale;
                 for goes in other.iter().filter(|_| !memory) {
                     let more = &one | &BTreeSet::from([*goes]);
                     let less = &other - &more;
-                    world.play_on(&apart, Event::Split(vec![more, less]));
+                    explorer.play_on(&apart, Event::Split(vec![more, less]));
                 }
             });
         }
@@ -206,9 +206,9 @@ impl World<'_> {
             let Some(next) = self.play_on(now, event.clone()) else {
                 continue;
             };
-            self.then(event, |world| {
-                world.play_on(&next, Event::Up(gone));
-                world.lost_in_turn(&next, cleanly);
+            self.then(event, |explorer| {
+                explorer.play_on(&next, Event::Up(gone));
+                explorer.lost_in_turn(&next, cleanly);
             });
         }
     }
@@ -324,23 +324,23 @@ fn every_story_of(text: &str, nodes: u32, tally: &mut Tally) {
                 model: Voters::started(config.clone(), state),
                 dumb: Dumb::started(config.clone(), device_works),
             };
-            let mut world = World {
+            let mut explorer = Explorer {
                 tally,
                 text: text.to_owned(),
                 story: Vec::new(),
                 windows_pass,
             };
             assert_eq!(answers(&start.model), start.dumb.answers(), "{text}");
-            world.all_stories(&start, nodes);
+            explorer.all_stories(&start, nodes);
             if config.qdevice.is_some() {
-                world.device_comes_and_goes(&start, nodes, device_works);
-                world.scattered_before(&start, nodes);
+                explorer.device_comes_and_goes(&start, nodes, device_works);
+                explorer.scattered_before(&start, nodes);
             }
         }
     }
 }
 
-impl World<'_> {
+impl Explorer<'_> {
     /// Splits one group into single nodes before it forms a partition. The qdevice remembers which
     /// nodes had its vote.
     fn scattered_before(&mut self, start: &Twins, nodes: u32) {
@@ -357,8 +357,8 @@ impl World<'_> {
             let Some(scattered) = self.play(start, scatter.clone()) else {
                 continue;
             };
-            self.then(scatter, |world| {
-                world.play(&scattered, Event::Split(vec![one, other]));
+            self.then(scatter, |explorer| {
+                explorer.play(&scattered, Event::Split(vec![one, other]));
             });
         }
     }
@@ -377,12 +377,12 @@ impl World<'_> {
             let Some(rest) = self.play(start, down.clone()) else {
                 continue;
             };
-            self.then(down, |world| {
-                let Some(other) = world.play(&rest, state(!works)) else {
+            self.then(down, |explorer| {
+                let Some(other) = explorer.play(&rest, state(!works)) else {
                     return;
                 };
-                world.then(state(!works), |world| {
-                    world.play(&other, state(works));
+                explorer.then(state(!works), |explorer| {
+                    explorer.play(&other, state(works));
                 });
             });
         }

@@ -47,7 +47,7 @@ struct Block {
 }
 
 #[derive(Default)]
-struct Stage {
+struct Interpreter {
     config: Option<QuorumConfig>,
     cluster: Option<Voters>,
 }
@@ -76,10 +76,10 @@ fn scenarios_match_their_expected_output() {
 /// Runs one file and describes any differences from the expected output.
 fn differences(path: &Path, update: bool) -> Option<String> {
     let text = std::fs::read_to_string(path).unwrap();
-    let mut stage = Stage::default();
+    let mut interpreter = Interpreter::default();
     let (mut output, mut answered) = (String::new(), String::new());
     for block in blocks(&text) {
-        let answer = stage.play(&block.command);
+        let answer = interpreter.play(&block.command);
         if answer != block.answer {
             let _ = writeln!(
                 output,
@@ -158,7 +158,7 @@ fn blocks(text: &str) -> Vec<Block> {
     blocks
 }
 
-impl Stage {
+impl Interpreter {
     fn play(&mut self, command: &str) -> String {
         if let Some(lines) = command.strip_prefix("conf\n") {
             self.cluster = None;

@@ -13,8 +13,8 @@ use facts::identity::ClusterId;
 use quorate_collector as collector;
 
 use super::node::Node;
+use super::simulator::{COLLECTOR, VERSION};
 use super::wire::Wire;
-use super::world::{COLLECTOR, VERSION};
 
 const SLOWEST_LEDGER_MS: u64 = 2_000;
 

@@ -15,10 +15,10 @@ mod centre;
 mod history;
 mod leases;
 mod node;
+mod simulator;
 mod wire;
-mod world;
 
-use world::World;
+use simulator::Simulator;
 
 /// The default number of seeds: about two minutes, or a third of that with `QUORATE_QUICK`.
 fn usual_seeds() -> u64 {
@@ -38,15 +38,15 @@ fn invariants_hold_under_faults() {
     let seeds = first..first + wanted("QUORATE_SEEDS", usual_seeds());
     let (mut events, mut streams, mut restarts, mut incidents, mut leases) = (0, 0, 0, 0, 0);
     for seed in seeds.clone() {
-        let mut world = World::new(seed);
-        world.live();
-        world.come_to_rest();
-        world.check();
-        incidents += world.check_incidents();
-        leases += world.check_leases();
-        events += world.events();
-        streams += world.streams();
-        restarts += world.restarts();
+        let mut simulator = Simulator::new(seed);
+        simulator.live();
+        simulator.come_to_rest();
+        simulator.check();
+        incidents += simulator.check_incidents();
+        leases += simulator.check_leases();
+        events += simulator.events();
+        streams += simulator.streams();
+        restarts += simulator.restarts();
     }
     // The checks above mean nothing if nothing happened.
     assert!(events > 0 && streams > 0 && restarts > 0 && incidents > 0 && leases > 0);
@@ -60,14 +60,14 @@ fn invariants_hold_under_faults() {
 #[test]
 fn same_seed_gives_same_run() {
     let life = |seed| {
-        let mut world = World::new(seed);
-        world.live();
-        world.come_to_rest();
+        let mut simulator = Simulator::new(seed);
+        simulator.live();
+        simulator.come_to_rest();
         (
-            world.events(),
-            world.streams(),
-            world.restarts(),
-            world.now_ms(),
+            simulator.events(),
+            simulator.streams(),
+            simulator.restarts(),
+            simulator.now_ms(),
         )
     };
     assert_eq!(life(7), life(7));

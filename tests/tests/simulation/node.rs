@@ -192,12 +192,12 @@ impl Node {
     pub(crate) fn dial(&mut self, wire: usize, now_ms: u64) {
         let hello = v1::Hello {
             cluster: Some(v1::Cluster {
-                id: super::world::CLUSTER.to_owned(),
+                id: super::simulator::CLUSTER.to_owned(),
                 name: "lab".to_owned(),
             }),
             node: self.name.as_str().to_owned(),
             agent: Some(v1::Software {
-                version: super::world::VERSION.to_owned(),
+                version: super::simulator::VERSION.to_owned(),
                 capabilities: Vec::new(),
             }),
             boot_id: self.boot_id.clone(),

@@ -13,14 +13,14 @@ use crate::identity::membership::NodeClaim;
 use crate::identity::testing::{COLLECTOR, FakeCollector, masked, node};
 
 /// A node of a cluster and a collector.
-struct Stage {
+struct JoinFixture {
     root: tempfile::TempDir,
     collector: FakeCollector,
     member: ClusterMembership,
 }
 
-impl Stage {
-    async fn set() -> Self {
+impl JoinFixture {
+    async fn start() -> Self {
         let root = tempfile::tempdir().unwrap();
         node(root.path(), "pve-01\n");
         let host = Host::live_below(root.path(), &Timeouts::new(Timeouts::FOR_REPORT));
@@ -96,26 +96,26 @@ fn invitation_of(collector: &FakeCollector) -> Invitation {
 
 #[tokio::test]
 async fn join_keeps_the_key_private() {
-    let stage = Stage::set().await;
-    let enrolled = stage.enrolled().await;
+    let fixture = JoinFixture::start().await;
+    let enrolled = fixture.enrolled().await;
     assert_eq!(enrolled.authority.collector, COLLECTOR);
-    assert_eq!(enrolled.cluster, stage.member.cluster);
+    assert_eq!(enrolled.cluster, fixture.member.cluster);
     assert_eq!(enrolled.cluster_name, "lab");
     assert_eq!(enrolled.authority.epoch, 1);
-    assert_eq!(stage.stored().as_ref(), Some(&enrolled));
+    assert_eq!(fixture.stored().as_ref(), Some(&enrolled));
     enrolled.tls().unwrap();
     let mode = |path: PathBuf| fs::metadata(path).unwrap().mode() & 0o7777;
-    let dir = stage.state_dir().join("enrolment/current");
+    let dir = fixture.state_dir().join("enrolment/current");
     assert_eq!(dir, enrolled.dir);
     assert_eq!(mode(dir.join("key.pem")), 0o600);
     assert_eq!(mode(dir.clone()), 0o700);
-    assert_eq!(mode(stage.state_dir().join("enrolment")), 0o700);
+    assert_eq!(mode(fixture.state_dir().join("enrolment")), 0o700);
     for name in ["chain.pem", "trust.pem", "collector.json"] {
         assert!(dir.join(name).is_file(), "{name}");
     }
     let key = fs::read_to_string(dir.join("key.pem")).unwrap();
     let key = pem::parse(key).unwrap();
-    stage.collector.asked(|asked| {
+    fixture.collector.asked(|asked| {
         let request = &asked.enrol[0];
         assert_eq!(request.node, "pve-01");
         assert_eq!(request.nodelist.len(), 8);
@@ -128,92 +128,92 @@ async fn join_keeps_the_key_private() {
 
 #[tokio::test]
 async fn enrolled_node_rejoins_only_with_replace() {
-    let stage = Stage::set().await;
-    let first = stage.enrolled().await;
-    let again = stage.join(&stage.invitation(), false).await.unwrap();
+    let fixture = JoinFixture::start().await;
+    let first = fixture.enrolled().await;
+    let again = fixture.join(&fixture.invitation(), false).await.unwrap();
     assert!(matches!(again, JoinOutcome::Already(known) if known == first));
-    assert_eq!(stage.collector.asked(|asked| asked.enrol.len()), 1);
-    let replaced = stage.join(&stage.invitation(), true).await.unwrap();
+    assert_eq!(fixture.collector.asked(|asked| asked.enrol.len()), 1);
+    let replaced = fixture.join(&fixture.invitation(), true).await.unwrap();
     assert!(matches!(replaced, JoinOutcome::Now(_)));
-    assert!(stage.stored().is_some());
+    assert!(fixture.stored().is_some());
 }
 
 #[tokio::test]
 async fn join_names_the_current_collector_until_the_node_leaves() {
-    let stage = Stage::set().await;
-    let first = stage.enrolled().await;
+    let fixture = JoinFixture::start().await;
+    let first = fixture.enrolled().await;
     let second = FakeCollector::start().await;
     let refusal = Status::failed_precondition("enrolled elsewhere");
     second.answers(|answers| {
         answers.collector = OTHER.to_owned();
         answers.refusal = Some(refusal);
     });
-    stage
+    fixture
         .join(&invitation_of(&second), false)
         .await
         .unwrap_err();
     let named = second.asked(|asked| asked.enrol[0].authority.clone().unwrap());
     assert_eq!((named.collector.as_str(), named.epoch), (COLLECTOR, 1));
-    assert_eq!(stage.stored().as_ref(), Some(&first));
+    assert_eq!(fixture.stored().as_ref(), Some(&first));
 
-    assert!(NodeEnrolment::remove(&stage.state_dir()).unwrap());
-    assert!(!NodeEnrolment::remove(&stage.state_dir()).unwrap());
+    assert!(NodeEnrolment::remove(&fixture.state_dir()).unwrap());
+    assert!(!NodeEnrolment::remove(&fixture.state_dir()).unwrap());
     second.answers(|answers| answers.refusal = None);
-    stage.join(&invitation_of(&second), false).await.unwrap();
+    fixture.join(&invitation_of(&second), false).await.unwrap();
     assert_eq!(second.asked(|asked| asked.enrol[1].authority.clone()), None);
     // A stream to the first collector that is still open cannot change the new enrolment.
     let stale = first.store_epoch(9);
     assert!(matches!(stale, Err(EnrolledError::Gone { .. })));
-    let stored = stage.stored().unwrap().authority;
+    let stored = fixture.stored().unwrap().authority;
     assert_eq!((stored.collector.as_str(), stored.epoch), (OTHER, 1));
 }
 
 #[tokio::test]
 async fn highest_epoch_is_kept_until_the_node_joins_again() {
-    let stage = Stage::set().await;
-    let first = stage.enrolled().await;
+    let fixture = JoinFixture::start().await;
+    let first = fixture.enrolled().await;
     let restored = first.store_epoch(7).unwrap();
     assert!(restored.needs_new_stream(&first));
     // The old collector answers again.
     restored.store_epoch(1).unwrap();
     first.store_epoch(2).unwrap();
-    assert_eq!(stage.stored().unwrap().authority.epoch, 7);
-    stage.join(&stage.invitation(), true).await.unwrap();
-    assert_eq!(stage.stored().unwrap().authority.epoch, 1);
+    assert_eq!(fixture.stored().unwrap().authority.epoch, 7);
+    fixture.join(&fixture.invitation(), true).await.unwrap();
+    assert_eq!(fixture.stored().unwrap().authority.epoch, 1);
 }
 
 #[tokio::test]
 async fn token_is_not_sent_to_the_wrong_collector() {
-    let stage = Stage::set().await;
+    let fixture = JoinFixture::start().await;
     let other = FakeCollector::start().await;
     let invitation = Invitation {
-        address: stage.collector.address(),
+        address: fixture.collector.address(),
         token: other.token(),
     };
-    let why = stage.join(&invitation, false).await.unwrap_err();
+    let why = fixture.join(&invitation, false).await.unwrap_err();
     expect!["the token does not match the collector at ADDRESS, and was not sent. Check the address; if the collector has a new CA, create a new token"].assert_eq(&masked(&why));
-    assert_eq!(stage.collector.asked(|asked| asked.enrol.len()), 0);
-    assert_eq!(stage.stored(), None);
+    assert_eq!(fixture.collector.asked(|asked| asked.enrol.len()), 0);
+    assert_eq!(fixture.stored(), None);
 }
 
 #[tokio::test]
 async fn refusal_includes_the_collectors_message() {
-    let stage = Stage::set().await;
-    let refuse = |status: Status| stage.collector.answers(|all| all.refusal = Some(status));
+    let fixture = JoinFixture::start().await;
+    let refuse = |status: Status| fixture.collector.answers(|all| all.refusal = Some(status));
     refuse(Status::unauthenticated(
         "the token is used up; make a new one with `quorate-collector token create`",
     ));
-    stage.check_refused(&expect!["the collector refuses the token: the token is used up; make a new one with `quorate-collector token create`"]).await;
+    fixture.check_refused(&expect!["the collector refuses the token: the token is used up; make a new one with `quorate-collector token create`"]).await;
     refuse(Status::failed_precondition(
         "the CA of the cluster has changed",
     ));
-    stage
+    fixture
         .check_refused(&expect![
             "the collector refuses: the CA of the cluster has changed"
         ])
         .await;
     refuse(Status::internal("disk full"));
-    stage
+    fixture
         .check_refused(&expect![[
             r#"the collector could not answer: code: 'Internal error', message: "disk full""#
         ]])
@@ -222,13 +222,16 @@ async fn refusal_includes_the_collectors_message() {
 
 #[tokio::test]
 async fn retry_with_same_token_reuses_the_key() {
-    let stage = Stage::set().await;
+    let fixture = JoinFixture::start().await;
     let lost = Status::unavailable("the connection broke");
-    stage.collector.answers(|all| all.refusal = Some(lost));
-    let invitation = stage.invitation();
-    stage.join(&invitation, false).await.unwrap_err();
-    stage.join(&invitation, false).await.unwrap_err();
-    stage.join(&stage.invitation(), false).await.unwrap_err();
+    fixture.collector.answers(|all| all.refusal = Some(lost));
+    let invitation = fixture.invitation();
+    fixture.join(&invitation, false).await.unwrap_err();
+    fixture.join(&invitation, false).await.unwrap_err();
+    fixture
+        .join(&fixture.invitation(), false)
+        .await
+        .unwrap_err();
     let keys = |asked: &crate::identity::testing::Asked| {
         let keys = asked.enrol.iter().map(|asked| {
             let der = asked.certificate_request.clone();
@@ -237,104 +240,104 @@ async fn retry_with_same_token_reuses_the_key() {
         });
         keys.collect::<Vec<_>>()
     };
-    let keys = stage.collector.asked(keys);
+    let keys = fixture.collector.asked(keys);
     assert_eq!(keys[0], keys[1]);
     assert_ne!(keys[0], keys[2], "another token, another key");
-    stage.collector.answers(|all| all.refusal = None);
-    stage.enrolled().await;
-    let left = fs::read_dir(stage.state_dir().join("enrolment")).unwrap();
+    fixture.collector.answers(|all| all.refusal = None);
+    fixture.enrolled().await;
+    let left = fs::read_dir(fixture.state_dir().join("enrolment")).unwrap();
     assert_eq!(left.count(), 3, "lock, link and one state");
 }
 
 #[tokio::test]
 async fn unreachable_collector_error_has_hints() {
-    let stage = Stage::set().await;
+    let fixture = JoinFixture::start().await;
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap().to_string();
     drop(free);
     let invitation = Invitation {
         address,
-        token: stage.collector.token(),
+        token: fixture.collector.token(),
     };
-    let why = stage.join(&invitation, false).await.unwrap_err();
+    let why = fixture.join(&invitation, false).await.unwrap_err();
     expect!["cannot reach the collector at ADDRESS. Check that it runs, and that no firewall blocks the port. The port is open only while a token is valid (`quorate-collector token create`): no connection to ADDRESS: Connection refused (os error 111)"].assert_eq(&masked(&why));
 }
 
 #[tokio::test]
 async fn invalid_answer_is_not_stored() {
-    let stage = Stage::set().await;
+    let fixture = JoinFixture::start().await;
     let day = SignedDuration::from_hours(24);
-    let tamper = |tamper| stage.collector.answers(|answers| answers.tamper = tamper);
+    let tamper = |tamper| fixture.collector.answers(|answers| answers.tamper = tamper);
     tamper(|answer| answer.credentials = None);
-    stage
+    fixture
         .check_refused(&expect![
             "the collector's answer is invalid: the certificate is missing"
         ])
         .await;
     tamper(|answer| answer.addresses.clear());
-    stage
+    fixture
         .check_refused(&expect![
             "the collector's answer is invalid: the collector's address is missing"
         ])
         .await;
     tamper(|answer| answer.authority.as_mut().unwrap().collector = "../../etc".to_owned());
-    stage
+    fixture
         .check_refused(&expect![[
             r#"the collector's answer is invalid: the collector's id "../../etc" is invalid"#
         ]])
         .await;
     tamper(|answer| answer.authority.as_mut().unwrap().collector.clear());
-    stage
+    fixture
         .check_refused(&expect![[
             r#"the collector's answer is invalid: the collector's id "" is invalid"#
         ]])
         .await;
     tamper(|answer| answer.authority = None);
-    stage
+    fixture
         .check_refused(&expect![
             "the collector's answer is invalid: the authority is missing"
         ])
         .await;
     tamper(|answer| answer.credentials.as_mut().unwrap().trust.clear());
-    stage.check_refused(&expect!["the collector's answer is invalid: cannot use its certificates with this node's key: no trusted CA is known"]).await;
+    fixture.check_refused(&expect!["the collector's answer is invalid: cannot use its certificates with this node's key: no trusted CA is known"]).await;
     tamper(|answer| {
         let credentials = answer.credentials.as_mut().unwrap();
         credentials.chain = credentials.trust.clone();
     });
-    stage.check_refused(&expect!["the collector's answer is invalid: its certificate is for nothing, not for quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/node/pve-01"]).await;
+    fixture.check_refused(&expect!["the collector's answer is invalid: its certificate is for nothing, not for quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/node/pve-01"]).await;
     tamper(|_| {});
-    stage
+    fixture
         .collector
         .answers(|answers| answers.certificate_life = (day, day * 30));
-    stage.check_refused(&expect!["the collector's answer is invalid: its certificate is valid from TIME to TIME, and this node's clock says TIME"]).await;
+    fixture.check_refused(&expect!["the collector's answer is invalid: its certificate is valid from TIME to TIME, and this node's clock says TIME"]).await;
 }
 
 #[tokio::test]
 async fn expired_enrolment_is_replaced() {
-    let stage = Stage::set().await;
-    stage.enrolled().await;
+    let fixture = JoinFixture::start().await;
+    fixture.enrolled().await;
     let later = Timestamp::now() + SignedDuration::from_hours(24 * 40);
-    assert!(stage.stored().unwrap().not_after() < later);
+    assert!(fixture.stored().unwrap().not_after() < later);
     let (from, to) = (
         SignedDuration::from_hours(24 * 39),
         SignedDuration::from_hours(24 * 69),
     );
-    stage
+    fixture
         .collector
         .answers(|answers| answers.certificate_life = (from, to));
-    let invitation = stage.invitation();
-    let joined = stage.join_at(&invitation, false, later).await;
+    let invitation = fixture.invitation();
+    let joined = fixture.join_at(&invitation, false, later).await;
     assert!(matches!(joined, Ok(JoinOutcome::Now(_))));
 }
 
 #[tokio::test]
 async fn expired_collector_certificate_points_to_clocks() {
-    let stage = Stage::set().await;
+    let fixture = JoinFixture::start().await;
     let late = FakeCollector::start_until(2001).await;
     let invitation = Invitation {
         address: late.address(),
         token: late.token(),
     };
-    let why = stage.join(&invitation, false).await.unwrap_err();
+    let why = fixture.join(&invitation, false).await.unwrap_err();
     expect!["the certificate of the collector at ADDRESS is not valid at this node's time (TIME): check the clocks of both machines"].assert_eq(&masked(&why));
 }

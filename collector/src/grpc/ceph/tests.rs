@@ -150,12 +150,12 @@ fn answer(reply: Reply, question: &v1::CephOkToStop) -> Option<v1::probe_answer:
     }
 }
 
-struct Stage {
+struct FakeCephCluster {
     keeper: Keeper,
     received: Vec<Received>,
 }
 
-impl Stage {
+impl FakeCephCluster {
     /// Sets up three nodes with Ceph. `second` and `third` are how pve-02 and pve-03 answer about
     /// pve-01.
     async fn of(second: Reply, third: Reply) -> Self {
@@ -200,18 +200,18 @@ fn are_yes(answers: &[CephAnswer]) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_callers_share_one_query() {
-    let stage = Stage::of(Reply::Yes, Reply::Yes).await;
-    let (one, other) = tokio::join!(stage.ask(), stage.ask());
+    let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
+    let (one, other) = tokio::join!(cluster.ask(), cluster.ask());
     assert!(are_yes(&one), "{one:?}");
     assert_eq!(one, other);
     let expect = ["pve-02 KIND_MON pve-01", "pve-03 KIND_OSD 0 1"];
-    assert_eq!(stage.received(), expect);
+    assert_eq!(cluster.received(), expect);
     tokio::time::sleep(Duration::from_millis(SHARED_MS)).await;
-    assert_eq!(stage.ask().await, one);
-    assert!(stage.received().is_empty());
+    assert_eq!(cluster.ask().await, one);
+    assert!(cluster.received().is_empty());
     tokio::time::sleep(Duration::from_millis(1)).await;
-    assert!(are_yes(&stage.ask().await));
-    assert_eq!(stage.received(), expect);
+    assert!(are_yes(&cluster.ask().await));
+    assert_eq!(cluster.received(), expect);
 }
 
 #[tokio::test(start_paused = true)]
@@ -231,18 +231,18 @@ async fn cluster_without_ceph_is_not_queried() {
 
 #[tokio::test(start_paused = true)]
 async fn silent_node_falls_back_to_another() {
-    let stage = Stage::of(Reply::Nothing, Reply::Yes).await;
+    let cluster = FakeCephCluster::of(Reply::Nothing, Reply::Yes).await;
     let before = Instant::now();
-    let answers = stage.ask().await;
+    let answers = cluster.ask().await;
     assert!(are_yes(&answers), "{answers:?}");
     assert_eq!(answers[0].node.as_str(), "pve-03");
     assert!(before.elapsed() <= ONE_NODE + Duration::from_millis(10));
     // The answer's age counts from the query to the fallback node.
     assert!(answers[0].asked_at_ms >= answers[1].asked_at_ms + 4_000);
 
-    let stage = Stage::of(Reply::Nothing, Reply::Nothing).await;
+    let cluster = FakeCephCluster::of(Reply::Nothing, Reply::Nothing).await;
     let before = Instant::now();
-    let answers = stage.ask().await;
+    let answers = cluster.ask().await;
     let why = answers[1].said.clone().unwrap_err();
     expect!["the Ceph query via pve-03 timed out; the Ceph query via pve-02 timed out"]
         .assert_eq(&why);
@@ -251,23 +251,23 @@ async fn silent_node_falls_back_to_another() {
 
 #[tokio::test(start_paused = true)]
 async fn failure_is_reported_and_cached_briefly() {
-    let stage = Stage::of(Reply::TooOften, Reply::Nonsense).await;
-    let why = stage.ask().await[0].said.clone().unwrap_err();
+    let cluster = FakeCephCluster::of(Reply::TooOften, Reply::Nonsense).await;
+    let why = cluster.ask().await[0].said.clone().unwrap_err();
     expect!["pve-02 cannot answer: asked 6 times in 60 s; ask again later; cannot read the answer of pve-03: missing field `what` at line 1 column 2"].assert_eq(&why);
-    assert_eq!(stage.received().len(), 4);
-    stage.ask().await;
-    assert!(stage.received().is_empty());
+    assert_eq!(cluster.received().len(), 4);
+    cluster.ask().await;
+    assert!(cluster.received().is_empty());
     tokio::time::sleep(Duration::from_millis(NONE_SHARED_MS + 1)).await;
-    stage.ask().await;
-    assert_eq!(stage.received().len(), 4);
+    cluster.ask().await;
+    assert_eq!(cluster.received().len(), 4);
 }
 
-async fn begin(stage: &Stage, ceph: Vec<CephAnswer>) -> LeaseAnswer {
+async fn begin(cluster: &FakeCephCluster, ceph: Vec<CephAnswer>) -> LeaseAnswer {
     let ask = LeaseRequest::Begin(actor::begin(FreshAnswers {
         ceph,
         hanging: Vec::new(),
     }));
-    stage.keeper.lease(ask).await.unwrap()
+    cluster.keeper.lease(ask).await.unwrap()
 }
 
 /// Returns the verdict's Ceph reasons. The other checks do not matter here.
@@ -282,22 +282,22 @@ fn of_ceph(response: &LeaseAnswer) -> Vec<ReasonKind> {
 #[tokio::test(start_paused = true)]
 async fn lease_verdict_uses_attached_answers_and_their_age() {
     use ReasonKind::{CephHealth, CephNoAnswer, CephNotAsked, CephOk};
-    let stage = Stage::of(Reply::Yes, Reply::Yes).await;
-    let answers = stage.ask().await;
-    let response = begin(&stage, answers.clone()).await;
+    let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
+    let answers = cluster.ask().await;
+    let response = begin(&cluster, answers.clone()).await;
     assert_eq!(
         of_ceph(&response),
         [CephHealth, CephOk, CephOk],
         "{response:?}"
     );
-    let response = begin(&stage, Vec::new()).await;
+    let response = begin(&cluster, Vec::new()).await;
     assert_eq!(of_ceph(&response), [CephNotAsked, CephNotAsked, CephHealth]);
     // The node has one more OSD than the question covered.
     let mut fewer = answers.clone();
     fewer[1].question.ids.remove("1");
-    let response = begin(&stage, fewer).await;
+    let response = begin(&cluster, fewer).await;
     assert_eq!(of_ceph(&response), [CephNotAsked, CephHealth, CephOk]);
     tokio::time::sleep(Duration::from_millis(OLDEST_ANSWER_MS + 1)).await;
-    let response = begin(&stage, answers).await;
+    let response = begin(&cluster, answers).await;
     assert_eq!(of_ceph(&response), [CephNoAnswer, CephNoAnswer, CephHealth]);
 }

@@ -20,12 +20,12 @@ fn node(name: &str) -> NodeName {
 }
 
 /// A ledger that grows by one decision at a time.
-struct World {
+struct HistoryFixture {
     ledger: Arc<Memory>,
     revision: u64,
 }
 
-impl World {
+impl HistoryFixture {
     fn new() -> Self {
         Self {
             ledger: Arc::new(Memory::new()),
@@ -130,15 +130,15 @@ fn all() -> HistoryRequest {
     }
 }
 
-fn two_nodes() -> World {
-    let mut world = World::new();
-    world.event("pve-01", 1, 1_000);
-    world.event("pve-02", 1, 2_000);
-    world.open(1, "pve-01", 2_000);
-    world.event("pve-01", 2, 3_000);
+fn two_nodes() -> HistoryFixture {
+    let mut fixture = HistoryFixture::new();
+    fixture.event("pve-01", 1, 1_000);
+    fixture.event("pve-02", 1, 2_000);
+    fixture.open(1, "pve-01", 2_000);
+    fixture.event("pve-01", 2, 3_000);
     let why = CloseReason::NotFoundAnyMore;
-    world.step(1, 4_000, IncidentStep::Closed { why });
-    world
+    fixture.step(1, 4_000, IncidentStep::Closed { why });
+    fixture
 }
 
 const EXPECTED: [&str; 5] = [
@@ -158,50 +158,50 @@ async fn entries_are_ordered_by_storage_time() {
 
 #[tokio::test]
 async fn last_counts_events_and_steps_together() {
-    let world = two_nodes();
+    let fixture = two_nodes();
     for last in 0..=6 {
         let wanted = HistoryRequest {
             last: Some(last),
             ..all()
         };
-        let (lines, _) = world.read(wanted).await;
+        let (lines, _) = fixture.read(wanted).await;
         assert_eq!(lines, EXPECTED[5 - last.min(5)..], "{last}");
     }
 }
 
 #[tokio::test]
 async fn node_filter_selects_its_events_and_incidents() {
-    let world = two_nodes();
+    let fixture = two_nodes();
     let of = |name: &str| HistoryRequest {
         node: Some(node(name)),
         ..all()
     };
-    let (lines, _) = world.read(of("pve-02")).await;
+    let (lines, _) = fixture.read(of("pve-02")).await;
     assert_eq!(lines, EXPECTED[1..2]);
-    let (lines, _) = world.read(of("pve-01")).await;
+    let (lines, _) = fixture.read(of("pve-01")).await;
     assert_eq!(lines, [EXPECTED[0], EXPECTED[2], EXPECTED[3], EXPECTED[4]]);
 }
 
 #[tokio::test]
 async fn since_excludes_older_entries() {
-    let world = two_nodes();
+    let fixture = two_nodes();
     let since = |unix_ms| HistoryRequest {
         since_unix_ms: Some(unix_ms),
         ..all()
     };
-    assert_eq!(world.read(since(2_000)).await.0, EXPECTED[1..]);
-    assert_eq!(world.read(since(2_001)).await.0, EXPECTED[3..]);
-    assert!(world.read(since(5_000)).await.0.is_empty());
+    assert_eq!(fixture.read(since(2_000)).await.0, EXPECTED[1..]);
+    assert_eq!(fixture.read(since(2_001)).await.0, EXPECTED[3..]);
+    assert!(fixture.read(since(5_000)).await.0.is_empty());
 }
 
 #[tokio::test]
 async fn resuming_from_a_cursor_returns_the_rest() {
-    let mut world = World::new();
+    let mut fixture = HistoryFixture::new();
     for number in 1..=1_200 {
-        world.event("pve-01", number, i64::try_from(number).unwrap());
+        fixture.event("pve-01", number, i64::try_from(number).unwrap());
     }
-    world.open(1, "pve-01", 700);
-    let (lines, _) = world.read(all()).await;
+    fixture.open(1, "pve-01", 700);
+    let (lines, _) = fixture.read(all()).await;
     assert_eq!(lines.len(), 1_201);
     assert_eq!(lines[700], "#1 opened, warning: about pve-01");
     for stop in [0, 499, 500, 700, 701, 1_200] {
@@ -212,7 +212,7 @@ async fn resuming_from_a_cursor_returns_the_rest() {
             }),
             ..all()
         };
-        let (rest, _) = world.read(wanted).await;
+        let (rest, _) = fixture.read(wanted).await;
         let from = usize::try_from(stop).unwrap() + usize::from(stop > 700);
         assert_eq!(rest, lines[from..], "{stop}");
     }
@@ -220,10 +220,10 @@ async fn resuming_from_a_cursor_returns_the_rest() {
 
 #[tokio::test]
 async fn cursor_beyond_the_ledger_is_refused() {
-    let world = two_nodes();
+    let fixture = two_nodes();
     let (parts, _answered) = mpsc::channel(1);
     let reading = HistoryReader {
-        ledger: Arc::clone(&world.ledger) as Arc<dyn Ledger>,
+        ledger: Arc::clone(&fixture.ledger) as Arc<dyn Ledger>,
         cluster: cluster(),
         wanted: HistoryRequest {
             after: Some(v1::HistoryCursor { event: 9, step: 0 }),

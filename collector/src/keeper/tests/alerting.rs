@@ -37,33 +37,33 @@ fn policy() -> Arc<Policy> {
     })
 }
 
-fn bond(world: &World, is_good: bool) -> v1::Fact {
+fn bond(harness: &KeeperHarness, is_good: bool) -> v1::Fact {
     let state = if is_good { "up" } else { "down" };
     let json = format!(
         r#"[{{"name":"bond0","slaves":[
         {{"name":"eno1","mii_status":"up","speed_unknown":false}},
         {{"name":"eno2","mii_status":"{state}","speed_unknown":false}}]}}]"#
     );
-    known(v1::Family::Bonds, &json, UP_MS + world.now.mono_ms)
+    known(v1::Family::Bonds, &json, UP_MS + harness.now.mono_ms)
 }
 
 /// Builds a world in which a bond has lost a port, with the alert pending for two receivers.
-fn alerted(ledger: Arc<Memory>) -> (World, StreamId) {
-    let mut world = World::with(ledger, 1);
-    world.state.alert_by(policy());
-    let stream = world.open(hello("pve-01"));
-    let fact = bond(&world, false);
-    world.say(stream, report(1, vec![fact]));
-    goes_on(&mut world, stream, 1, LASTS_MS);
-    (world, stream)
+fn alerted(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
+    let mut harness = KeeperHarness::with(ledger, 1);
+    harness.state.alert_by(policy());
+    let stream = harness.open(hello("pve-01"));
+    let fact = bond(&harness, false);
+    harness.say(stream, report(1, vec![fact]));
+    goes_on(&mut harness, stream, 1, LASTS_MS);
+    (harness, stream)
 }
 
 /// Sends heartbeats with this revision for `ms`.
-fn goes_on(world: &mut World, stream: StreamId, revision: u64, ms: u64) {
+fn goes_on(harness: &mut KeeperHarness, stream: StreamId, revision: u64, ms: u64) {
     for _ in 0..ms / 2_000 {
-        let number = world.now.mono_ms / 2_000 + 1;
-        world.say(stream, FromAgent::Heartbeat(heartbeat(number, revision)));
-        world.advance(2_000);
+        let number = harness.now.mono_ms / 2_000 + 1;
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, revision)));
+        harness.advance(2_000);
     }
 }
 
@@ -74,20 +74,20 @@ fn pending(alerts: &Alerts, receiver: &str) -> Vec<(u64, MessageKind)> {
         .collect()
 }
 
-fn arrives(world: &mut World, id: u64, receiver: &str) {
+fn arrives(harness: &mut KeeperHarness, id: u64, receiver: &str) {
     let step = AlertStep::Delivered {
         id,
         receiver: receiver.to_owned(),
         receipt: Some("1".to_owned()),
     };
-    world.state.settled(step, world.now);
-    world.work();
+    harness.state.settled(step, harness.now);
+    harness.work();
 }
 
 #[test]
 fn alert_stays_pending_until_delivered() {
-    let (mut world, _) = alerted(Arc::new(Memory::new()));
-    let alerts = world.view().alerts;
+    let (mut harness, _) = alerted(Arc::new(Memory::new()));
+    let alerts = harness.view().alerts;
     for receiver in ["mail", "slack"] {
         assert_eq!(pending(&alerts, receiver), [(1, MessageKind::Opened)]);
     }
@@ -102,12 +102,12 @@ fn alert_stays_pending_until_delivered() {
             message.incident, message.cluster_id
         )
     );
-    arrives(&mut world, 1, "slack");
-    let alerts = world.view().alerts;
+    arrives(&mut harness, 1, "slack");
+    let alerts = harness.view().alerts;
     assert_eq!(pending(&alerts, "slack"), []);
     assert_eq!(pending(&alerts, "mail"), [(1, MessageKind::Opened)]);
 
-    let mut again = World::with(Arc::clone(&world.ledger), 2);
+    let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 2);
     again.state.alert_by(policy());
     again.advance(60_000);
     let alerts = again.view().alerts;
@@ -121,11 +121,11 @@ fn alert_stays_pending_until_delivered() {
 
 #[test]
 fn resolution_is_queued_once_after_the_opening() {
-    let (mut world, stream) = alerted(Arc::new(Memory::new()));
-    let fact = bond(&world, true);
-    world.say(stream, report(2, vec![fact]));
-    goes_on(&mut world, stream, 2, 40_000);
-    let alerts = world.view().alerts;
+    let (mut harness, stream) = alerted(Arc::new(Memory::new()));
+    let fact = bond(&harness, true);
+    harness.say(stream, report(2, vec![fact]));
+    goes_on(&mut harness, stream, 2, 40_000);
+    let alerts = harness.view().alerts;
     assert_eq!(
         pending(&alerts, "mail"),
         [(1, MessageKind::Opened), (2, MessageKind::Over)]
@@ -134,53 +134,53 @@ fn resolution_is_queued_once_after_the_opening() {
 
 #[test]
 fn alerts_continue_while_the_ledger_is_unwritable() {
-    let mut world = World::new();
-    world.state.alert_by(policy());
-    world.is_stuck = true;
-    let stream = world.open(hello("pve-01"));
-    let fact = bond(&world, false);
-    world.say(stream, report(1, vec![fact]));
-    goes_on(&mut world, stream, 1, LASTS_MS);
-    let view = world.view();
+    let mut harness = KeeperHarness::new();
+    harness.state.alert_by(policy());
+    harness.is_stuck = true;
+    let stream = harness.open(hello("pve-01"));
+    let fact = bond(&harness, false);
+    harness.say(stream, report(1, vec![fact]));
+    goes_on(&mut harness, stream, 1, LASTS_MS);
+    let view = harness.view();
     assert!(!view.are_alerts_kept);
     assert_eq!(pending(&view.alerts, "mail"), [(1, MessageKind::Opened)]);
-    world.unstick();
-    let view = world.view();
+    harness.unstick();
+    let view = harness.view();
     assert!(view.are_alerts_kept);
     assert_eq!(pending(&view.alerts, "mail"), [(1, MessageKind::Opened)]);
 }
 
 #[test]
 fn silence_needs_a_selector_and_delays_alerts() {
-    let mut world = World::new();
-    world.state.alert_by(policy());
-    let silence = |subject: Option<&str>, world: &World| {
+    let mut harness = KeeperHarness::new();
+    harness.state.alert_by(policy());
+    let silence = |subject: Option<&str>, harness: &KeeperHarness| {
         SilenceRequest::Silence(Silence {
             id: 0,
             rule: None,
             subject: subject.map(|subject| subject.to_owned().try_into().unwrap()),
             incident: None,
             from_unix_ms: 0,
-            until_unix_ms: world.now.unix_ms + 60_000,
+            until_unix_ms: harness.now.unix_ms + 60_000,
             by: "anna".to_owned(),
             reason: "new cables".to_owned(),
             ended_by: None,
         })
     };
-    let ask = silence(None, &world);
-    let refused = world.state.ask_alerts(1, &ask, world.now);
+    let ask = silence(None, &harness);
+    let refused = harness.state.ask_alerts(1, &ask, harness.now);
     assert!(matches!(refused, Some(AlertAnswer::Refused(_))));
-    let ask = silence(Some("pve-01"), &world);
-    assert_eq!(world.state.ask_alerts(2, &ask, world.now), None);
-    world.work();
-    assert!(matches!(&world.alerted[..], [(2, AlertAnswer::Done(_))]));
-    let stream = world.open(hello("pve-01"));
-    let fact = bond(&world, false);
-    world.say(stream, report(1, vec![fact]));
-    goes_on(&mut world, stream, 1, 50_000);
-    assert_eq!(pending(&world.view().alerts, "mail"), []);
-    goes_on(&mut world, stream, 1, 80_000);
-    let alerts = world.view().alerts;
+    let ask = silence(Some("pve-01"), &harness);
+    assert_eq!(harness.state.ask_alerts(2, &ask, harness.now), None);
+    harness.work();
+    assert!(matches!(&harness.alerted[..], [(2, AlertAnswer::Done(_))]));
+    let stream = harness.open(hello("pve-01"));
+    let fact = bond(&harness, false);
+    harness.say(stream, report(1, vec![fact]));
+    goes_on(&mut harness, stream, 1, 50_000);
+    assert_eq!(pending(&harness.view().alerts, "mail"), []);
+    goes_on(&mut harness, stream, 1, 80_000);
+    let alerts = harness.view().alerts;
     assert_eq!(
         pending(&alerts, "mail"),
         [(1, MessageKind::Opened)],
@@ -190,46 +190,46 @@ fn silence_needs_a_selector_and_delays_alerts() {
 
 #[test]
 fn slow_ledger_does_not_resend_delivered_alerts() {
-    let mut world = World::new();
+    let mut harness = KeeperHarness::new();
     let mut policy = Policy::clone(&policy());
     policy.routes[0].rules = vec!["pmxcfs-silent".to_owned().try_into().unwrap()];
-    world.state.alert_by(Arc::new(policy));
-    let stream = world.open(hello("pve-01"));
+    harness.state.alert_by(Arc::new(policy));
+    let stream = harness.open(hello("pve-01"));
     // This alert is queued at once, in the append that opens its incident.
     let fact = v1::Fact {
         family: v1::Family::Members.into(),
         read_at_boottime_ms: UP_MS,
         state: Some(v1::fact::State::Failed(ReadError::other("it hangs").into())),
     };
-    world.say(stream, report(1, vec![fact]));
-    goes_on(&mut world, stream, 1, 6_000);
-    world.is_stuck = true;
-    goes_on(&mut world, stream, 1, 6_000);
+    harness.say(stream, report(1, vec![fact]));
+    goes_on(&mut harness, stream, 1, 6_000);
+    harness.is_stuck = true;
+    goes_on(&mut harness, stream, 1, 6_000);
     let mut outbox = Outbox::new("mail");
-    let next = |world: &mut World, outbox: &mut Outbox| {
-        let next = outbox.next(&[Arc::new(world.view())]);
+    let next = |harness: &mut KeeperHarness, outbox: &mut Outbox| {
+        let next = outbox.next(&[Arc::new(harness.view())]);
         next.map(|next| (next.alert.id, next.is_recorded))
     };
-    assert_eq!(next(&mut world, &mut outbox), Some((1, false)));
-    let pending = Arc::clone(world.view().alerts.owed().next().unwrap());
+    assert_eq!(next(&mut harness, &mut outbox), Some((1, false)));
+    let pending = Arc::clone(harness.view().alerts.owed().next().unwrap());
     outbox.settle(&cluster(), &pending, Some("1"));
-    arrives(&mut world, 1, "mail");
-    assert_eq!(next(&mut world, &mut outbox), None);
+    arrives(&mut harness, 1, "mail");
+    assert_eq!(next(&mut harness, &mut outbox), None);
     // The append in flight reaches the disk, while the delivery record still waits.
-    let first = world.stuck.remove(0);
-    world.ask(first);
-    world.work();
-    let view = world.view();
+    let first = harness.stuck.remove(0);
+    harness.ask(first);
+    harness.work();
+    let view = harness.view();
     assert!(view.are_alerts_kept);
     assert_eq!(
         pending_for_mail(&view.alerts_kept),
         1,
         "the disk knows nothing"
     );
-    assert_eq!(next(&mut world, &mut outbox), None);
-    world.unstick();
-    assert_eq!(pending_for_mail(&world.view().alerts_kept), 0);
-    assert_eq!(next(&mut world, &mut outbox), None);
+    assert_eq!(next(&mut harness, &mut outbox), None);
+    harness.unstick();
+    assert_eq!(pending_for_mail(&harness.view().alerts_kept), 0);
+    assert_eq!(next(&mut harness, &mut outbox), None);
 }
 
 fn pending_for_mail(alerts: &Alerts) -> usize {

@@ -34,29 +34,29 @@ fn policy() -> Arc<Policy> {
 
 #[test]
 fn contest_stops_leases_but_not_alerts() {
-    let mut world = World::new();
-    world.state.alert_by(policy());
-    let stream = world.open(hello_with_authority("pve-01", COLLECTOR, own().epoch + 1));
+    let mut harness = KeeperHarness::new();
+    harness.state.alert_by(policy());
+    let stream = harness.open(hello_with_authority("pve-01", COLLECTOR, own().epoch + 1));
     let alone = r#"{"node_id":1,"quorate":false,"total_votes":1,"expected_votes":3,"quorum":2,
         "members":[{"node_id":1,"votes":1}]}"#;
     let corosync = known(v1::Family::Corosync, alone, UP_MS);
-    world.say(stream, report(1, vec![corosync]));
+    harness.say(stream, report(1, vec![corosync]));
     for number in 1..=5 {
-        world.say(stream, FromAgent::Heartbeat(heartbeat(number, 1)));
-        world.advance(2_000);
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 1)));
+        harness.advance(2_000);
     }
 
     let begin = LeaseRequest::Begin(BeginLease {
         overrides: true,
         ..actor::begin(FreshAnswers::default())
     });
-    let refused = world.state.lease(1, &begin, world.now).unwrap_err();
+    let refused = harness.state.lease(1, &begin, harness.now).unwrap_err();
     assert_eq!(refused.lease, None);
     let verdict = refused.verdict.unwrap();
     assert_eq!(verdict.answer, Answer::Unknown);
     assert_eq!(verdict.reasons[0].kind, ReasonKind::AuthorityUnsettled);
 
-    let views = [Arc::new(world.view())];
+    let views = [Arc::new(harness.view())];
     let next = Outbox::new("mail").next(&views).unwrap();
     assert_eq!(next.alert.message.rule.to_string(), "corosync-quorum-lost");
 }

@@ -16,32 +16,32 @@ const SETTLED_MS: u64 = 5_500;
 const TRANSIT_MS: u64 = 4_000;
 
 /// Builds a fresh reading of a bond with one port up and one down.
-fn bond_of(world: &World) -> v1::Fact {
-    known(v1::Family::Bonds, BOND, UP_MS + world.now.mono_ms)
+fn bond_of(harness: &KeeperHarness) -> v1::Fact {
+    known(v1::Family::Bonds, BOND, UP_MS + harness.now.mono_ms)
 }
 
 /// Returns the numbers of the rule's open incidents.
-fn open(world: &mut World) -> Vec<u64> {
-    let view = world.view();
+fn open(harness: &mut KeeperHarness) -> Vec<u64> {
+    let view = harness.view();
     let open = view.incidents.open().filter(|open| open.rule == RULE);
     open.map(|open| open.number).collect()
 }
 
-fn is_found(world: &mut World) -> bool {
-    world.view().found.iter().any(|found| found.rule == RULE)
+fn is_found(harness: &mut KeeperHarness) -> bool {
+    harness.view().found.iter().any(|found| found.rule == RULE)
 }
 
 #[test]
 fn incident_keeps_its_number_across_restarts() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    let bond = bond_of(&world);
-    world.say(stream, report(1, vec![bond]));
-    world.advance(SETTLED_MS);
-    let numbers = open(&mut world);
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    let bond = bond_of(&harness);
+    harness.say(stream, report(1, vec![bond]));
+    harness.advance(SETTLED_MS);
+    let numbers = open(&mut harness);
     assert_eq!(numbers.len(), 1);
 
-    let mut again = World::with(Arc::clone(&world.ledger), 2);
+    let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 2);
     assert_eq!(open(&mut again), numbers);
     again.advance(120_000);
     assert_eq!(
@@ -60,36 +60,36 @@ fn incident_keeps_its_number_across_restarts() {
 
 #[test]
 fn unwritten_finding_is_shown_without_an_incident() {
-    let mut world = World::new();
-    world.is_stuck = true;
-    let stream = world.open(hello("pve-01"));
-    let bond = bond_of(&world);
-    world.say(stream, report(1, vec![bond]));
-    world.advance(SETTLED_MS);
-    assert!(is_found(&mut world));
-    assert!(open(&mut world).is_empty());
-    assert!(world.view().steps_waiting > 0);
+    let mut harness = KeeperHarness::new();
+    harness.is_stuck = true;
+    let stream = harness.open(hello("pve-01"));
+    let bond = bond_of(&harness);
+    harness.say(stream, report(1, vec![bond]));
+    harness.advance(SETTLED_MS);
+    assert!(is_found(&mut harness));
+    assert!(open(&mut harness).is_empty());
+    assert!(harness.view().steps_waiting > 0);
     // After this long without an answer, the ledger counts as unwritable. The node keeps reporting.
-    world.say(stream, FromAgent::Heartbeat(heartbeat(1, 1)));
-    world.advance(4_000);
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 1)));
+    harness.advance(4_000);
     let not_written: fn(&FleetFinding) -> bool =
         |found| matches!(found, FleetFinding::NotWritten { .. });
-    assert!(world.finding(not_written).is_some());
-    world.unstick();
-    assert_eq!(world.finding(not_written), None);
-    assert_eq!(open(&mut world).len(), 1);
-    assert_eq!(world.view().steps_waiting, 0);
+    assert!(harness.finding(not_written).is_some());
+    harness.unstick();
+    assert_eq!(harness.finding(not_written), None);
+    assert_eq!(open(&mut harness).len(), 1);
+    assert_eq!(harness.view().steps_waiting, 0);
 }
 
 /// Reports a healthy bond, or one with a port down.
-fn report_bond(world: &mut World, stream: StreamId, revision: u64, is_good: bool) {
+fn report_bond(harness: &mut KeeperHarness, stream: StreamId, revision: u64, is_good: bool) {
     let json = if is_good {
         BOND.replace("down", "up")
     } else {
         BOND.to_owned()
     };
-    let bond = known(v1::Family::Bonds, &json, UP_MS + world.now.mono_ms);
-    world.say(stream, report(revision, vec![bond]));
+    let bond = known(v1::Family::Bonds, &json, UP_MS + harness.now.mono_ms);
+    harness.say(stream, report(revision, vec![bond]));
 }
 
 /// Checks that incident numbers and subjects map one to one.
@@ -109,7 +109,7 @@ fn delayed_append_does_not_duplicate_an_incident() {
         ..Faults::default()
     };
     let ledger = Arc::new(Memory::nasty(1, faults));
-    let mut before = World::with(Arc::clone(&ledger), 1);
+    let mut before = KeeperHarness::with(Arc::clone(&ledger), 1);
     let stream = before.open(hello("pve-01"));
     report_bond(&mut before, stream, 1, false);
     before.advance(TRANSIT_MS);
@@ -120,20 +120,20 @@ fn delayed_append_does_not_duplicate_an_incident() {
     drop(before);
 
     // The next run sees another node first, and picks the number that the delayed append uses.
-    let mut world = World::with(Arc::clone(&ledger), 2);
+    let mut harness = KeeperHarness::with(Arc::clone(&ledger), 2);
     ledger.set_faults(Faults::default());
-    let stream = world.open(hello("pve-02"));
-    report_bond(&mut world, stream, 1, false);
-    world.say(stream, events(1..=3));
-    world.advance(SETTLED_MS);
-    assert_eq!(open(&mut world), [1, 2]);
-    let incidents = world.ledger.snapshot_now(&cluster()).unwrap();
+    let stream = harness.open(hello("pve-02"));
+    report_bond(&mut harness, stream, 1, false);
+    harness.say(stream, events(1..=3));
+    harness.advance(SETTLED_MS);
+    assert_eq!(open(&mut harness), [1, 2]);
+    let incidents = harness.ledger.snapshot_now(&cluster()).unwrap();
     let incidents = incidents.kept.incidents;
     let sentence = |number| incidents.get(number).unwrap().said.text.to_string();
     assert!(sentence(1).contains("pve-01"), "{}", sentence(1));
     assert!(sentence(2).contains("pve-02"), "{}", sentence(2));
-    assert_eq!(world.kept_numbers("pve-02"), [1, 2, 3]);
-    assert_eq!(world.acknowledged_events(stream).last(), Some(&3));
+    assert_eq!(harness.kept_numbers("pve-02"), [1, 2, 3]);
+    assert_eq!(harness.acknowledged_events(stream).last(), Some(&3));
 }
 
 #[test]
@@ -151,41 +151,41 @@ fn incidents_stay_unique_despite_faults() {
         let ledger = Arc::new(Memory::nasty(seed, faults));
         let mut chance = fastrand::Rng::with_seed(seed);
         for life in 1..=6 {
-            let mut world = World::with(Arc::clone(&ledger), life);
-            let streams = NODES.map(|node| world.open(hello(node)));
+            let mut harness = KeeperHarness::with(Arc::clone(&ledger), life);
+            let streams = NODES.map(|node| harness.open(hello(node)));
             for round in 1..=4 {
                 let which = chance.usize(0..streams.len());
-                report_bond(&mut world, streams[which], round, chance.bool());
-                world.advance(chance.u64(0..9_000));
-                check_numbers(&world.view().incidents, seed);
+                report_bond(&mut harness, streams[which], round, chance.bool());
+                harness.advance(chance.u64(0..9_000));
+                check_numbers(&harness.view().incidents, seed);
             }
             if chance.bool() {
                 ledger.power_cut();
             }
         }
         ledger.set_faults(Faults::default());
-        let mut world = World::with(Arc::clone(&ledger), 99);
+        let mut harness = KeeperHarness::with(Arc::clone(&ledger), 99);
         for node in NODES {
-            let stream = world.open(hello(node));
-            report_bond(&mut world, stream, 1, false);
+            let stream = harness.open(hello(node));
+            report_bond(&mut harness, stream, 1, false);
         }
-        world.advance(10_000);
-        assert_eq!(open(&mut world).len(), NODES.len(), "seed {seed}");
-        check_numbers(&world.view().incidents, seed);
+        harness.advance(10_000);
+        assert_eq!(open(&mut harness).len(), NODES.len(), "seed {seed}");
+        check_numbers(&harness.view().incidents, seed);
     }
 }
 
 #[test]
 fn only_removed_or_revoked_nodes_lose_incidents() {
-    let mut world = World::new();
+    let mut harness = KeeperHarness::new();
     for (revision, node) in (1..).zip(["pve-01", "pve-02", "pve-03"]) {
-        let stream = world.open(hello(node));
-        report_bond(&mut world, stream, revision, false);
+        let stream = harness.open(hello(node));
+        report_bond(&mut harness, stream, revision, false);
     }
-    world.advance(SETTLED_MS);
-    assert_eq!(open(&mut world), [1, 2, 3]);
+    harness.advance(SETTLED_MS);
+    assert_eq!(open(&mut harness), [1, 2, 3]);
 
-    let mut again = World::with(Arc::clone(&world.ledger), 2);
+    let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 2);
     again.state.forgotten(&name("pve-01"));
     again.state.revoked(&name("pve-02"));
     again.state.enrolled(&name("pve-03"));
@@ -208,15 +208,15 @@ fn only_removed_or_revoked_nodes_lose_incidents() {
 #[test]
 fn measures_wait_for_the_next_run_of_the_rules_but_no_verdict_misses_them() {
     for is_asked in [false, true] {
-        let mut world = World::new();
-        let stream = world.open(hello("pve-01"));
-        world.say(
+        let mut harness = KeeperHarness::new();
+        let stream = harness.open(hello("pve-01"));
+        harness.say(
             stream,
             report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
         );
-        world.advance(100);
-        let facts = vec![bond_of(&world)];
-        world.say(
+        harness.advance(100);
+        let facts = vec![bond_of(&harness)];
+        harness.say(
             stream,
             FromAgent::Delta(v1::Delta {
                 base: 1,
@@ -225,17 +225,17 @@ fn measures_wait_for_the_next_run_of_the_rules_but_no_verdict_misses_them() {
                 only_measures: true,
             }),
         );
-        world.advance(100);
-        assert!(!is_found(&mut world));
+        harness.advance(100);
+        assert!(!is_found(&mut harness));
         if is_asked {
-            world.state.refresh(world.now);
+            harness.state.refresh(harness.now);
         } else {
             for number in 1..=16 {
-                world.say(stream, FromAgent::Heartbeat(heartbeat(number, 2)));
-                world.view();
-                world.advance(2_000);
+                harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 2)));
+                harness.view();
+                harness.advance(2_000);
             }
         }
-        assert!(is_found(&mut world));
+        assert!(is_found(&mut harness));
     }
 }

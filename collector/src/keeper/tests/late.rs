@@ -22,24 +22,24 @@ fn quorum_lost(number: u64, unix_ms: i64) -> FromAgent {
 }
 
 /// The node sends its first event, and then disconnects for an hour.
-fn away_for_an_hour(world: &mut World) {
-    let stream = world.open(hello("pve-01"));
-    world.say(stream, events([1]));
-    world.state.closed(stream);
-    world.advance(HOUR_MS);
+fn away_for_an_hour(harness: &mut KeeperHarness) {
+    let stream = harness.open(hello("pve-01"));
+    harness.say(stream, events([1]));
+    harness.state.closed(stream);
+    harness.advance(HOUR_MS);
 }
 
-fn beat(world: &mut World, stream: StreamId, skew_ms: i64) {
+fn beat(harness: &mut KeeperHarness, stream: StreamId, skew_ms: i64) {
     let heartbeat = v1::Heartbeat {
-        unix_ms: world.now.unix_ms + skew_ms,
+        unix_ms: harness.now.unix_ms + skew_ms,
         ..heartbeat(1, 0)
     };
-    world.say(stream, FromAgent::Heartbeat(heartbeat));
+    harness.say(stream, FromAgent::Heartbeat(heartbeat));
 }
 
 /// Returns the texts of all late-history incidents, open or closed.
-fn late_sentences(world: &mut World) -> Vec<String> {
-    let incidents = world.view().incidents;
+fn late_sentences(harness: &mut KeeperHarness) -> Vec<String> {
+    let incidents = harness.view().incidents;
     let all = incidents.open().chain(incidents.closed());
     let late = all.filter(|one| one.rule == model::rule::late_history::RULE);
     late.map(|one| one.said.text.to_string()).collect()
@@ -47,18 +47,18 @@ fn late_sentences(world: &mut World) -> Vec<String> {
 
 #[test]
 fn late_event_is_reported_once_as_history() {
-    let mut world = World::new();
-    away_for_an_hour(&mut world);
-    let stream = world.open(hello("pve-01"));
-    beat(&mut world, stream, 0);
-    let at = world.now.unix_ms - 1_800_000;
-    world.say(stream, quorum_lost(2, at));
-    let sentences = late_sentences(&mut world);
+    let mut harness = KeeperHarness::new();
+    away_for_an_hour(&mut harness);
+    let stream = harness.open(hello("pve-01"));
+    beat(&mut harness, stream, 0);
+    let at = harness.now.unix_ms - 1_800_000;
+    harness.say(stream, quorum_lost(2, at));
+    let sentences = late_sentences(&mut harness);
     assert_eq!(sentences.len(), 1);
     expect!["at 2023-11-14 22:43:20 UTC, reported late: pve-01 lost quorum"]
         .assert_eq(&sentences[0]);
 
-    let mut again = World::with(Arc::clone(&world.ledger), 2);
+    let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 2);
     again.set(2 * HOUR_MS);
     let stream = again.open(hello("pve-01"));
     beat(&mut again, stream, 0);
@@ -78,29 +78,29 @@ fn late_event_is_reported_once_as_history() {
 
 #[test]
 fn timely_events_and_new_spools_are_not_late() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
-    beat(&mut world, stream, 0);
-    let long_ago = world.now.unix_ms - 1_800_000;
-    world.say(stream, quorum_lost(1, long_ago));
-    world.state.closed(stream);
-    world.advance(HOUR_MS);
-    let stream = world.open(hello("pve-01"));
-    beat(&mut world, stream, 0);
-    let just_now = world.now.unix_ms - 1_000;
-    world.say(stream, quorum_lost(2, just_now));
-    assert!(late_sentences(&mut world).is_empty());
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
+    beat(&mut harness, stream, 0);
+    let long_ago = harness.now.unix_ms - 1_800_000;
+    harness.say(stream, quorum_lost(1, long_ago));
+    harness.state.closed(stream);
+    harness.advance(HOUR_MS);
+    let stream = harness.open(hello("pve-01"));
+    beat(&mut harness, stream, 0);
+    let just_now = harness.now.unix_ms - 1_000;
+    harness.say(stream, quorum_lost(2, just_now));
+    assert!(late_sentences(&mut harness).is_empty());
 }
 
 #[test]
 fn clock_skew_does_not_make_events_late() {
-    let mut world = World::new();
-    away_for_an_hour(&mut world);
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    away_for_an_hour(&mut harness);
+    let stream = harness.open(hello("pve-01"));
     let delay_ms = -1_800_000;
-    let at = world.now.unix_ms + delay_ms;
-    world.say(stream, quorum_lost(2, at));
-    beat(&mut world, stream, delay_ms);
-    world.say(stream, quorum_lost(3, at));
-    assert!(late_sentences(&mut world).is_empty());
+    let at = harness.now.unix_ms + delay_ms;
+    harness.say(stream, quorum_lost(2, at));
+    beat(&mut harness, stream, delay_ms);
+    harness.say(stream, quorum_lost(3, at));
+    assert!(late_sentences(&mut harness).is_empty());
 }

@@ -20,7 +20,7 @@ fn begin(node: &str, owner: &str) -> LeaseRequest {
     })
 }
 
-impl World {
+impl KeeperHarness {
     fn lease(&mut self, ask: &LeaseRequest) -> Option<LeaseAnswer> {
         self.streams += 1;
         let question = self.streams;
@@ -43,11 +43,11 @@ impl World {
     }
 }
 
-fn world() -> World {
-    let mut world = World::new();
-    world.state.enrolled(&name("pve-01"));
-    world.state.enrolled(&name("pve-02"));
-    world
+fn harness() -> KeeperHarness {
+    let mut harness = KeeperHarness::new();
+    harness.state.enrolled(&name("pve-01"));
+    harness.state.enrolled(&name("pve-02"));
+    harness
 }
 
 fn kinds(response: &LeaseAnswer) -> Vec<ReasonKind> {
@@ -62,18 +62,18 @@ fn answer(response: &LeaseAnswer) -> Answer {
 
 #[test]
 fn second_request_is_refused_and_names_the_holder() {
-    let mut world = world();
-    let first = world.lease(&begin("pve-01", "root@pve-01")).unwrap();
+    let mut harness = harness();
+    let first = harness.lease(&begin("pve-01", "root@pve-01")).unwrap();
     expect!["you have reserved pve-01 despite UNKNOWN"].assert_eq(&first.outcome.summary);
     assert_eq!(first.lease.unwrap().grant.owner, "root@pve-01");
-    let second = world.lease(&begin("pve-02", "root@pve-02")).unwrap();
+    let second = harness.lease(&begin("pve-02", "root@pve-02")).unwrap();
     assert_eq!(answer(&second), Answer::NoGo);
     assert!(kinds(&second).contains(&ReasonKind::LeaseHeld));
     expect!["you have not reserved pve-02"].assert_eq(&second.outcome.summary);
     let sentence = second.verdict.unwrap().reasons[0].text.attributed();
     assert!(sentence.contains("root@pve-01"), "{sentence}");
     // The holder's own second request is refused too.
-    let again = world.lease(&begin("pve-01", "root@pve-01")).unwrap();
+    let again = harness.lease(&begin("pve-01", "root@pve-01")).unwrap();
     assert!(kinds(&again).contains(&ReasonKind::LeaseHeld));
 }
 
@@ -86,28 +86,25 @@ fn retry_with_same_id_gets_the_same_lease() {
         }),
         other => other,
     };
-    let mut world = world();
-    world.is_stuck = true;
-    assert_eq!(world.lease(&of("a1", "anna")), None, "it is on its way");
-    let first = world.streams;
+    let mut harness = harness();
+    harness.is_stuck = true;
+    assert_eq!(harness.lease(&of("a1", "anna")), None, "it is on its way");
+    let first = harness.streams;
     assert_eq!(
-        world.lease(&of("a1", "anna")),
+        harness.lease(&of("a1", "anna")),
         None,
         "and promised to nobody"
     );
-    let second = world.streams;
-    world.unstick();
-    let (one, other) = (
-        world.response_to(first).unwrap(),
-        world.response_to(second).unwrap(),
-    );
+    let second = harness.streams;
+    harness.unstick();
+    let (one, other) = (harness.response_to(first).unwrap(), harness.response_to(second).unwrap());
     assert!(one.outcome.is_done() && other.outcome.is_done());
     assert_eq!(one.lease, other.lease);
-    let later = world.lease(&of("a1", "anna")).unwrap();
+    let later = harness.lease(&of("a1", "anna")).unwrap();
     assert_eq!(later.lease, one.lease);
     assert!(later.outcome.is_done());
     for (id, owner) in [("a1", "berta"), ("a2", "anna"), ("", "anna")] {
-        let response = world.lease(&of(id, owner)).unwrap();
+        let response = harness.lease(&of(id, owner)).unwrap();
         assert!(
             kinds(&response).contains(&ReasonKind::LeaseHeld),
             "{id} {owner}"
@@ -118,7 +115,7 @@ fn retry_with_same_id_gets_the_same_lease() {
         panic!("it is a beginning");
     };
     let request = Request::of_nodes([name("pve-02")], Action::Reboot);
-    let other = world.lease(&LeaseRequest::Begin(BeginLease { request, ..same }));
+    let other = harness.lease(&LeaseRequest::Begin(BeginLease { request, ..same }));
     assert!(
         !other.unwrap().outcome.is_done(),
         "the id of another question"
@@ -127,45 +124,45 @@ fn retry_with_same_id_gets_the_same_lease() {
 
 #[test]
 fn unknown_verdict_needs_an_override() {
-    let mut world = world();
+    let mut harness = harness();
     let LeaseRequest::Begin(asked) = begin("pve-01", "anna") else {
         panic!("it is a beginning");
     };
-    let response = world
+    let response = harness
         .lease(&LeaseRequest::Begin(BeginLease {
             overrides: false,
             ..asked
         }))
         .unwrap();
     assert_eq!((answer(&response), response.lease), (Answer::Unknown, None));
-    let nobody = world.lease(&begin("pve-09", "anna")).unwrap();
+    let nobody = harness.lease(&begin("pve-09", "anna")).unwrap();
     assert_eq!(nobody.lease, None, "an override makes no node");
-    assert_eq!(world.held(), None);
+    assert_eq!(harness.held(), None);
 }
 
 #[test]
 fn lease_is_confirmed_only_once_persisted() {
-    let mut world = world();
-    world.is_stuck = true;
-    assert_eq!(world.lease(&begin("pve-01", "anna")), None);
-    assert_eq!(world.held(), None);
-    let second = world.lease(&begin("pve-02", "berta")).unwrap();
+    let mut harness = harness();
+    harness.is_stuck = true;
+    assert_eq!(harness.lease(&begin("pve-01", "anna")), None);
+    assert_eq!(harness.held(), None);
+    let second = harness.lease(&begin("pve-02", "berta")).unwrap();
     assert!(
         kinds(&second).contains(&ReasonKind::LeaseHeld),
         "it may be kept any moment"
     );
-    world.unstick();
-    assert_eq!(world.leased.len(), 1);
-    assert_eq!(world.held().unwrap().grant.owner, "anna");
+    harness.unstick();
+    assert_eq!(harness.leased.len(), 1);
+    assert_eq!(harness.held().unwrap().grant.owner, "anna");
 }
 
 #[test]
 fn failing_ledger_grants_no_lease() {
-    let mut world = world();
-    world.is_stuck = true;
-    assert_eq!(world.lease(&begin("pve-01", "anna")), None);
-    world.advance(20_000);
-    let response = world.lease(&begin("pve-02", "berta")).unwrap();
+    let mut harness = harness();
+    harness.is_stuck = true;
+    assert_eq!(harness.lease(&begin("pve-01", "anna")), None);
+    harness.advance(20_000);
+    let response = harness.lease(&begin("pve-02", "berta")).unwrap();
     assert_eq!(
         (answer(&response), kinds(&response)),
         (Answer::Unknown, vec![ReasonKind::NotRecorded])
@@ -174,10 +171,10 @@ fn failing_ledger_grants_no_lease() {
 
 #[test]
 fn lease_survives_a_collector_restart() {
-    let mut world = world();
-    world.lease(&begin("pve-01", "anna")).unwrap();
-    let before = world.held();
-    let mut again = World::with(Arc::clone(&world.ledger), 2);
+    let mut harness = harness();
+    harness.lease(&begin("pve-01", "anna")).unwrap();
+    let before = harness.held();
+    let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 2);
     assert_eq!(again.held(), before);
     again.state.enrolled(&name("pve-02"));
     again.advance(120_000);
@@ -188,8 +185,8 @@ fn lease_survives_a_collector_restart() {
 
 #[test]
 fn a_second_writer_never_makes_a_second_lease() {
-    let mut one = world();
-    let mut other = World::with(Arc::clone(&one.ledger), 2);
+    let mut one = harness();
+    let mut other = KeeperHarness::with(Arc::clone(&one.ledger), 2);
     other.state.enrolled(&name("pve-02"));
     one.lease(&begin("pve-01", "anna")).unwrap();
     // The other writer has not read the ledger since.
@@ -204,24 +201,24 @@ fn a_second_writer_never_makes_a_second_lease() {
 
 #[test]
 fn unhealthy_lease_can_be_broken_but_not_ended() {
-    let mut world = world();
-    world.lease(&begin("pve-01", "anna")).unwrap();
+    let mut harness = harness();
+    harness.lease(&begin("pve-01", "anna")).unwrap();
     let end = |reboot| LeaseRequest::End {
         of: Part::Node(name("pve-01")),
         by: "anna".to_owned(),
         reboot,
     };
-    let response = world.lease(&end(Reboot::AsPlanned)).unwrap();
+    let response = harness.lease(&end(Reboot::AsPlanned)).unwrap();
     assert_eq!(
         (response.outcome.status, kinds(&response)),
         (OutcomeStatus::Refused, vec![ReasonKind::NotBack])
     );
-    let response = world.lease(&end(Reboot::NotDone)).unwrap();
+    let response = harness.lease(&end(Reboot::NotDone)).unwrap();
     assert_eq!(
         (response.outcome.status, response.verdict),
         (OutcomeStatus::Refused, None)
     );
-    let response = world
+    let response = harness
         .lease(&LeaseRequest::Break {
             of: Part::Node(name("pve-01")),
             by: "operator anna".to_owned(),
@@ -240,7 +237,7 @@ fn unhealthy_lease_can_be_broken_but_not_ended() {
         lease.words
     );
     assert!(
-        world
+        harness
             .lease(&begin("pve-02", "berta"))
             .unwrap()
             .lease
@@ -250,26 +247,26 @@ fn unhealthy_lease_can_be_broken_but_not_ended() {
 
 #[test]
 fn revoking_a_node_keeps_its_lease() {
-    let mut world = world();
-    world.lease(&begin("pve-01", "anna")).unwrap();
-    world.state.revoked(&name("pve-01"));
-    world.state.forgotten(&name("pve-01"));
-    world.advance(10_000);
-    assert_eq!(world.held().unwrap().state, LeaseState::Granted);
+    let mut harness = harness();
+    harness.lease(&begin("pve-01", "anna")).unwrap();
+    harness.state.revoked(&name("pve-01"));
+    harness.state.forgotten(&name("pve-01"));
+    harness.advance(10_000);
+    assert_eq!(harness.held().unwrap().state, LeaseState::Granted);
     let berta = LeaseRequest::Break {
         of: Part::Node(name("pve-01")),
         by: "operator berta".to_owned(),
         reason: "it is sold".to_owned(),
     };
-    assert!(world.lease(&berta).unwrap().outcome.is_done());
-    assert_eq!(world.held(), None);
+    assert!(harness.lease(&berta).unwrap().outcome.is_done());
+    assert_eq!(harness.held(), None);
 }
 
 #[test]
 fn only_the_owner_can_end_a_lease() {
-    let mut world = world();
-    world.lease(&begin("pve-01", "anna")).unwrap();
-    let response = world
+    let mut harness = harness();
+    harness.lease(&begin("pve-01", "anna")).unwrap();
+    let response = harness
         .lease(&LeaseRequest::End {
             of: Part::Node(name("pve-01")),
             by: "berta".to_owned(),

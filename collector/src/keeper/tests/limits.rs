@@ -26,20 +26,20 @@ fn failed(node: &NodeView, family: Family) -> String {
 
 #[test]
 fn huge_facts_do_not_crowd_out_other_nodes() {
-    let mut world = World::new();
-    let honest = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let honest = harness.open(hello("pve-01"));
     for number in 2..12 {
-        let stolen = world.open(hello(&format!("pve-{number:02}")));
+        let stolen = harness.open(hello(&format!("pve-{number:02}")));
         let families = [v1::Family::Links, v1::Family::Lldp, v1::Family::Ovs];
         let facts = families.map(|family| heavy(family, 15_000_000));
-        world.say(stolen, report(1, facts.to_vec()));
+        harness.say(stolen, report(1, facts.to_vec()));
     }
     let good = known(v1::Family::Lldp, &neighbours(&["a"]), UP_MS);
-    world.say(honest, report(1, vec![good]));
-    world.say(honest, events(1..=3));
-    assert!(world.ended.is_empty(), "{:?}", world.ended);
+    harness.say(honest, report(1, vec![good]));
+    harness.say(honest, events(1..=3));
+    assert!(harness.ended.is_empty(), "{:?}", harness.ended);
 
-    let view = world.view();
+    let view = harness.view();
     let facts = view.nodes.values().flat_map(|node| node.facts.values());
     let kept = facts.map(|aged| match &*aged.fact {
         fact if fact.standing().failed.is_some() => fact.standing().failed.unwrap().detail.len(),
@@ -51,32 +51,32 @@ fn huge_facts_do_not_crowd_out_other_nodes() {
         .assert_eq(&failed(&view.nodes[&name("pve-02")], Family::Ovs));
     let own = &view.nodes[&name("pve-01")];
     assert!(matches!(&*own.facts[&Family::Lldp].fact, Fact::Lldp(lldp) if lldp.known().is_some()));
-    assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3]);
+    assert_eq!(harness.kept_numbers("pve-01"), [1, 2, 3]);
 }
 
 #[test]
 fn short_json_with_large_footprint_is_dropped() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     let short = vec![r#"{"name":"a","altnames":[]}"#; MANY].join(",");
     let links = known(v1::Family::Links, &format!("[{short}]"), UP_MS);
     let good = known(v1::Family::Lldp, "[]", UP_MS);
-    world.say(stream, report(1, vec![links, good]));
-    let node = world.node("pve-01");
+    harness.say(stream, report(1, vec![links, good]));
+    let node = harness.node("pve-01");
     expect!["dropped: this family would take 20 MiB of memory, and the limit is 16 MiB"]
         .assert_eq(&failed(&node, Family::Links));
     assert!(node.facts[&Family::Lldp].fact.standing().known);
 
     let many = vec![v1::Fact::default(); MANY];
-    world.say(stream, report(2, many));
-    let (_, refusal) = world.ended.pop().unwrap();
+    harness.say(stream, report(2, many));
+    let (_, refusal) = harness.ended.pop().unwrap();
     assert_eq!(refused_field(&refusal), Some("report.facts"));
 }
 
 #[test]
 fn huge_event_is_stored_as_missing() {
-    let mut world = World::new();
-    let stream = world.open(hello("pve-01"));
+    let mut harness = KeeperHarness::new();
+    let stream = harness.open(hello("pve-01"));
     let huge = v1::Event {
         number: 2,
         event: Some(v1::event::Event::JournalJson("x".repeat(1 << 20))),
@@ -85,21 +85,21 @@ fn huge_event_is_stored_as_missing() {
         unreachable!()
     };
     all.events[1] = huge;
-    world.say(stream, FromAgent::Events(all));
-    assert!(world.ended.is_empty(), "{:?}", world.ended);
-    assert_eq!(world.acknowledged_events(stream), [0, 3]);
-    assert_eq!(world.kept_numbers("pve-01"), [1, 2, 3]);
-    assert_eq!(world.node("pve-01").events_kept, 2);
-    assert_eq!(world.view().too_large.events, 1);
+    harness.say(stream, FromAgent::Events(all));
+    assert!(harness.ended.is_empty(), "{:?}", harness.ended);
+    assert_eq!(harness.acknowledged_events(stream), [0, 3]);
+    assert_eq!(harness.kept_numbers("pve-01"), [1, 2, 3]);
+    assert_eq!(harness.node("pve-01").events_kept, 2);
+    assert_eq!(harness.view().too_large.events, 1);
 }
 
 #[test]
 fn unconfirmed_contest_ends_after_ten_minutes() {
-    let mut world = World::new();
-    world.open(hello("pve-01"));
-    world.open(hello_with_authority("pve-02", OTHER, 9));
-    assert!(!world.view().is_authority());
-    let is_alone = |world: &mut World| match world
+    let mut harness = KeeperHarness::new();
+    harness.open(hello("pve-01"));
+    harness.open(hello_with_authority("pve-02", OTHER, 9));
+    assert!(!harness.view().is_authority());
+    let is_alone = |harness: &mut KeeperHarness| match harness
         .finding(|found| matches!(found, FleetFinding::OtherAuthority { .. }))
     {
         Some(FleetFinding::OtherAuthority { node, is_alone, .. }) if node == name("pve-02") => {
@@ -107,23 +107,23 @@ fn unconfirmed_contest_ends_after_ten_minutes() {
         }
         _ => None,
     };
-    assert_eq!(is_alone(&mut world), Some(false));
-    world.advance(590_000);
+    assert_eq!(is_alone(&mut harness), Some(false));
+    harness.advance(590_000);
     // Reconnect, because the silent stream has been ended.
-    world.open(hello("pve-01"));
-    assert!(!world.view().is_authority());
-    world.advance(10_000);
-    assert!(world.view().is_authority());
-    assert_eq!(is_alone(&mut world), Some(true));
+    harness.open(hello("pve-01"));
+    assert!(!harness.view().is_authority());
+    harness.advance(10_000);
+    assert!(harness.view().is_authority());
+    assert_eq!(is_alone(&mut harness), Some(true));
 
     for epoch in 10..20 {
-        world.open(hello("pve-02"));
-        world.open(hello_with_authority("pve-02", OTHER, epoch));
-        assert!(world.view().is_authority(), "its next word is no better");
+        harness.open(hello("pve-02"));
+        harness.open(hello_with_authority("pve-02", OTHER, epoch));
+        assert!(harness.view().is_authority(), "its next word is no better");
     }
-    world.open(hello_with_authority("pve-03", OTHER, 20));
-    world.advance(700_000);
-    world.open(hello("pve-01"));
-    world.advance(1_000);
-    assert!(!world.view().is_authority(), "two say the same");
+    harness.open(hello_with_authority("pve-03", OTHER, 20));
+    harness.advance(700_000);
+    harness.open(hello("pve-01"));
+    harness.advance(1_000);
+    assert!(!harness.view().is_authority(), "two say the same");
 }

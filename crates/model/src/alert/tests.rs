@@ -53,7 +53,7 @@ fn patterns(texts: &[&str]) -> Vec<crate::pattern::Pattern> {
 }
 
 /// A cluster with hand-made incidents, and the resulting alerts.
-struct World {
+struct AlertHarness {
     incidents: Incidents,
     alerts: Alerts,
     policy: Policy,
@@ -64,7 +64,7 @@ struct World {
     newly_pending: Vec<Owed>,
 }
 
-impl World {
+impl AlertHarness {
     fn new(routes: Vec<Route>) -> Self {
         let receivers = routes.iter().flat_map(|route| route.to.clone()).collect();
         Self {
@@ -240,24 +240,24 @@ fn new_details(severity: Severity, sentence: &str) -> IncidentDetails {
 
 #[test]
 fn opening_and_end_are_sent_once() {
-    let mut world = World::one();
-    world.degrades(1, "pve-01");
-    world
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness
         .after(0)
         .after(5 * MIN)
         .check(&[(MessageKind::Opened, 1)]);
-    world.closes(1);
-    world.after(0).after(MIN).check(&[(MessageKind::Over, 1)]);
+    harness.closes(1);
+    harness.after(0).after(MIN).check(&[(MessageKind::Over, 1)]);
 }
 
 #[test]
 fn deliveries_outlive_the_incident() {
-    let mut world = World::new(vec![route(&["chat", "phone"])]);
-    world.degrades(1, "pve-01");
-    world.after(0);
-    world.closes(1);
-    world.after(MIN).after(600 * MIN);
-    let deliveries = world.alerts.deliveries(1).iter();
+    let mut harness = AlertHarness::new(vec![route(&["chat", "phone"])]);
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.closes(1);
+    harness.after(MIN).after(600 * MIN);
+    let deliveries = harness.alerts.deliveries(1).iter();
     let deliveries =
         deliveries.map(|one| (one.receiver.as_str(), one.kind, one.at_unix_ms - BEGIN));
     let deliveries: Vec<(&str, MessageKind, i64)> = deliveries.collect();
@@ -272,87 +272,87 @@ fn deliveries_outlive_the_incident() {
 
 #[test]
 fn returning_incident_delays_its_next_end() {
-    let mut world = World::one();
-    world.degrades(1, "pve-01");
-    world.after(0);
-    world.closes(1);
-    world
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.closes(1);
+    harness
         .after(MIN)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
-    world.comes_back(1);
-    world.after(MIN).check(&[(MessageKind::Again, 1)]);
+    harness.comes_back(1);
+    harness.after(MIN).check(&[(MessageKind::Again, 1)]);
     for _ in 0..3 {
-        world.closes(1);
-        world.after(2 * MIN);
-        world.comes_back(1);
-        world.after(MIN);
+        harness.closes(1);
+        harness.after(2 * MIN);
+        harness.comes_back(1);
+        harness.after(MIN);
     }
-    world.check(&[]);
-    world.closes(1);
-    world.after(4 * MIN).check(&[]);
-    world.after(2 * MIN).check(&[(MessageKind::Over, 1)]);
+    harness.check(&[]);
+    harness.closes(1);
+    harness.after(4 * MIN).check(&[]);
+    harness.after(2 * MIN).check(&[(MessageKind::Over, 1)]);
 }
 
 #[test]
 fn later_cause_takes_over_the_thread() {
-    let mut world = World::one();
-    world.degrades(1, "pve-01");
-    world.degrades(2, "pve-02");
-    world
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.degrades(2, "pve-02");
+    harness
         .after(0)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Opened, 2)]);
     let switch = Thing::Switch("sw-a".to_owned());
-    world.opens(3, "switch-down", switch, Severity::Warning);
-    world.under(1, 3);
-    world.under(2, 3);
-    world
+    harness.opens(3, "switch-down", switch, Severity::Warning);
+    harness.under(1, 3);
+    harness.under(2, 3);
+    harness
         .after(1_000)
         .check(&[(MessageKind::Worse, 3), (MessageKind::Joined, 2)]);
-    let thread = world.alerts.thread("chat", 1).unwrap();
+    let thread = harness.alerts.thread("chat", 1).unwrap();
     assert_eq!(thread.members, BTreeSet::from([1, 3]));
-    world.degrades(4, "pve-04");
-    world.under(4, 3);
-    world.after(10_000).check(&[]);
+    harness.degrades(4, "pve-04");
+    harness.under(4, 3);
+    harness.after(10_000).check(&[]);
     // A later edit updates the number of effects.
-    world.after(MIN).check(&[(MessageKind::Changed, 3)]);
+    harness.after(MIN).check(&[(MessageKind::Changed, 3)]);
     for number in [1, 2, 4, 3] {
-        world.closes(number);
+        harness.closes(number);
     }
-    world.after(1_000).check(&[(MessageKind::Over, 3)]);
+    harness.after(1_000).check(&[(MessageKind::Over, 3)]);
 }
 
 #[test]
 fn worse_cause_notifies_again() {
-    let mut world = World::one();
-    world.degrades(1, "pve-01");
-    world.after(0);
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
     let switch = Thing::Switch("sw-a".to_owned());
-    world.opens(2, "switch-down", switch, Severity::Critical);
-    world.under(1, 2);
-    world
+    harness.opens(2, "switch-down", switch, Severity::Critical);
+    harness.under(1, 2);
+    harness
         .after(0)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Worse, 2)]);
 }
 
 #[test]
 fn effect_of_maintenance_is_resent_if_it_remains() {
-    let mut world = World::one();
-    world.degrades(1, "pve-01");
-    world.after(0);
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
     let plan = Thing::Node(node("pve-01"));
-    world.opens(2, "node-in-maintenance", plan, Severity::Info);
-    world.under(1, 2);
-    world
+    harness.opens(2, "node-in-maintenance", plan, Severity::Info);
+    harness.under(1, 2);
+    harness
         .after(MIN)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Joined, 1)]);
-    world.closes(2);
-    world.after(0).check(&[(MessageKind::Again, 1)]);
+    harness.closes(2);
+    harness.after(0).check(&[(MessageKind::Again, 1)]);
 }
 
 #[test]
 fn open_incident_is_sent_when_silence_expires() {
-    let mut world = World::one();
-    world.fold(AlertStep::Silenced(Silence {
+    let mut harness = AlertHarness::one();
+    harness.fold(AlertStep::Silenced(Silence {
         id: 1,
         rule: None,
         subject: Some(crate::pattern::Pattern::new("pve-01").unwrap()),
@@ -363,10 +363,10 @@ fn open_incident_is_sent_when_silence_expires() {
         reason: "new cables".to_owned(),
         ended_by: None,
     }));
-    world.degrades(1, "pve-01");
-    world.degrades(2, "pve-02");
-    world.after(9 * MIN).check(&[(MessageKind::Opened, 2)]);
-    world.after(MIN).check(&[(MessageKind::Opened, 1)]);
+    harness.degrades(1, "pve-01");
+    harness.degrades(2, "pve-02");
+    harness.after(9 * MIN).check(&[(MessageKind::Opened, 2)]);
+    harness.after(MIN).check(&[(MessageKind::Opened, 1)]);
 }
 
 #[test]
@@ -375,28 +375,28 @@ fn acknowledgement_suppresses_repeats_but_not_escalation() {
         repeat_ms: Some(60 * MIN),
         ..route(&["chat"])
     };
-    let mut world = World::new(vec![hourly]);
-    world.degrades(1, "pve-01");
-    world.after(0).after(61 * MIN);
-    world.check(&[(MessageKind::Opened, 1), (MessageKind::Reminder, 1)]);
-    world.fold(AlertStep::Acknowledged(Acknowledgement {
+    let mut harness = AlertHarness::new(vec![hourly]);
+    harness.degrades(1, "pve-01");
+    harness.after(0).after(61 * MIN);
+    harness.check(&[(MessageKind::Opened, 1), (MessageKind::Reminder, 1)]);
+    harness.fold(AlertStep::Acknowledged(Acknowledgement {
         incident: 1,
         severity: Severity::Warning,
-        at_unix_ms: world.now,
+        at_unix_ms: harness.now,
         by: "anna".to_owned(),
         reason: "a new cable comes".to_owned(),
     }));
-    world.after(61 * MIN).after(61 * MIN).check(&[]);
-    world.closes(1);
-    world.after(MIN).check(&[(MessageKind::Over, 1)]);
-    world.comes_back(1);
-    world.after(MIN).check(&[]);
+    harness.after(61 * MIN).after(61 * MIN).check(&[]);
+    harness.closes(1);
+    harness.after(MIN).check(&[(MessageKind::Over, 1)]);
+    harness.comes_back(1);
+    harness.after(MIN).check(&[]);
     let details = new_details(Severity::Critical, "now it is worse");
-    world.step(1, incident::IncidentStep::Changed { said: details });
-    world.after(MIN).check(&[(MessageKind::Again, 1)]);
-    world.closes(1);
-    world.after(30 * MIN);
-    assert!(world.alerts.acknowledged(1).is_none());
+    harness.step(1, incident::IncidentStep::Changed { said: details });
+    harness.after(MIN).check(&[(MessageKind::Again, 1)]);
+    harness.closes(1);
+    harness.after(30 * MIN);
+    assert!(harness.alerts.acknowledged(1).is_none());
 }
 
 #[test]
@@ -407,7 +407,7 @@ fn routes_filter_by_severity_rule_node_and_cluster() {
         clusters: patterns(clusters),
         ..route(&[])
     };
-    let mut incidents = World::one();
+    let mut incidents = AlertHarness::one();
     incidents.degrades(1, "pve-03");
     let incident = incidents.incidents.get(1).unwrap();
     let fits = |route: &Route| route.fits(incident, ["pve", "0b9d"], BEGIN);
@@ -449,72 +449,80 @@ fn grouped_incidents_share_a_message() {
         grouping: Grouping::Cluster,
         ..route(&["chat"])
     };
-    let mut world = World::new(vec![together]);
-    world.degrades(1, "pve-01");
-    world.degrades(2, "pve-02");
-    world.after(0).check(&[(MessageKind::Opened, 1)]);
-    let others = |world: &World| world.alerts.thread("chat", 1).unwrap().last.others.clone();
-    assert_eq!(others(&world), ["bond-degraded of pve-02/bond0"]);
-    world.degrades(3, "pve-03");
-    world.after(0).check(&[(MessageKind::More, 1)]);
-    assert_eq!(others(&world).len(), 2);
-    world.closes(1);
-    world.closes(3);
-    world.after(MIN).check(&[(MessageKind::Changed, 2)]);
-    world.closes(2);
-    world.after(MIN).check(&[(MessageKind::Over, 2)]);
+    let mut harness = AlertHarness::new(vec![together]);
+    harness.degrades(1, "pve-01");
+    harness.degrades(2, "pve-02");
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    let others = |harness: &AlertHarness| {
+        harness
+            .alerts
+            .thread("chat", 1)
+            .unwrap()
+            .last
+            .others
+            .clone()
+    };
+    assert_eq!(others(&harness), ["bond-degraded of pve-02/bond0"]);
+    harness.degrades(3, "pve-03");
+    harness.after(0).check(&[(MessageKind::More, 1)]);
+    assert_eq!(others(&harness).len(), 2);
+    harness.closes(1);
+    harness.closes(3);
+    harness.after(MIN).check(&[(MessageKind::Changed, 2)]);
+    harness.closes(2);
+    harness.after(MIN).check(&[(MessageKind::Over, 2)]);
 }
 
 #[test]
 fn late_history_closes_quietly() {
-    let mut world = World::one();
+    let mut harness = AlertHarness::one();
     let rule = "late-history";
-    world.opens(1, rule, Thing::Cluster, Severity::Critical);
-    world.after(0).check(&[(MessageKind::Opened, 1)]);
-    world.closes(1);
-    world.after(MIN).check(&[(MessageKind::Closed, 1)]);
+    harness.opens(1, rule, Thing::Cluster, Severity::Critical);
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    harness.closes(1);
+    harness.after(MIN).check(&[(MessageKind::Closed, 1)]);
 }
 
 #[test]
 fn only_a_new_receiver_gets_open_incidents() {
-    let mut world = World::one();
-    world.degrades(1, "pve-01");
-    world.after(0);
-    world.policy.receivers.insert("mail".to_owned());
-    world.policy.routes.push(route(&["mail"]));
-    world.after(MIN);
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.policy.receivers.insert("mail".to_owned());
+    harness.policy.routes.push(route(&["mail"]));
+    harness.after(MIN);
     let expect = [
         ("chat".to_owned(), MessageKind::Opened, 1),
         ("mail".to_owned(), MessageKind::Opened, 1),
     ];
-    assert_eq!(world.received, expect);
+    assert_eq!(harness.received, expect);
 }
 
 #[test]
 fn pending_alerts_keep_order_and_coalesce_updates() {
-    let mut world = World::one();
-    world.delivers = false;
-    world.degrades(1, "pve-01");
-    world.after(0);
+    let mut harness = AlertHarness::one();
+    harness.delivers = false;
+    harness.degrades(1, "pve-01");
+    harness.after(0);
     for sentence in ["one", "two"] {
         let details = new_details(Severity::Warning, sentence);
-        world.step(1, incident::IncidentStep::Changed { said: details });
-        world.after(MIN);
+        harness.step(1, incident::IncidentStep::Changed { said: details });
+        harness.after(MIN);
     }
-    world.closes(1);
-    world.after(MIN);
-    let pending: Vec<MessageKind> = world
+    harness.closes(1);
+    harness.after(MIN);
+    let pending: Vec<MessageKind> = harness
         .alerts
         .owed_to("chat")
         .map(|pending| pending.message.kind)
         .collect();
     assert_eq!(pending, [MessageKind::Opened, MessageKind::Over]);
-    assert_eq!(world.alerts.overtaken("chat").count(), 2);
+    assert_eq!(harness.alerts.overtaken("chat").count(), 2);
 }
 
 #[test]
 fn invalid_silence_requests_are_refused() {
-    let world = World::one();
+    let harness = AlertHarness::one();
     let silence = |subject: Option<&str>, until_unix_ms| {
         let asked = SilenceRequest::Silence(Silence {
             id: 0,
@@ -527,7 +535,7 @@ fn invalid_silence_requests_are_refused() {
             reason: String::new(),
             ended_by: None,
         });
-        asked.step(&world.alerts, &world.incidents, BEGIN)
+        asked.step(&harness.alerts, &harness.incidents, BEGIN)
     };
     assert_eq!(silence(None, BEGIN + 1), Err(SilenceRefusal::OfEverything));
     assert_eq!(silence(Some("pve-01"), BEGIN), Err(SilenceRefusal::Past));
@@ -538,7 +546,7 @@ fn invalid_silence_requests_are_refused() {
         id: 7,
         by: String::new(),
     };
-    let refused = expired.step(&world.alerts, &world.incidents, BEGIN);
+    let refused = expired.step(&harness.alerts, &harness.incidents, BEGIN);
     assert_eq!(refused, Err(SilenceRefusal::NoSilence { id: 7 }));
 }
 
@@ -555,8 +563,8 @@ impl Dice {
 }
 
 /// Asserts that each thread starts with `Opened`, and that only a reopening follows its end.
-fn check_order(world: &World, seed: u64, received: &mut BTreeMap<(String, Number), bool>) {
-    for pending in &world.newly_pending {
+fn check_order(harness: &AlertHarness, seed: u64, received: &mut BTreeMap<(String, Number), bool>) {
+    for pending in &harness.newly_pending {
         for receiver in &pending.to {
             let is_open = received.get(&(receiver.clone(), pending.head)).copied();
             let kind = pending.message.kind;
@@ -585,27 +593,27 @@ fn random_threads_open_and_end_in_order() {
             repeat_ms: Some(20 * MIN),
             ..route(&["mail", "pager"])
         };
-        let mut world = World::new(vec![route(&["chat", "pager"]), grouped]);
+        let mut harness = AlertHarness::new(vec![route(&["chat", "pager"]), grouped]);
         let mut received = BTreeMap::new();
         let mut numbers = 0;
         for _ in 0..80 {
-            world.draws(&mut dice, &mut numbers);
+            harness.draws(&mut dice, &mut numbers);
             let pause = i64::try_from(dice.below(4)).unwrap();
-            world.after(pause * 40_000);
-            check_order(&world, seed, &mut received);
-            world.newly_pending.clear();
+            harness.after(pause * 40_000);
+            check_order(&harness, seed, &mut received);
+            harness.newly_pending.clear();
         }
         for number in 1..=numbers {
-            world.closes(number);
+            harness.closes(number);
         }
-        world.after(30 * MIN);
-        check_order(&world, seed, &mut received);
+        harness.after(30 * MIN);
+        check_order(&harness, seed, &mut received);
         let open: Vec<_> = received.iter().filter(|(_, is_open)| **is_open).collect();
         assert!(open.is_empty(), "seed {seed}: never ended: {open:?}");
     }
 }
 
-impl World {
+impl AlertHarness {
     /// Applies a random change to a random incident.
     fn draws(&mut self, dice: &mut Dice, numbers: &mut Number) {
         let some = 1 + dice.below((*numbers).max(1));
@@ -652,17 +660,20 @@ impl World {
 #[test]
 fn weekly_message_is_sent_even_without_alerts() {
     const DAY: i64 = 86_400_000;
-    let mut world = World::one();
-    world.policy.weekly = Some(TimeZone::UTC);
+    let mut harness = AlertHarness::one();
+    harness.policy.weekly = Some(TimeZone::UTC);
     // The test begins on a Friday at 08:00.
-    world.after(0).after(3 * DAY - 1).check(&[]);
-    world.after(1).after(MIN).check(&[(MessageKind::Weekly, 0)]);
-    let sentence = |world: &World| world.newly_pending.last().unwrap().message.summary();
-    expect!["WEEKLY pve: all was well for 3 days"].assert_eq(&sentence(&world));
-    world.degrades(1, "pve-01");
-    world.after(0);
-    world.closes(1);
-    world
+    harness.after(0).after(3 * DAY - 1).check(&[]);
+    harness
+        .after(1)
+        .after(MIN)
+        .check(&[(MessageKind::Weekly, 0)]);
+    let sentence = |harness: &AlertHarness| harness.newly_pending.last().unwrap().message.summary();
+    expect!["WEEKLY pve: all was well for 3 days"].assert_eq(&sentence(&harness));
+    harness.degrades(1, "pve-01");
+    harness.after(0);
+    harness.closes(1);
+    harness
         .after(DAY)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
     let opened = incident::IncidentStep::Opened {
@@ -670,12 +681,12 @@ fn weekly_message_is_sent_even_without_alerts() {
         subject: bond("pve-02"),
         said: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
     };
-    world.step_at(world.now, 2, opened);
-    world.after(1_000);
-    world.closes(2);
-    world.opens(3, "corosync-single-link", Thing::Cluster, Severity::Warning);
-    world.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
-    let week = &world.newly_pending.last().unwrap().message;
+    harness.step_at(harness.now, 2, opened);
+    harness.after(1_000);
+    harness.closes(2);
+    harness.opens(3, "corosync-single-link", Thing::Cluster, Severity::Warning);
+    harness.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
+    let week = &harness.newly_pending.last().unwrap().message;
     expect![[r#"
         WEEKLY pve: 7 days: 1 alert, 1 short fault that ended by itself
         since: 2027-01-18 08:00:00 UTC
@@ -684,6 +695,6 @@ fn weekly_message_is_sent_even_without_alerts() {
         note: ended by itself: bond0 of pve-02 has 1 of 2 ports"#]]
     .assert_eq(&week.text());
     // The next week repeats nothing.
-    world.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
-    expect!["WEEKLY pve: all was well for 7 days"].assert_eq(&sentence(&world));
+    harness.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
+    expect!["WEEKLY pve: all was well for 7 days"].assert_eq(&sentence(&harness));
 }

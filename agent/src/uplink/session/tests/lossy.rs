@@ -107,7 +107,7 @@ impl Collector {
     }
 }
 
-struct World {
+struct SimulatedUplink {
     random: Random,
     seconds: f64,
     next: u64,
@@ -118,7 +118,7 @@ struct World {
     collector: Collector,
 }
 
-impl World {
+impl SimulatedUplink {
     fn reopen(&mut self) {
         self.to_collector.clear();
         self.to_agent.clear();
@@ -235,7 +235,7 @@ impl World {
 }
 
 fn run(seed: u64) {
-    let mut world = World {
+    let mut uplink = SimulatedUplink {
         random: Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1),
         seconds: 0.0,
         next: 1,
@@ -246,12 +246,12 @@ fn run(seed: u64) {
         collector: Collector::default(),
     };
     for _ in 0..STEPS {
-        world.step();
+        uplink.step();
     }
-    world.settle();
-    assert_eq!(world.collector.facts, world.expected(), "seed {seed}");
-    let all: Vec<u64> = (1..world.next).collect();
-    assert!(world.collector.disk == all, "seed {seed}: events");
+    uplink.settle();
+    assert_eq!(uplink.collector.facts, uplink.expected(), "seed {seed}");
+    let all: Vec<u64> = (1..uplink.next).collect();
+    assert!(uplink.collector.disk == all, "seed {seed}: events");
 }
 
 #[test]

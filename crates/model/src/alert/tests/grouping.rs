@@ -15,12 +15,12 @@ const CAUSE: &str = "the cause";
 struct AlertPipeline {
     cluster: testing::World,
     watch: IncidentWatch,
-    chat: World,
+    chat: AlertHarness,
 }
 
 impl AlertPipeline {
     fn new(cluster: &testing::World, route: Route) -> Self {
-        let mut chat = World::new(vec![route]);
+        let mut chat = AlertHarness::new(vec![route]);
         chat.now = cluster.now.unix_ms;
         Self {
             cluster: cluster.clone(),

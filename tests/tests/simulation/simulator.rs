@@ -41,7 +41,7 @@ const FAULTS: Faults = Faults {
     unreadable: 80,
 };
 
-pub(crate) struct World {
+pub(crate) struct Simulator {
     seed: u64,
     now_ms: u64,
     chance: fastrand::Rng,
@@ -59,7 +59,7 @@ pub(crate) struct World {
     writers: u64,
 }
 
-impl World {
+impl Simulator {
     pub(crate) fn new(seed: u64) -> Self {
         let mut chance = fastrand::Rng::with_seed(seed);
         let cluster = ClusterId::new(CLUSTER).unwrap();
