@@ -112,10 +112,10 @@ impl Agent {
     pub fn join_also(&self, rack: &Rack, enrolment: &str, token: &str) -> Result<()> {
         let mut join = rack.command(&self.node, &agent_binary()?.to_string_lossy())?;
         let joined = join.args(["join", enrolment, "--token", token]).output()?;
-        let said = String::from_utf8_lossy(&joined.stderr);
+        let stderr = String::from_utf8_lossy(&joined.stderr);
         ensure!(
             joined.status.success(),
-            "{} did not join: {said}",
+            "{} did not join: {stderr}",
             self.node
         );
         Ok(())

@@ -194,8 +194,8 @@ impl Browser {
         input.write_all(body.to_string().as_bytes())?;
         drop(input);
         let output = running.wait_with_output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "chromedriver: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "chromedriver: {stderr}");
         let answer: Value = serde_json::from_slice(&output.stdout)?;
         let value = answer.get("value").cloned().unwrap_or_default();
         if let Some(error) = value.get("error").filter(|error| !error.is_null()) {
@@ -226,7 +226,10 @@ fn axe() -> Result<Option<PathBuf>> {
         "--prefix",
     ]);
     let output = install.arg(&dir).arg(AXE).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "npm cannot install {AXE}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        output.status.success(),
+        "npm cannot install {AXE}: {stderr}"
+    );
     Ok(Some(script))
 }

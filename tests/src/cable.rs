@@ -39,7 +39,7 @@ impl Cable {
                 cable.index = link.header.index;
                 Ok(cable)
             }
-            other => bail!("the kernel does not tell of {port}: {other:?}"),
+            other => bail!("the kernel does not report {port}: {other:?}"),
         }
     }
 

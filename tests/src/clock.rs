@@ -8,22 +8,22 @@ use anyhow::{Result, bail};
 
 /// The timeout for events that take seconds on an idle machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Polls `look` until it returns a value. The timeout error names `what`.
+/// Polls `check` until it returns a value. The timeout error names `what`.
 pub fn wait_until<T>(
     what: &str,
     limit: Duration,
-    mut look: impl FnMut() -> Result<Option<T>>,
+    mut check: impl FnMut() -> Result<Option<T>>,
 ) -> Result<T> {
-    let begun = Instant::now();
+    let start = Instant::now();
     loop {
-        if let Some(seen) = look()? {
-            return Ok(seen);
+        if let Some(value) = check()? {
+            return Ok(value);
         }
-        if begun.elapsed() > limit {
-            bail!("waited {} s in vain for {what}", limit.as_secs());
+        if start.elapsed() > limit {
+            bail!("timed out after {} s waiting for {what}", limit.as_secs());
         }
-        thread::sleep(BETWEEN_LOOKS);
+        thread::sleep(POLL_INTERVAL);
     }
 }

@@ -185,11 +185,11 @@ impl Collector {
     /// Creates a token with these options, and waits until the enrolment listener is open.
     pub fn token(&self, rack: &Rack, options: &[&str]) -> Result<Invitation> {
         let args: Vec<&str> = ["token", "create"].iter().chain(options).copied().collect();
-        let said = self.command(rack, &args)?;
-        let token = said
+        let output = self.command(rack, &args)?;
+        let token = output
             .split(|letter: char| letter.is_whitespace() || letter == '"')
             .find(|word| word.starts_with(TOKEN_PREFIX))
-            .with_context(|| format!("there is no token in: {said}"))?;
+            .with_context(|| format!("there is no token in: {output}"))?;
         self.wait_for_port(rack, ENROLMENT_PORT, self.program()?)?;
         Ok(Invitation {
             enrolment: format!("{}:{ENROLMENT_PORT}", rack.address(self.station, 0)?),
@@ -228,8 +228,8 @@ impl Collector {
 
     /// Returns the output of `quorate status --json` in the collector's container.
     pub fn status(&self, rack: &Rack) -> Result<Value> {
-        let said = self.terminal(rack, &["status", "--json"])?;
-        Ok(serde_json::from_str(&said)?)
+        let output = self.terminal(rack, &["status", "--json"])?;
+        Ok(serde_json::from_str(&output)?)
     }
 
     /// Runs `quorate ARGS` as the operator in the collector's container, and returns its output.
@@ -239,15 +239,15 @@ impl Collector {
     }
 
     /// Like `terminal`, but accepts and returns any exit code.
-    pub fn asked(&self, rack: &Rack, args: &[&str]) -> Result<std::process::Output> {
-        let mut asking = self.asking(rack, args)?;
-        asking
+    pub fn cli_output(&self, rack: &Rack, args: &[&str]) -> Result<std::process::Output> {
+        let mut command = self.cli_command(rack, args)?;
+        command
             .output()
             .context("the terminal's program cannot be run")
     }
 
-    /// Builds the command for `asked` without running it.
-    pub fn asking(&self, rack: &Rack, args: &[&str]) -> Result<Command> {
+    /// Builds the command for `cli_output` without running it.
+    pub fn cli_command(&self, rack: &Rack, args: &[&str]) -> Result<Command> {
         let mut command = rack.command(self.station, &terminal_binary()?.to_string_lossy())?;
         command.args(args).env("QUORATE_IDENTITY", OPERATOR);
         Ok(command)
@@ -380,8 +380,8 @@ pub struct Invitation {
 
 fn output(mut command: Command, args: &[&str]) -> Result<String> {
     let output = command.args(args).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{args:?}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{args:?}: {stderr}");
     Ok(String::from_utf8(output.stdout)?)
 }
 

@@ -121,12 +121,12 @@ impl Container {
             }),
             Err(_) => {
                 drop(pipe);
-                let mut said = String::new();
+                let mut output = String::new();
                 if let Some(mut stderr) = holder.stderr.take() {
-                    stderr.read_to_string(&mut said)?;
+                    stderr.read_to_string(&mut output)?;
                 }
                 let status = holder.wait()?;
-                bail!("{name} could not be set up ({status}): {}", said.trim())
+                bail!("{name} could not be set up ({status}): {}", output.trim())
             }
         }
     }

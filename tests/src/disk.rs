@@ -94,7 +94,7 @@ impl Disk {
 
 fn run(rack: &Rack, station: &str, program: &str, args: &[&str]) -> Result<()> {
     let output = rack.command(station, program)?.args(args).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program} {args:?}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program} {args:?}: {stderr}");
     Ok(())
 }

@@ -166,7 +166,7 @@ fn named<'a>(command: &'a str, program: &str) -> Option<&'a str> {
 
 /// Checks that the subcommands and options in `words` exist, and names the first unknown one.
 /// Placeholders are accepted as they are.
-pub fn hold_against(program: &clap::Command, words: &str) -> Result<(), String> {
+pub fn check_command(program: &clap::Command, words: &str) -> Result<(), String> {
     let mut program = program.clone();
     program.build();
     let mut path = vec![&program];
@@ -202,9 +202,9 @@ fn step(
     };
     if let Some(option) = word.strip_prefix("--") {
         let name = option.split(['=', ']', '…', '`']).next();
-        let is_there = here.get_arguments().any(|arg| arg.get_long() == name);
-        let lack = || format!("`{}` has no option --{option}", here.get_name());
-        return is_there.then_some(true).ok_or_else(lack);
+        let condition = here.get_arguments().any(|arg| arg.get_long() == name);
+        let error = || format!("`{}` has no option --{option}", here.get_name());
+        return condition.then_some(true).ok_or_else(error);
     }
     let depth = path
         .iter()
@@ -222,8 +222,8 @@ fn step(
     }
     let takes_words = !here.has_subcommands() || here.get_positionals().next().is_some();
     let is_fine = takes_words || is_value || word.starts_with('-');
-    let lack = || format!("`{}` has no command {word}", here.get_name());
-    is_fine.then_some(true).ok_or_else(lack)
+    let error = || format!("`{}` has no command {word}", here.get_name());
+    is_fine.then_some(true).ok_or_else(error)
 }
 
 #[cfg(test)]
@@ -259,7 +259,7 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
     #[test]
     fn extracts_commands_without_remarks() {
         let found = found();
-        let told: Vec<(usize, &str, &str)> = found
+        let actual: Vec<(usize, &str, &str)> = found
             .iter()
             .map(|one| (one.line, &*one.place, &*one.command))
             .collect();
@@ -269,7 +269,7 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
             (7, "one node", "quorate-agent join HOST --token …"),
             (10, "", "a/quorate risks && ssh pve-03 'reboot [A]'"),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(actual, expected);
         assert!(found[0].is_root && !found[3].is_root);
     }
 
@@ -285,7 +285,7 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
         let below = |name| Command::new(name).arg(Arg::new("for").long("for").num_args(1));
         let token = Command::new("token").subcommands([below("create"), below("list")]);
         let program = Command::new("quorate").subcommand(token);
-        let hold = |words| hold_against(&program, words);
+        let hold = |words| check_command(&program, words);
         assert_eq!(hold("token create [--for 24h] | list"), Ok(()));
         assert_eq!(hold("token list | jq ."), Ok(()));
         for wrong in [

@@ -20,7 +20,7 @@ pub struct History {
 
 impl History {
     /// Checks and records one poll of the open and closed incidents.
-    pub fn look(&mut self, incidents: &[Incident]) -> Result<()> {
+    pub fn observe(&mut self, incidents: &[Incident]) -> Result<()> {
         let mut open = BTreeSet::new();
         let mut shown = BTreeSet::new();
         for incident in incidents {
@@ -135,7 +135,7 @@ mod tests {
 
     fn after(incidents: &[Incident]) -> History {
         let mut history = History::default();
-        history.look(incidents).unwrap();
+        history.observe(incidents).unwrap();
         history
     }
 
@@ -143,34 +143,34 @@ mod tests {
     fn accepts_consistent_updates() {
         let mut history = after(&[incident(1, "a", None)]);
         history
-            .look(&[incident(1, "a", None), incident(2, "b", None)])
+            .observe(&[incident(1, "a", None), incident(2, "b", None)])
             .unwrap();
         history
-            .look(&[incident(1, "a", Some(9)), incident(2, "b", None)])
+            .observe(&[incident(1, "a", Some(9)), incident(2, "b", None)])
             .unwrap();
         let mut again = incident(1, "a", Some(9));
         again.closed_unix_ms = None;
         again.recurrences = 1;
-        history.look(&[again, incident(2, "b", None)]).unwrap();
+        history.observe(&[again, incident(2, "b", None)]).unwrap();
         assert_eq!((history.count(), history.returns()), (2, 1));
     }
 
     #[test]
     fn detects_lost_duplicated_and_renumbered_incidents() {
         let open = || after(&[incident(1, "a", None)]);
-        assert!(open().look(&[]).is_err(), "lost");
+        assert!(open().observe(&[]).is_err(), "lost");
         assert!(
-            open().look(&[incident(1, "b", None)]).is_err(),
+            open().observe(&[incident(1, "b", None)]).is_err(),
             "given twice"
         );
         let two = [incident(1, "a", None), incident(2, "a", None)];
-        assert!(open().look(&two).is_err(), "two are open");
+        assert!(open().observe(&two).is_err(), "two are open");
         let mut over = after(&[incident(1, "a", Some(1_500))]);
         let renamed = [incident(1, "a", Some(1_500)), incident(2, "a", None)];
-        assert!(over.look(&renamed).is_err(), "under another number");
+        assert!(over.observe(&renamed).is_err(), "under another number");
         let mut over = after(&[incident(1, "a", Some(1_500))]);
         assert!(
-            over.look(&[incident(1, "a", None)]).is_err(),
+            over.observe(&[incident(1, "a", None)]).is_err(),
             "its end is forgotten"
         );
     }

@@ -34,8 +34,8 @@ impl Journal {
         let mounted = mount
             .args(["-t", "cgroup2", MOUNT_SOURCE, CGROUPS])
             .output()?;
-        let said = String::from_utf8_lossy(&mounted.stderr);
-        ensure!(mounted.status.success(), "{CGROUPS} of {node}: {said}");
+        let stderr = String::from_utf8_lossy(&mounted.stderr);
+        ensure!(mounted.status.success(), "{CGROUPS} of {node}: {stderr}");
         let running = rack.start(node, JOURNALD, &[])?;
         let socket = rack.path(node, SOCKET)?;
         wait_until("journald to listen", TIMEOUT, || {

@@ -20,7 +20,7 @@ const TOKEN_MS: u32 = 2_000;
 /// The time for corosync, the agents and the collector to settle.
 const CALM: Duration = Duration::from_secs(15);
 /// How long to collect messages. A warning is sent after one minute.
-const HEARD_FOR: Duration = Duration::from_secs(100);
+const COLLECT_FOR: Duration = Duration::from_secs(100);
 
 const KINDS: u8 = 11;
 /// A FUSE file system whose server never answers.
@@ -70,7 +70,7 @@ impl Trouble {
             .collect()
     }
 
-    fn draw(random: &mut Rng) -> Self {
+    fn random(random: &mut Rng) -> Self {
         let node = format!("pve-{:02}", random.usize(1..=NODES));
         Self::of(random.u8(0..KINDS), node, random.usize(0..LINKS))
     }
@@ -112,7 +112,7 @@ impl Trouble {
         }
     }
 
-    fn strike(&self, cluster: &mut TestCluster) -> Result<()> {
+    fn inject(&self, cluster: &mut TestCluster) -> Result<()> {
         let rack = &mut cluster.rack;
         match self {
             Self::NodeWithoutPower(node) => rack.stop_node(node)?,
@@ -150,7 +150,7 @@ impl Trouble {
 
 /// The messages sent for one failure.
 #[derive(Debug)]
-pub struct Told {
+pub struct Outcome {
     pub trouble: Trouble,
     /// The time from the failure until the collector stored its first event. Message times also
     /// count from the failure.
@@ -158,7 +158,7 @@ pub struct Told {
     messages: Vec<(Duration, String, String)>,
 }
 
-impl Told {
+impl Outcome {
     /// Returns whether exactly one message was sent, and it describes this failure.
     #[must_use]
     pub fn is_right(&self) -> bool {
@@ -171,7 +171,7 @@ impl Told {
 }
 
 /// `| pve-03 without power | 2.1 s | 17.4 s | 1 | CRITICAL pve: pve-03 is down … |`
-impl fmt::Display for Told {
+impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |after: Option<Duration>| match after {
             Some(after) => format!("{:.1} s", after.as_secs_f64()),
@@ -197,31 +197,31 @@ impl fmt::Display for Told {
 
 /// Returns `count` random failures.
 #[must_use]
-pub fn drawn(seed: u64, count: usize) -> Vec<Trouble> {
+pub fn random_troubles(seed: u64, count: usize) -> Vec<Trouble> {
     let mut random = Rng::with_seed(seed);
-    (0..count).map(|_| Trouble::draw(&mut random)).collect()
+    (0..count).map(|_| Trouble::random(&mut random)).collect()
 }
 
-/// Runs all failures on `at_once` clusters in parallel, and passes each result to `say` as it
+/// Runs all failures on `at_once` clusters in parallel, and passes each result to `progress` as it
 /// arrives. Returns the results in input order.
-pub fn play(
+pub fn run(
     troubles: &[Trouble],
     at_once: usize,
-    say: &(dyn Fn(&Told) + Sync),
-) -> Result<Vec<Told>> {
-    let (next, played) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+    progress: &(dyn Fn(&Outcome) + Sync),
+) -> Result<Vec<Outcome>> {
+    let (next, outcomes) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     let work = || {
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
             let Some(trouble) = troubles.get(number) else {
                 return;
             };
-            let told = play_one(trouble);
-            if let Ok(told) = &told {
-                say(told);
+            let outcome = run_one(trouble);
+            if let Ok(outcome) = &outcome {
+                progress(outcome);
             }
-            let mut played = played.lock().unwrap_or_else(PoisonError::into_inner);
-            played.push((number, told));
+            let mut outcomes = outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+            outcomes.push((number, outcome));
         }
     };
     thread::scope(|scope| {
@@ -229,12 +229,14 @@ pub fn play(
             scope.spawn(work);
         }
     });
-    let mut played = played.into_inner().unwrap_or_else(PoisonError::into_inner);
-    played.sort_by_key(|(number, _)| *number);
-    played.into_iter().map(|(_, told)| told).collect()
+    let mut outcomes = outcomes
+        .into_inner()
+        .unwrap_or_else(PoisonError::into_inner);
+    outcomes.sort_by_key(|(number, _)| *number);
+    outcomes.into_iter().map(|(_, outcome)| outcome).collect()
 }
 
-fn play_one(trouble: &Trouble) -> Result<Told> {
+fn run_one(trouble: &Trouble) -> Result<Outcome> {
     let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS);
     let toml = format!("{RELAXED_THRESHOLDS}{}", declaration(&plan));
     let mut cluster = TestCluster::with_config(plan, &toml)?;
@@ -262,8 +264,8 @@ fn play_one(trouble: &Trouble) -> Result<Told> {
     thread::sleep(CALM);
     hook.forget();
     let (begun, begun_unix) = (Instant::now(), SystemTime::now());
-    trouble.strike(&mut cluster)?;
-    thread::sleep(HEARD_FOR);
+    trouble.inject(&mut cluster)?;
+    thread::sleep(COLLECT_FOR);
     let begun_ms = begun_unix.duration_since(UNIX_EPOCH)?.as_millis();
     let status = cluster.collector.cluster(&cluster.rack, false)?;
     let id = status.id;
@@ -283,7 +285,7 @@ fn play_one(trouble: &Trouble) -> Result<Told> {
         let after = one.arrived.duration_since(begun);
         (after, text(&one, "/incident/rule"), text(&one, "/summary"))
     });
-    Ok(Told {
+    Ok(Outcome {
         trouble: trouble.clone(),
         evidence: after.min(),
         messages: messages.collect(),

@@ -3,9 +3,9 @@
 use anyhow::{Result, ensure};
 
 /// Limited by the host part of the addresses, and by the names.
-const MOST_NODES: usize = 99;
+const MAX_NODES: usize = 99;
 /// corosync has eight links.
-const MOST_LINKS: usize = 8;
+const MAX_LINKS: usize = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
@@ -20,7 +20,7 @@ pub struct Plan {
     /// The statements of the quorum section, one per line.
     pub quorum: Vec<String>,
     /// Simulates systemd and the boot state on each node.
-    pub plays_boot: bool,
+    pub simulates_boot: bool,
 }
 
 impl Plan {
@@ -33,7 +33,7 @@ impl Plan {
             has_halves: false,
             token_ms: None,
             quorum: Vec::new(),
-            plays_boot: false,
+            simulates_boot: false,
         }
     }
 
@@ -54,9 +54,9 @@ impl Plan {
     }
 
     #[must_use]
-    pub fn playing_boot(self) -> Self {
+    pub fn simulating_boot(self) -> Self {
         Self {
-            plays_boot: true,
+            simulates_boot: true,
             ..self
         }
     }
@@ -87,8 +87,8 @@ impl Plan {
 
     pub(crate) fn check(&self) -> Result<()> {
         ensure!(
-            (1..=MOST_NODES).contains(&self.nodes) && (1..=MOST_LINKS).contains(&self.links),
-            "a rack has 1 to {MOST_NODES} nodes and 1 to {MOST_LINKS} links"
+            (1..=MAX_NODES).contains(&self.nodes) && (1..=MAX_LINKS).contains(&self.links),
+            "a rack has 1 to {MAX_NODES} nodes and 1 to {MAX_LINKS} links"
         );
         Ok(())
     }

@@ -61,10 +61,10 @@ impl Program {
         })
     }
 
-    /// Waits for the next JSON line on standard output that matches `is_it`.
-    pub fn expect_line(&self, what: &str, is_it: impl Fn(&Value) -> bool) -> Result<Line> {
+    /// Waits for the next JSON line on standard output that matches `predicate`.
+    pub fn expect_line(&self, what: &str, predicate: impl Fn(&Value) -> bool) -> Result<Line> {
         let line = self.stdout.expect(what, TIMEOUT, |line| {
-            line.json().is_some_and(|json| is_it(&json))
+            line.json().is_some_and(|json| predicate(&json))
         });
         line.with_context(|| format!("standard error: {}", self.stderr.rest()))
     }
@@ -174,19 +174,19 @@ impl Lines {
         Self { lines }
     }
 
-    /// Waits for the next line that matches `is_it`, and discards those before it.
+    /// Waits for the next line that matches `predicate`, and discards those before it.
     pub fn expect(
         &self,
         what: &str,
         limit: Duration,
-        is_it: impl Fn(&Line) -> bool,
+        predicate: impl Fn(&Line) -> bool,
     ) -> Result<Line> {
         let begun = Instant::now();
         let mut passed: Vec<String> = Vec::new();
         loop {
             let left = limit.saturating_sub(begun.elapsed());
             let why = match self.lines.recv_timeout(left) {
-                Ok(line) if is_it(&line) => return Ok(line),
+                Ok(line) if predicate(&line) => return Ok(line),
                 Ok(line) => {
                     passed.push(line.text);
                     continue;

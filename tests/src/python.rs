@@ -115,8 +115,8 @@ fn with(list: &str) -> Result<PathBuf> {
 
 fn run(command: &mut Command) -> Result<()> {
     let output = command.output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?}: {stderr}");
     Ok(())
 }
 
@@ -144,10 +144,10 @@ pub fn check(seen: &Value) -> Result<()> {
     ensure!(*at("/events_kept") == 1, "the event was not kept: {seen}");
     ensure!(*at("/health") == "SERVING", "not in health: {seen}");
     for service in SERVICES {
-        let is_there = list("/services").iter().any(|one| one == service);
-        ensure!(is_there, "no {service}: {seen}");
+        let condition = list("/services").iter().any(|one| one == service);
+        ensure!(condition, "no {service}: {seen}");
     }
-    let is_it = |node: &Value| {
+    let predicate = |node: &Value| {
         node.get("node").is_some_and(|name| name == "pve-01")
             && node
                 .get("agent_state")
@@ -157,7 +157,7 @@ pub fn check(seen: &Value) -> Result<()> {
                 .and_then(Value::as_str)
                 .is_some_and(is_uuid)
     };
-    let is_connected = list("/nodes").iter().any(is_it);
+    let is_connected = list("/nodes").iter().any(predicate);
     ensure!(is_connected, "its node is not connected: {seen}");
     Ok(())
 }

@@ -24,7 +24,7 @@ mod cables;
 
 /// The first station's number: its addresses end in 210.
 const FIRST_STATION: usize = 200;
-const MOST_STATIONS: usize = 40;
+const MAX_STATIONS: usize = 40;
 
 /// A running cluster. It is torn down on drop, and when this process ends for any reason.
 #[derive(Debug)]
@@ -174,7 +174,7 @@ impl Rack {
         ensure!(found.container.is_none(), "{node} has power");
         let (number, container) = (found.number, self.fabric.node(node)?);
         self.wire(node, number, &container)?;
-        if self.plan.plays_boot {
+        if self.plan.simulates_boot {
             boot::play(&container, &self.plan, number)?;
         }
         let conf = container.path("/etc/corosync/corosync.conf");
@@ -188,30 +188,39 @@ impl Rack {
 
     /// Schedules a reboot like `shutdown -r`. The reboot never happens.
     pub fn schedule_reboot(&self, node: &str, in_s: u64) -> Result<()> {
-        ensure!(self.plan.plays_boot, "nodes of this rack have no systemd");
+        ensure!(
+            self.plan.simulates_boot,
+            "nodes of this rack have no systemd"
+        );
         boot::schedule_reboot(self.container(node)?, in_s)
     }
 
     /// Makes the node's systemd report that it is shutting down. Nothing is stopped.
     pub fn begin_shutdown(&self, node: &str) -> Result<()> {
-        ensure!(self.plan.plays_boot, "nodes of this rack have no systemd");
+        ensure!(
+            self.plan.simulates_boot,
+            "nodes of this rack have no systemd"
+        );
         boot::begin_shutdown(self.container(node)?)
     }
 
     /// Cancels a scheduled reboot like `shutdown -c`.
-    pub fn take_reboot_back(&self, node: &str) -> Result<()> {
+    pub fn cancel_reboot(&self, node: &str) -> Result<()> {
         boot::take_back(self.container(node)?)
     }
 
     /// Returns whether `systemctl reboot` was run since the node was powered on. The reboot never
     /// happens.
-    pub fn is_told_to_reboot(&self, node: &str) -> Result<bool> {
-        Ok(boot::is_told_to_reboot(self.container(node)?))
+    pub fn is_reboot_requested(&self, node: &str) -> Result<bool> {
+        Ok(boot::is_reboot_requested(self.container(node)?))
     }
 
     /// Installs a program where a package would, until the node loses power.
     pub fn install(&self, node: &str, program: &Path) -> Result<()> {
-        ensure!(self.plan.plays_boot, "nodes of this rack have no systemd");
+        ensure!(
+            self.plan.simulates_boot,
+            "nodes of this rack have no systemd"
+        );
         boot::install(self.container(node)?, program)
     }
 
@@ -220,8 +229,8 @@ impl Rack {
     pub fn add_station(&mut self, name: &str) -> Result<()> {
         ensure!(self.node(name).is_err(), "there is a {name} already");
         ensure!(
-            self.stations.len() < MOST_STATIONS,
-            "a rack has at most {MOST_STATIONS} stations"
+            self.stations.len() < MAX_STATIONS,
+            "a rack has at most {MAX_STATIONS} stations"
         );
         let number = FIRST_STATION + self.stations.len();
         let container = self.fabric.node(name)?;
@@ -284,10 +293,10 @@ impl Rack {
             .command("corosync")
             .process_group(0)
             .output()?;
-        let said = String::from_utf8_lossy(&started.stderr);
+        let stderr = String::from_utf8_lossy(&started.stderr);
         ensure!(
             started.status.success(),
-            "corosync on {node} did not start: {said}"
+            "corosync on {node} did not start: {stderr}"
         );
         Ok(())
     }
@@ -342,7 +351,7 @@ impl Rack {
 
     /// Returns a node's membership from corosync-quorumtool, or `None` if corosync does not answer.
     pub fn membership(&self, node: &str) -> Result<Option<Membership>> {
-        Ok(Membership::parse(&self.said(
+        Ok(Membership::parse(&self.tool_output(
             node,
             "corosync-quorumtool",
             "-s",
@@ -351,11 +360,11 @@ impl Rack {
 
     /// Returns the number of links to other nodes that a node's corosync reports as connected.
     pub fn connected_links(&self, node: &str) -> Result<usize> {
-        let said = self.said(node, "corosync-cfgtool", "-n")?;
-        Ok(said.matches(" connected mtu").count())
+        let output = self.tool_output(node, "corosync-cfgtool", "-n")?;
+        Ok(output.matches(" connected mtu").count())
     }
 
-    fn said(&self, node: &str, tool: &str, arg: &str) -> Result<String> {
+    fn tool_output(&self, node: &str, tool: &str, arg: &str) -> Result<String> {
         // Ignore the exit code, which also reflects quorum. Only the output matters.
         let output = self.container(node)?.command(tool).arg(arg).output()?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use clap::CommandFactory as _;
-use quorate_tests::documents::{hold_against, mentions};
+use quorate_tests::documents::{check_command, mentions};
 
 /// Finding fewer commands means that the documents are parsed incorrectly.
 const AT_LEAST: usize = 60;
@@ -22,8 +22,8 @@ fn documented_commands_exist() {
     for program in programs {
         for (place, words) in mentions(workspace(), program.get_name()).unwrap() {
             count += 1;
-            if let Err(lack) = hold_against(&program, &words) {
-                wrong.push(format!("{place}: {lack}"));
+            if let Err(error) = check_command(&program, &words) {
+                wrong.push(format!("{place}: {error}"));
             }
         }
     }
@@ -38,7 +38,7 @@ fn documented_xtask_tasks_exist() {
     for (place, words) in mentions(workspace(), "cargo").unwrap() {
         if let Some(words) = words.strip_prefix("xtask ") {
             count += 1;
-            hold_against(&xtask, words).unwrap_or_else(|lack| panic!("{place}: {lack}"));
+            check_command(&xtask, words).unwrap_or_else(|error| panic!("{place}: {error}"));
         }
     }
     assert!(count > TASKS_AT_LEAST, "only {count} tasks were found");

@@ -27,7 +27,7 @@ async fn main() -> Result<()> {
     journal
         .connect(&socket)
         .with_context(|| format!("nobody listens on {socket}"))?;
-    let mut told_to_end = signal(SignalKind::terminate())?;
+    let mut sigterm = signal(SignalKind::terminate())?;
     let mut count = 0_u64;
     loop {
         for _ in 0..fastrand::u8(burst.clone()) {
@@ -43,7 +43,7 @@ async fn main() -> Result<()> {
         }
         let pause = Duration::from_millis(fastrand::u64(pause_ms.clone()));
         tokio::select! {
-            _ = told_to_end.recv() => break,
+            _ = sigterm.recv() => break,
             () = tokio::time::sleep(pause) => {}
         }
     }

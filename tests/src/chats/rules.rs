@@ -314,7 +314,7 @@ fn discord(came: &Came, body: &Json) -> Checked<Says> {
     match came.method.as_str() {
         "POST" => need(
             came.path.contains("wait=true"),
-            "it is not told the id without wait=true",
+            "the id is only returned with wait=true",
         )?,
         "PATCH" => need(came.path.contains("/messages/"), "which message?")?,
         other => return Err(format!("{other} is not taken")),

@@ -35,7 +35,7 @@ const AGES_EVERY: u64 = 5;
 const UNDER_WAY: usize = 16;
 /// The limit for messages waiting for that channel. Further flaps are dropped, as a real agent that
 /// reads the state would miss them.
-const MOST_WAITING: usize = 50;
+const MAX_WAITING: usize = 50;
 const FLAP_TICK: Duration = Duration::from_millis(10);
 const FLAPS_A_TICK: usize = 100;
 const EVENT_TICK: Duration = Duration::from_millis(250);
@@ -43,7 +43,7 @@ const CABLE_TICK: Duration = Duration::from_millis(500);
 /// On average, a cable is pulled or plugged in once in this many ticks.
 const CABLE_CHANGES: u8 = 6;
 /// The maximum number of unanswered heartbeats to track.
-const MOST_HEARTBEATS: usize = 64;
+const MAX_HEARTBEATS: usize = 64;
 
 /// The behaviour that an agent simulates.
 #[derive(Debug)]
@@ -173,7 +173,7 @@ impl Agent {
         let mut cables = every(begun + CABLE_TICK.mul_f64(fastrand::f64()), CABLE_TICK);
         let flaps_until = self.part.flaps_for.map(|time| Instant::now() + time);
         self.flaps_until = self.flaps_until.or(flaps_until);
-        let tells = self.part.events_per_second > 0.0;
+        let sends_events = self.part.events_per_second > 0.0;
         loop {
             tokio::select! {
                 answer = answers.message() => {
@@ -187,7 +187,7 @@ impl Agent {
                     }
                 }
                 _ = heartbeats.tick() => self.heartbeat(course)?,
-                _ = events.tick(), if tells => self.tell(course)?,
+                _ = events.tick(), if sends_events => self.send_event(course)?,
                 _ = flaps.tick(), if self.part.flaps => self.flap(course)?,
                 _ = cables.tick(), if self.part.pulls_cables => self.pull_or_plug(course)?,
             }
@@ -246,7 +246,7 @@ impl Agent {
         let first = answers
             .message()
             .await?
-            .context("the collector said nothing")?;
+            .context("the collector sent nothing")?;
         let Some(Answer::Welcome(welcome)) = first.message else {
             bail!("the collector did not begin with Welcome");
         };
@@ -330,7 +330,7 @@ impl Agent {
             && fastrand::u64(..100) < HEARTBEAT.as_secs()
         {
             self.owed += 1.0;
-            self.tell(course)?;
+            self.send_event(course)?;
             self.move_cable(course)?;
         }
         self.tally.add(&mut self.counted);
@@ -340,9 +340,9 @@ impl Agent {
             && let Some(measures) =
                 report::measures(&self.facts, course.heartbeats + self.phase, boottime_ms()?)
         {
-            self.tell_change(course, Some(measures), true)?;
+            self.send_change(course, Some(measures), true)?;
         }
-        if course.sent.len() < MOST_HEARTBEATS {
+        if course.sent.len() < MAX_HEARTBEATS {
             course.sent.push_back((course.heartbeats, Instant::now()));
         }
         let has_ages = course.heartbeats.is_multiple_of(AGES_EVERY);
@@ -371,11 +371,11 @@ impl Agent {
         Ok(())
     }
 
-    fn tell(&mut self, course: &mut Course) -> Result<()> {
+    fn send_event(&mut self, course: &mut Course) -> Result<()> {
         self.owed += self.part.events_per_second * EVENT_TICK.as_secs_f64();
         while self.owed >= 1.0 {
             self.owed -= 1.0;
-            if self.spool.tell() {
+            if self.spool.add_event() {
                 self.counted.events_made += 1;
             } else {
                 self.counted.events_not_made += 1;
@@ -397,18 +397,18 @@ impl Agent {
     fn flap(&mut self, course: &mut Course) -> Result<()> {
         if self.flaps_until.is_some_and(|end| end <= Instant::now()) {
             self.part.flaps = false;
-            self.tell_carrier(course)?;
+            self.send_carrier(course)?;
             self.tally.flapped(&self.enrolled.node, course.carrier);
             return Ok(());
         }
         for _ in 0..FLAPS_A_TICK {
             course.carrier = !course.carrier;
-            if course.waiting.len() >= MOST_WAITING {
+            if course.waiting.len() >= MAX_WAITING {
                 self.counted.deltas_left_out += 1;
                 self.left_out += 1;
                 continue;
             }
-            self.tell_carrier(course)?;
+            self.send_carrier(course)?;
         }
         Ok(())
     }
@@ -423,15 +423,15 @@ impl Agent {
     fn move_cable(&mut self, course: &mut Course) -> Result<()> {
         course.is_pulled = !course.is_pulled;
         let change = report::cable(&self.facts, !course.is_pulled, boottime_ms()?, unix_ms()?);
-        self.tell_change(course, change, false)
+        self.send_change(course, change, false)
     }
 
-    fn tell_carrier(&mut self, course: &mut Course) -> Result<()> {
+    fn send_carrier(&mut self, course: &mut Course) -> Result<()> {
         let change = report::flap(&self.facts, course.carrier, boottime_ms()?, unix_ms()?);
-        self.tell_change(course, change, false)
+        self.send_change(course, change, false)
     }
 
-    fn tell_change(
+    fn send_change(
         &mut self,
         course: &mut Course,
         change: Option<v1::Fact>,
@@ -456,10 +456,10 @@ fn every(from: tokio::time::Instant, period: Duration) -> Interval {
     ticks
 }
 
-pub(super) fn message(said: Said) -> Result<v1::AgentMessage> {
+pub(super) fn message(content: Said) -> Result<v1::AgentMessage> {
     Ok(v1::AgentMessage {
         boottime_ms: boottime_ms()?,
-        message: Some(said),
+        message: Some(content),
     })
 }
 

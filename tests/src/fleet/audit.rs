@@ -24,7 +24,7 @@ use super::tally::print;
 
 /// A collector that was just started might not be listening yet.
 const TIMEOUT: Duration = Duration::from_secs(120);
-const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The file that `quorate-collector operator add` writes.
 #[derive(Debug, Deserialize)]
@@ -43,7 +43,7 @@ struct Spool {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Stored {
     first: u64,
     last: u64,
     count: u64,
@@ -55,7 +55,7 @@ pub(super) async fn run(file: &Path) -> Result<()> {
     for cluster in status.into_inner().clusters {
         let id = cluster.id;
         for (spool, kept) in of_cluster(&mut query, &id).await? {
-            let Kept { first, last, count } = kept;
+            let Stored { first, last, count } = kept;
             print(
                 &json!({"event": "kept", "cluster": spool.cluster, "node": spool.node, "spool": to_hex(&spool.id),
                 "first": first, "last": last, "count": count}),
@@ -68,7 +68,7 @@ pub(super) async fn run(file: &Path) -> Result<()> {
 async fn of_cluster(
     query: &mut QueryClient<Channel>,
     cluster: &str,
-) -> Result<BTreeMap<Spool, Kept>> {
+) -> Result<BTreeMap<Spool, Stored>> {
     let asked = v1::ListEventsRequest {
         cluster: cluster.to_owned(),
         ..v1::ListEventsRequest::default()
@@ -82,7 +82,7 @@ async fn of_cluster(
             id: kept.spool_id,
         };
         let number = kept.event.context("an event without a number")?.number;
-        let kept = all.entry(spool).or_insert(Kept {
+        let kept = all.entry(spool).or_insert(Stored {
             first: number,
             last: number,
             count: 0,
@@ -110,7 +110,7 @@ pub(super) async fn connect(file: &Path) -> Result<Channel> {
         match dial(address, Arc::clone(&config)).await {
             Ok(channel) => return Ok(channel),
             Err(error) if Instant::now() > end => return Err(error.into()),
-            Err(_) => tokio::time::sleep(BETWEEN_ATTEMPTS).await,
+            Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
         }
     }
 }

@@ -30,82 +30,82 @@ use tokio::task::JoinSet;
 use agent::Agent;
 use tally::Tally;
 
-/// What `fleet` is told.
+/// The command line of `fleet`.
 #[derive(Debug, Clone, clap::Parser)]
 #[command(
     name = "fleet",
-    about = "Simulated agents for one collector; prints a line of JSON for what happens",
-    after_help = "SIGUSR1 begins or ends this: each second one agent in a hundred has a cable pulled or plugged in."
+    about = "Simulated agents for one collector; prints one JSON line per event",
+    after_help = "SIGUSR1 toggles a storm: every second, one agent in a hundred loses or regains a cable."
 )]
 pub struct Options {
-    /// How many agents
+    /// Number of agents
     #[arg(long, default_value_t = 8)]
     agents: usize,
-    /// The collector's fleet listener [default: what it says at enrolment]
+    /// The collector's fleet listener [default: the address returned at enrolment]
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
     /// The collector's enrolment listener
     #[arg(long, value_name = "HOST:PORT", requires = "token")]
     enrolment: Option<String>,
-    /// A token for each cluster, good for all of its nodes, with commas between them
+    /// Comma-separated tokens, one per cluster
     #[arg(long, requires = "enrolment", value_delimiter = ',')]
     token: Vec<String>,
-    /// The id of the first cluster, a UUID; the others count on from it
+    /// UUID of the first cluster; the others increment it
     #[arg(long, default_value = "f1ee7000-0000-4000-8000-000000000000")]
     cluster_id: String,
-    /// How many agents make a cluster
+    /// Number of agents per cluster
     #[arg(long, default_value_t = 32)]
     per_cluster: usize,
-    /// Keeps the certificates here, and takes those that are here already
+    /// Stores certificates here, and reuses existing ones
     #[arg(long, value_name = "DIR")]
     identities: Option<PathBuf>,
-    /// Events that each agent tells in a second
+    /// Events per agent and second
     #[arg(long, default_value_t = 0.0)]
     events_per_second: f64,
     /// The first agent changes a link 10,000 times a second
     #[arg(long)]
     flap: bool,
-    /// It stops after so long, tells how the link is then, and prints that
+    /// Stops flapping after this time, then reports and prints the final link state
     #[arg(long, value_name = "SECONDS", requires = "flap")]
     flap_for: Option<u64>,
-    /// Each agent's bond loses a port now and then, and has it again
+    /// Each agent's bond loses and regains a port from time to time
     #[arg(long)]
     pull_cables: bool,
-    /// As in a real cluster: each node has a report of its own, sends measures now and then, and compresses
+    /// Behaves like a real cluster: distinct reports, periodic measurements and compression
     #[arg(long)]
     lifelike: bool,
-    /// Asks the collector, with an operator's file, for its incidents again and again; prints them whenever they changed
+    /// Polls incidents with this operator file, and prints them when they change
     #[arg(long, value_name = "FILE")]
     watch_incidents: Option<PathBuf>,
     /// Prints a line for each acknowledgement of events
     #[arg(long)]
     print_acks: bool,
-    /// The version that the agents say they have
+    /// The version that the agents report
     #[arg(long, value_name = "VERSION", default_value = env!("CARGO_PKG_VERSION"))]
     agent_version: String,
-    /// The node that all of them say they are, whatever their certificates say
+    /// The node name that all agents claim, regardless of their certificates
     #[arg(long, value_name = "NODE")]
     claim_node: Option<String>,
-    /// Asks the collector, with an operator's file, which events it has, and does nothing else
+    /// Only lists the stored events, using this operator file
     #[arg(long, value_name = "FILE")]
     audit: Option<PathBuf>,
-    /// Does all the harm that it can with the certificate in this file of --identities, until SIGTERM, and nothing else
+    /// Only attacks the collector with this certificate from --identities, until SIGTERM
     #[arg(long, value_name = "FILE")]
     attack: Option<PathBuf>,
-    /// How long; without it until SIGTERM
+    /// Run time [default: until SIGTERM]
     #[arg(long)]
     seconds: Option<u64>,
 }
 
 const LONGEST_START: Duration = Duration::from_secs(60);
 /// The largest number of agents that the naming scheme allows.
-const MOST_AGENTS: usize = 20_000;
+const MAX_AGENTS: usize = 20_000;
 
 /// Runs the fleet with these options.
 pub fn run(options: &Options) -> Result<()> {
     ensure!(
-        (1..=MOST_AGENTS).contains(&options.agents) && options.per_cluster > 0,
-        "a fleet has 1 to {MOST_AGENTS} agents"
+        (1..=MAX_AGENTS).contains(&options.agents) && options.per_cluster > 0,
+        "a fleet has 1 to {MAX_AGENTS} agents"
     );
     let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
@@ -164,7 +164,7 @@ async fn live(options: &Options) -> Result<()> {
         let agent = Agent::new(enrolled, Arc::clone(facts), part, &tally)?;
         agents.spawn(agent.live());
     }
-    let mut told_to_end = signal(SignalKind::terminate())?;
+    let mut sigterm = signal(SignalKind::terminate())?;
     let end = async {
         match options.seconds {
             Some(seconds) => {
@@ -177,8 +177,8 @@ async fn live(options: &Options) -> Result<()> {
     };
     tokio::select! {
         () = end => {}
-        _ = told_to_end.recv() => {}
-        () = tally.tell_of_state() => {}
+        _ = sigterm.recv() => {}
+        () = tally.print_states() => {}
     }
     // Stop the agents first, or one could print a connection error after the summary.
     agents.shutdown().await;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use proto::v1;
 
 /// No new events are created while this many are waiting.
-const MOST_WAITING: usize = 10_000;
+const MAX_WAITING: usize = 10_000;
 /// The maximum number of events per message.
 const BATCH: usize = 100;
 
@@ -41,8 +41,8 @@ impl Spool {
     }
 
     /// Makes an event, if there is room.
-    pub(super) fn tell(&mut self) -> bool {
-        if self.waiting.len() >= MOST_WAITING {
+    pub(super) fn add_event(&mut self) -> bool {
+        if self.waiting.len() >= MAX_WAITING {
             return false;
         }
         let number = self.next;
@@ -101,7 +101,7 @@ mod tests {
     fn resends_unacknowledged_events() {
         let mut spool = Spool::new();
         for _ in 0..150 {
-            assert!(spool.tell());
+            assert!(spool.add_event());
         }
         let numbers = |events: v1::Events| {
             let all: Vec<u64> = events.events.iter().map(|event| event.number).collect();

@@ -21,8 +21,8 @@ use super::report;
 
 const BETWEEN_STATES: Duration = Duration::from_secs(5);
 /// The limits for distinct errors and for recorded round trips.
-const MOST_ERRORS: usize = 50;
-const MOST_ROUND_TRIPS: usize = 1_000_000;
+const MAX_ERRORS: usize = 50;
+const MAX_ROUND_TRIPS: usize = 1_000_000;
 
 #[derive(Debug)]
 pub(super) struct Tally {
@@ -38,7 +38,7 @@ struct Counts {
     welcomed: usize,
     answered: usize,
     /// Which `all_*` lines have been printed since then.
-    told: Told,
+    printed: Printed,
     streams: u64,
     lost: u64,
     events_made: u64,
@@ -52,7 +52,7 @@ struct Counts {
 }
 
 #[derive(Debug, Default)]
-struct Told {
+struct Printed {
     welcomed: bool,
     answered: bool,
 }
@@ -72,7 +72,7 @@ impl Tally {
             since: Instant::now(),
             welcomed: 0,
             answered: 0,
-            told: Told::default(),
+            printed: Printed::default(),
             streams: 0,
             lost: 0,
             events_made: 0,
@@ -109,8 +109,8 @@ impl Tally {
         let mut counts = self.counts();
         counts.streams += 1;
         counts.welcomed += 1;
-        if counts.welcomed == self.agents && !counts.told.welcomed {
-            counts.told.welcomed = true;
+        if counts.welcomed == self.agents && !counts.printed.welcomed {
+            counts.printed.welcomed = true;
             self.all("all_welcomed", &counts);
         }
     }
@@ -119,7 +119,7 @@ impl Tally {
     pub(super) async fn started(&self) {
         let is_started = || {
             let counts = self.counts();
-            counts.told.answered || !counts.errors.is_empty()
+            counts.printed.answered || !counts.errors.is_empty()
         };
         while !is_started() {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -130,8 +130,8 @@ impl Tally {
     pub(super) fn answered(&self) {
         let mut counts = self.counts();
         counts.answered += 1;
-        if counts.answered == self.agents && !counts.told.answered {
-            counts.told.answered = true;
+        if counts.answered == self.agents && !counts.printed.answered {
+            counts.printed.answered = true;
             self.all("all_answered", &counts);
         }
     }
@@ -143,8 +143,8 @@ impl Tally {
 
     pub(super) fn lost(&self, was_answered: bool) {
         let mut counts = self.counts();
-        if counts.told.welcomed {
-            counts.told = Told::default();
+        if counts.printed.welcomed {
+            counts.printed = Printed::default();
             counts.since = Instant::now();
         }
         counts.lost += 1;
@@ -154,7 +154,7 @@ impl Tally {
 
     pub(super) fn round_trip(&self, took: Duration) {
         let mut counts = self.counts();
-        if counts.round_trips_us.len() < MOST_ROUND_TRIPS {
+        if counts.round_trips_us.len() < MAX_ROUND_TRIPS {
             let us = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
             counts.round_trips_us.push(us);
         }
@@ -199,7 +199,7 @@ impl Tally {
             *times += 1;
             return;
         }
-        let what = if counts.errors.len() < MOST_ERRORS {
+        let what = if counts.errors.len() < MAX_ERRORS {
             print(&json!({"event": "error", "what": what}));
             what
         } else {
@@ -209,7 +209,7 @@ impl Tally {
     }
 
     /// Prints the state periodically. Never returns.
-    pub(super) async fn tell_of_state(&self) {
+    pub(super) async fn print_states(&self) {
         let mut ticks = tokio::time::interval(BETWEEN_STATES);
         loop {
             ticks.tick().await;

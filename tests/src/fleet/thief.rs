@@ -128,9 +128,9 @@ impl Thief {
         mpsc::Sender<v1::AgentMessage>,
         Streaming<v1::CollectorMessage>,
     )> {
-        let (say, said) = mpsc::channel(1);
+        let (sender, outgoing) = mpsc::channel(1);
         let mut client = FleetClient::new(self.channel().await?);
-        let stream = client.stream(ReceiverStream::new(said));
+        let stream = client.stream(ReceiverStream::new(outgoing));
         let hello = v1::Hello {
             cluster: Some(v1::Cluster {
                 id: self.enrolled.cluster.clone(),
@@ -145,18 +145,18 @@ impl Thief {
             instance: vec![fastrand::u8(..); 16],
             ..v1::Hello::default()
         };
-        say.send(message(Said::Hello(hello))?).await?;
+        sender.send(message(Said::Hello(hello))?).await?;
         let mut heard = stream.await?.into_inner();
         heard.message().await?.context("no welcome")?;
-        Ok((say, heard))
+        Ok((sender, heard))
     }
 
     async fn report(&self, facts: Vec<v1::Fact>) -> Result<()> {
-        let (say, _heard) = self.stream(fastrand::u128(..)).await?;
+        let (sender, _heard) = self.stream(fastrand::u128(..)).await?;
         for revision in 1..=MESSAGES {
             let facts = facts.clone();
             let report = v1::Report { revision, facts };
-            say.send(message(Said::Report(report))?).await?;
+            sender.send(message(Said::Report(report))?).await?;
         }
         Ok(())
     }
@@ -170,9 +170,9 @@ async fn half_open(thief: Arc<Thief>) -> Result<()> {
 
 /// Opens a stream and never sends `Hello`.
 async fn silent(thief: Arc<Thief>) -> Result<()> {
-    let (_say, said) = mpsc::channel(1);
+    let (_sender, outgoing) = mpsc::channel(1);
     let mut client = FleetClient::new(thief.channel().await?);
-    let _heard = client.stream(ReceiverStream::new(said)).await?;
+    let _heard = client.stream(ReceiverStream::new(outgoing)).await?;
     sleep(HELD_OPEN).await;
     Ok(())
 }
@@ -208,7 +208,7 @@ async fn many_empty_facts(thief: Arc<Thief>) -> Result<()> {
 /// Sends events of the maximum size, from a new spool.
 async fn events(thief: Arc<Thief>) -> Result<()> {
     let spool = fastrand::u128(..);
-    let (say, _heard) = thief.stream(spool).await?;
+    let (sender, _heard) = thief.stream(spool).await?;
     for part in 0..MESSAGES {
         let event = |number| v1::Event {
             number: part * MESSAGES + number,
@@ -218,7 +218,7 @@ async fn events(thief: Arc<Thief>) -> Result<()> {
             spool_id: spool.to_be_bytes().to_vec(),
             events: (1..=MESSAGES).map(event).collect(),
         };
-        say.send(message(Said::Events(events))?).await?;
+        sender.send(message(Said::Events(events))?).await?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use v1::query_client::QueryClient;
 use super::audit::connect;
 use super::tally::print;
 
-const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(file: &Path) -> Result<()> {
     let mut before = Vec::new();
@@ -31,7 +31,7 @@ pub(super) async fn run(file: &Path) -> Result<()> {
             print(&json!({"event": "incidents", "all": all}));
             before = all;
         }
-        tokio::time::sleep(BETWEEN_LOOKS).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -53,29 +53,29 @@ fn line(incident: &v1::Incident) -> Value {
 /// Parses the incidents from a printed line. Returns `None` for other lines and truncated ones.
 #[must_use]
 pub fn read(text: &str) -> Option<Vec<v1::Incident>> {
-    let said: Value = serde_json::from_str(text).ok()?;
-    let is_look = said.get("event").is_some_and(|event| event == "incidents");
-    let all = said.get("all").filter(|_| is_look)?;
+    let json: Value = serde_json::from_str(text).ok()?;
+    let is_look = json.get("event").is_some_and(|event| event == "incidents");
+    let all = json.get("all").filter(|_| is_look)?;
     all.as_array()?.iter().map(incident).collect()
 }
 
-fn incident(said: &Value) -> Option<v1::Incident> {
-    let lines = said.get("lines")?.as_array()?.iter().map(|line| {
+fn incident(json: &Value) -> Option<v1::Incident> {
+    let lines = json.get("lines")?.as_array()?.iter().map(|line| {
         Some(v1::IncidentUpdate {
             at_unix_ms: line.get(0)?.as_i64()?,
             sentence: line.get(1)?.as_str()?.to_owned(),
         })
     });
     Some(v1::Incident {
-        number: said.get("number")?.as_u64()?,
-        rule: said.get("rule")?.as_str()?.to_owned(),
+        number: json.get("number")?.as_u64()?,
+        rule: json.get("rule")?.as_str()?.to_owned(),
         subject: Some(v1::Subject {
-            label: said.get("subject")?.as_str()?.to_owned(),
+            label: json.get("subject")?.as_str()?.to_owned(),
             kind: None,
         }),
-        opened_unix_ms: said.get("opened")?.as_i64()?,
-        closed_unix_ms: said.get("closed")?.as_i64(),
-        recurrences: u32::try_from(said.get("returns")?.as_u64()?).ok()?,
+        opened_unix_ms: json.get("opened")?.as_i64()?,
+        closed_unix_ms: json.get("closed")?.as_i64(),
+        recurrences: u32::try_from(json.get("returns")?.as_u64()?).ok()?,
         history: lines.collect::<Option<_>>()?,
         ..v1::Incident::default()
     })

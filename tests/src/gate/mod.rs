@@ -67,7 +67,7 @@ impl fmt::Display for Tally {
 
 /// Builds the test cluster, with its switches declared.
 pub fn start_cluster() -> Result<TestCluster> {
-    let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS).playing_boot();
+    let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS).simulating_boot();
     let toml = format!(
         "{RELAXED_THRESHOLDS}{NO_FLAPS}{}{EXTERNAL}",
         declaration(&plan)
@@ -75,14 +75,14 @@ pub fn start_cluster() -> Result<TestCluster> {
     TestCluster::with_config(plan, &toml)
 }
 
-/// Runs this many situations, and passes a description of each to `say`.
-pub fn run(seed: u64, situations: usize, say: &dyn Fn(&str)) -> Result<Tally> {
+/// Runs this many situations, and passes a description of each to `progress`.
+pub fn run(seed: u64, situations: usize, progress: &dyn Fn(&str)) -> Result<Tally> {
     let mut cluster = start_cluster()?;
     let mut random = Rng::with_seed(seed);
     let mut tally = Tally::default();
     for _ in 0..situations {
         let played = play(&mut cluster, &mut random)?;
-        say(&played.to_string());
+        progress(&played.to_string());
         tally.take(&played)?;
     }
     Ok(tally)
@@ -162,24 +162,27 @@ impl Verdict {
 fn play(cluster: &mut TestCluster, random: &mut Rng) -> Result<Played> {
     let mut troubles: Vec<Trouble> = Vec::new();
     for _ in 0..random.usize(0..=AT_MOST) {
-        let trouble = Trouble::draw(NODES, LINKS, random);
-        if troubles.iter().all(|other| trouble.goes_with(other)) {
+        let trouble = Trouble::random(NODES, LINKS, random);
+        if troubles
+            .iter()
+            .all(|other| trouble.is_compatible_with(other))
+        {
             troubles.push(trouble);
         }
     }
     for trouble in &troubles {
-        trouble.strike(cluster)?;
+        trouble.inject(cluster)?;
     }
     let before = settle(&cluster.rack)?;
     cluster.wait_until_seen()?;
     for trouble in &troubles {
-        trouble.wait_until_told(cluster)?;
+        trouble.wait_until_reported(cluster)?;
     }
     let target = format!("pve-{:02}", random.usize(1..=NODES));
     let verdict = check(cluster, &target)?;
     let lost = stop(cluster, &target, &before)?;
     for trouble in &troubles {
-        trouble.mend(cluster)?;
+        trouble.repair(cluster)?;
     }
     if !cluster.rack.running().any(|node| node == target) {
         cluster.rack.start_node(&target)?;
@@ -196,10 +199,10 @@ fn play(cluster: &mut TestCluster, random: &mut Rng) -> Result<Played> {
 
 /// Returns the gate's verdict on rebooting `node`.
 pub(crate) fn check(cluster: &TestCluster, node: &str) -> Result<Verdict> {
-    let said = cluster
+    let output = cluster
         .collector
-        .asked(&cluster.rack, &["check", node, "--json"])?;
-    serde_json::from_slice(&said.stdout).context("a verdict is JSON")
+        .cli_output(&cluster.rack, &["check", node, "--json"])?;
+    serde_json::from_slice(&output.stdout).context("a verdict is JSON")
 }
 
 /// Powers off the node, and returns the nodes that lost quorum.
@@ -218,11 +221,11 @@ fn stop(cluster: &mut TestCluster, target: &str, before: &Real) -> Result<Vec<St
 
 /// Waits for a GO, so that the last situation does not affect the next one.
 fn wait_until_all_is_well(cluster: &TestCluster) -> Result<()> {
-    let mut said = String::new();
+    let mut output = String::new();
     let well = wait_until("the gate to say GO to a healthy cluster", TIMEOUT, || {
         let verdict = check(cluster, "pve-01")?;
-        said.clone_from(&verdict.sentence);
+        output.clone_from(&verdict.sentence);
         Ok((verdict.answer == "GO").then_some(()))
     });
-    well.with_context(|| said.clone())
+    well.with_context(|| output.clone())
 }

@@ -38,7 +38,7 @@ impl fmt::Display for Trouble {
 }
 
 impl Trouble {
-    pub(super) fn draw(nodes: usize, links: usize, random: &mut Rng) -> Self {
+    pub(super) fn random(nodes: usize, links: usize, random: &mut Rng) -> Self {
         let node = format!("pve-{:02}", random.usize(1..=nodes));
         match random.u32(0..10) {
             0..=2 => Self::Stopped(node),
@@ -61,12 +61,12 @@ impl Trouble {
 
     /// Returns whether two faults can be combined. There is only one lease, and two faults on one
     /// node could mask each other.
-    pub(super) fn goes_with(&self, other: &Self) -> bool {
+    pub(super) fn is_compatible_with(&self, other: &Self) -> bool {
         let are_leases = matches!((self, other), (Self::Leased(_), Self::Leased(_)));
         !are_leases && self.node() != other.node()
     }
 
-    pub(super) fn strike(&self, cluster: &mut TestCluster) -> Result<()> {
+    pub(super) fn inject(&self, cluster: &mut TestCluster) -> Result<()> {
         match self {
             Self::Stopped(node) => {
                 cluster.rack.stop_node(node)?;
@@ -84,18 +84,18 @@ impl Trouble {
     }
 
     /// Waits until the gate knows of a scheduled reboot. Other faults show in the status.
-    pub(super) fn wait_until_told(&self, cluster: &TestCluster) -> Result<()> {
+    pub(super) fn wait_until_reported(&self, cluster: &TestCluster) -> Result<()> {
         let Self::Going(node) = self else {
             return Ok(());
         };
-        wait_until("a planned reboot to be told", TIMEOUT, || {
+        wait_until("a planned reboot to be reported", TIMEOUT, || {
             let verdict = check(cluster, node)?;
             Ok(verdict.has("node-going").then_some(()))
         })
     }
 
     /// Undoes the fault. The agents are restarted separately.
-    pub(super) fn mend(&self, cluster: &mut TestCluster) -> Result<()> {
+    pub(super) fn repair(&self, cluster: &mut TestCluster) -> Result<()> {
         match self {
             Self::Stopped(node) if cluster.rack.running().any(|running| running == node) => Ok(()),
             Self::Stopped(node) => cluster.rack.start_node(node),
@@ -104,7 +104,7 @@ impl Trouble {
             Self::Leased(node) => maintain(cluster, &["break", node, "--reason", "it is over"]),
             // If the node lost power meanwhile, the schedule is already gone.
             Self::Going(node) if cluster.rack.running().any(|running| running == node) => {
-                cluster.rack.take_reboot_back(node)
+                cluster.rack.cancel_reboot(node)
             }
             Self::Going(_) => Ok(()),
         }
@@ -119,8 +119,8 @@ fn agent<'a>(cluster: &'a mut TestCluster, node: &str) -> Result<&'a mut Agent> 
 
 fn maintain(cluster: &TestCluster, args: &[&str]) -> Result<()> {
     let args = [&["maintenance"], args].concat();
-    let done = cluster.collector.asked(&cluster.rack, &args)?;
-    let said = String::from_utf8_lossy(&done.stdout);
-    ensure!(matches!(done.status.code(), Some(0..=3)), "{said}");
+    let done = cluster.collector.cli_output(&cluster.rack, &args)?;
+    let output = String::from_utf8_lossy(&done.stdout);
+    ensure!(matches!(done.status.code(), Some(0..=3)), "{output}");
     Ok(())
 }

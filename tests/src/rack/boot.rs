@@ -20,13 +20,13 @@ const SYSTEMCTL: &str = r#"#!/bin/sh
 case "$1" in
   show) printf 'Version=257 (rack)\nSystemState=running\nNFailedUnits=0\nNJobs=0\n' ;;
   list-jobs) echo "No jobs running." ;;
-  reboot) : >/run/told-to-reboot ;;
+  reboot) : >/run/reboot-requested ;;
   *) exit 1 ;;
 esac
 "#;
 const PATH: &str = "/run/systemctl";
 /// The marker file that `systemctl reboot` creates.
-const TOLD: &str = "/run/told-to-reboot";
+const REBOOT_MARKER: &str = "/run/reboot-requested";
 /// The directory of programs that overlay /usr/bin.
 const BIN: &str = "/run/bin";
 /// The file that systemd-logind writes for `shutdown +10`.
@@ -52,8 +52,8 @@ pub(super) fn play(container: &Container, plan: &Plan, number: usize) -> Result<
     )
 }
 
-pub(super) fn is_told_to_reboot(container: &Container) -> bool {
-    container.path(TOLD).exists()
+pub(super) fn is_reboot_requested(container: &Container) -> bool {
+    container.path(REBOOT_MARKER).exists()
 }
 
 /// Adds a program to the shared /usr/bin, through an overlay in this container only. The overlay
@@ -117,7 +117,7 @@ fn mount(container: &Container, what: &str, over: &str) -> Result<()> {
 
 fn run(command: &mut Command) -> Result<()> {
     let done = command.output()?;
-    let said = String::from_utf8_lossy(&done.stderr);
-    ensure!(done.status.success(), "{command:?}: {said}");
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "{command:?}: {stderr}");
     Ok(())
 }

@@ -71,8 +71,8 @@ impl Rack {
         let port = self.port(node, link)?;
         let mut tc = self.fabric.tool("tc");
         let done = tc.args(act).args(["dev", &port]).args(what).output()?;
-        let said = String::from_utf8_lossy(&done.stderr);
-        ensure!(done.status.success(), "tc: {said}");
+        let stderr = String::from_utf8_lossy(&done.stderr);
+        ensure!(done.status.success(), "tc: {stderr}");
         Ok(())
     }
 

@@ -36,7 +36,7 @@ pub fn switch_name(switch: usize) -> String {
 }
 
 impl RackFault {
-    pub(crate) fn draw(plan: &Plan, random: &mut Rng) -> Self {
+    pub(crate) fn random(plan: &Plan, random: &mut Rng) -> Self {
         let node = |random: &mut Rng| format!("pve-{:02}", random.usize(1..=plan.nodes));
         match random.u32(0..10) {
             0..=2 => Self::Node(node(random)),
@@ -47,7 +47,7 @@ impl RackFault {
     }
 
     /// Returns whether two faults can be combined without one masking the other.
-    pub(crate) fn goes_with(&self, other: &Self) -> bool {
+    pub(crate) fn is_compatible_with(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Switch(one) | Self::Mute(one), Self::Switch(other) | Self::Mute(other)) => {
                 one != other
@@ -61,7 +61,7 @@ impl RackFault {
     }
 
     /// Returns whether all faults are mute or none is. The command line cannot mix them.
-    pub(crate) fn are_of_one_manner(faults: &[Self]) -> bool {
+    pub(crate) fn are_of_one_kind(faults: &[Self]) -> bool {
         faults.iter().all(Self::is_mute) || !faults.iter().any(Self::is_mute)
     }
 
@@ -103,7 +103,7 @@ impl RackFault {
         }
     }
 
-    pub(crate) fn strike(&self, rack: &mut Rack) -> Result<()> {
+    pub(crate) fn inject(&self, rack: &mut Rack) -> Result<()> {
         match self {
             Self::Node(node) => rack.stop_node(node),
             Self::Cable(node, link) => rack.cut_cable(node, *link),
@@ -113,7 +113,7 @@ impl RackFault {
     }
 
     /// Undoes the fault. A node that is powered on again runs only corosync.
-    pub(crate) fn mend(&self, rack: &mut Rack) -> Result<()> {
+    pub(crate) fn repair(&self, rack: &mut Rack) -> Result<()> {
         match self {
             Self::Node(node) => rack.start_node(node),
             Self::Cable(node, link) => rack.plug_cable(node, *link),

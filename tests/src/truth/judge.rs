@@ -18,20 +18,20 @@ pub(crate) enum Judgement {
 pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgement> {
     let mut wrong = Vec::new();
     let mut open = false;
-    let mut told = Names::new();
+    let mut predicted = Names::new();
     let camps = outcome["partitions"]
         .as_array()
         .context("an outcome has partitions")?;
     for camp in camps {
         let nodes = names(&camp["nodes"]);
-        told.extend(nodes.iter().cloned());
+        predicted.extend(nodes.iter().cloned());
         let first = nodes.first().context("a camp has nodes")?;
         let is_clear = is_clique(rack, &component(rack, first)?)?;
         let Some(answer) = camp["quorate"].as_bool() else {
             open = true;
             if is_clear {
                 wrong.push(format!(
-                    "of {nodes:?} nothing was foretold, and they are a clique: {}",
+                    "of {nodes:?} nothing was predicted, and they are a clique: {}",
                     camp["reason"]
                 ));
             }
@@ -55,9 +55,9 @@ pub(crate) fn judge(rack: &Rack, real: &Real, outcome: &Value) -> Result<Judgeme
         }
     }
     let running: Names = rack.running().map(str::to_owned).collect();
-    if told != running {
+    if predicted != running {
         wrong.push(format!(
-            "the outcome tells of {told:?}, and {running:?} run"
+            "the outcome covers {predicted:?}, and {running:?} run"
         ));
     }
     let gone = names(&outcome["down_nodes"]);

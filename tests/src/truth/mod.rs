@@ -26,25 +26,25 @@ use judge::Judgement;
 /// for this long drops out.
 const TOKEN_MS: u32 = 2_000;
 /// Building a rack takes longer than running a failure, so each rack runs several.
-const FAILURES_OF_A_RACK: usize = 4;
+const FAILURES_PER_RACK: usize = 4;
 
 /// The results of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tally {
     pub agreed: usize,
     /// The number of failures without a prediction, where the real nodes were not a clique.
-    pub not_foretold: usize,
+    pub unpredicted: usize,
     pub disagreements: Vec<String>,
 }
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let played = self.agreed + self.not_foretold + self.disagreements.len();
+        let total = self.agreed + self.unpredicted + self.disagreements.len();
         write!(
             f,
-            "{} of {played} failures came as foretold, {} of them open, as the nodes were no clique; {} did not",
-            self.agreed + self.not_foretold,
-            self.not_foretold,
+            "{} of {total} failures matched the prediction ({} had none, because the nodes were not a clique); {} did not",
+            self.agreed + self.unpredicted,
+            self.unpredicted,
             self.disagreements.len()
         )
     }
@@ -81,15 +81,15 @@ fn plans() -> Vec<(&'static str, Plan)> {
     ]
 }
 
-/// Runs `failures` failures on `at_once` racks in parallel, and passes each result to `say`.
+/// Runs `failures` failures on `at_once` racks in parallel, and passes each result to `progress`.
 pub fn run(
     seed: u64,
     failures: usize,
     at_once: usize,
-    say: &(dyn Fn(&str) + Sync),
+    progress: &(dyn Fn(&str) + Sync),
 ) -> Result<Tally> {
     let plans = plans();
-    let racks = failures.div_ceil(FAILURES_OF_A_RACK).clamp(1, plans.len());
+    let racks = failures.div_ceil(FAILURES_PER_RACK).clamp(1, plans.len());
     let shares: Vec<usize> = (0..racks)
         .map(|rack| failures / racks + usize::from(rack < failures % racks))
         .collect();
@@ -102,9 +102,9 @@ pub fn run(
                 return;
             };
             let random = Rng::with_seed(seed.wrapping_add(rack as u64));
-            let played = play(name, plan, random, *share, rack == 0, &tally, say);
-            if let Err(error) = played.with_context(|| format!("the rack of {name}")) {
-                say(&format!("{error:#}"));
+            let result = play(name, plan, random, *share, rack == 0, &tally, progress);
+            if let Err(error) = result.with_context(|| format!("the rack of {name}")) {
+                progress(&format!("{error:#}"));
                 failed
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
@@ -138,31 +138,31 @@ fn play(
     plan: &Plan,
     mut random: Rng,
     share: usize,
-    at_the_terminal: bool,
+    also_via_cli: bool,
     tally: &Mutex<Tally>,
-    say: &(dyn Fn(&str) + Sync),
+    progress: &(dyn Fn(&str) + Sync),
 ) -> Result<()> {
     let mut cluster = TestCluster::start(plan.clone())?;
     for round in 0..share {
-        let played = trial::run(&mut cluster, &mut random, at_the_terminal && round == 0)?;
+        let result = trial::run(&mut cluster, &mut random, also_via_cli && round == 0)?;
         let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
-        match played.judgement {
+        match result.judgement {
             Judgement::Agreed => {
                 tally.agreed += 1;
-                say(&format!("{name}: {}: as foretold", played.what));
+                progress(&format!("{name}: {}: as predicted", result.what));
             }
             Judgement::NotForetold => {
-                tally.not_foretold += 1;
-                say(&format!("{name}: {}: open, and no clique", played.what));
+                tally.unpredicted += 1;
+                progress(&format!("{name}: {}: open, and no clique", result.what));
             }
             Judgement::Disagreed(why) => {
                 let text = format!(
-                    "{name}: {}: NOT as foretold:\n  {}\nforetold:\n  {}",
-                    played.what,
+                    "{name}: {}: NOT as predicted:\n  {}\npredicted:\n  {}",
+                    result.what,
                     why.join("\n  "),
-                    played.trace.join("\n  ")
+                    result.trace.join("\n  ")
                 );
-                say(&text);
+                progress(&text);
                 tally.disagreements.push(text);
             }
         }

@@ -11,7 +11,7 @@ use crate::clock::TIMEOUT;
 use crate::corosync::{Membership, node_name};
 use crate::rack::Rack;
 
-const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A state that is stable for this many token timeouts has settled.
 const TOKENS_OF_QUIET: u32 = 4;
 /// corosync's default token timeout.
@@ -28,14 +28,17 @@ pub(crate) struct Real {
 impl Real {
     /// Returns the members that a node reports.
     pub(crate) fn members(&self, node: &str) -> Names {
-        let said = self.of.get(node).map(|said| said.members.as_slice());
-        let ids = said.into_iter().flatten();
+        let membership = self
+            .of
+            .get(node)
+            .map(|membership| membership.members.as_slice());
+        let ids = membership.into_iter().flatten();
         ids.map(|id| node_name(usize::try_from(*id).unwrap_or_default()))
             .collect()
     }
 
     pub(crate) fn is_quorate(&self, node: &str) -> Option<bool> {
-        self.of.get(node).map(|said| said.quorate)
+        self.of.get(node).map(|membership| membership.quorate)
     }
 }
 
@@ -81,7 +84,7 @@ pub(crate) fn settle(rack: &Rack) -> Result<Real> {
     let begun = Instant::now();
     let (mut last, mut since) = (look(rack)?, Instant::now());
     loop {
-        thread::sleep(BETWEEN_LOOKS);
+        thread::sleep(POLL_INTERVAL);
         let now = look(rack)?;
         let stands = match &now {
             Some(real) => may_stay(rack, real)?,
@@ -119,16 +122,16 @@ fn all_are_cliques(rack: &Rack) -> Result<bool> {
 fn look(rack: &Rack) -> Result<Option<Real>> {
     let mut of = BTreeMap::new();
     for node in rack.running() {
-        let Some(said) = rack.membership(node)? else {
+        let Some(membership) = rack.membership(node)? else {
             return Ok(None);
         };
-        of.insert(node.to_owned(), said);
+        of.insert(node.to_owned(), membership);
     }
     Ok(Some(Real { of }))
 }
 
 fn may_stay(rack: &Rack, real: &Real) -> Result<bool> {
-    for (node, said) in &real.of {
+    for (node, membership) in &real.of {
         let with_it = component(rack, node)?;
         let members = real.members(node);
         if !members.is_subset(&with_it) {
@@ -136,9 +139,9 @@ fn may_stay(rack: &Rack, real: &Real) -> Result<bool> {
         }
         if is_clique(rack, &with_it)? {
             let agree = |other: &String| {
-                real.of
-                    .get(other)
-                    .is_some_and(|of| of.ring == said.ring && of.members == said.members)
+                real.of.get(other).is_some_and(|of| {
+                    of.ring == membership.ring && of.members == membership.members
+                })
             };
             if !members.iter().all(agree) {
                 return Ok(false);

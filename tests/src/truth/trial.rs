@@ -23,7 +23,7 @@ pub(super) struct Trial {
 pub(super) fn run(
     cluster: &mut TestCluster,
     random: &mut Rng,
-    at_the_terminal: bool,
+    also_via_cli: bool,
 ) -> Result<Trial> {
     let failed_uplink = random_failed_uplink(cluster.rack.plan(), random);
     let faults = random_faults(cluster.rack.plan(), random);
@@ -34,9 +34,9 @@ pub(super) fn run(
         settle(&cluster.rack)?;
         cluster.wait_until_seen()?;
     }
-    let outcome = predict(cluster, &faults, at_the_terminal)?;
+    let outcome = predict(cluster, &faults, also_via_cli)?;
     for fault in &faults {
-        fault.strike(&mut cluster.rack)?;
+        fault.inject(&mut cluster.rack)?;
     }
     cluster.forget_stopped_agents();
     let real = settle(&cluster.rack)?;
@@ -48,7 +48,7 @@ pub(super) fn run(
         .filter_map(|it| it.as_str().map(str::to_owned))
         .collect();
     for fault in &faults {
-        fault.mend(&mut cluster.rack)?;
+        fault.repair(&mut cluster.rack)?;
     }
     if let Some(link) = failed_uplink {
         cluster.rack.plug_uplink(link)?;
@@ -69,10 +69,10 @@ fn random_failed_uplink(plan: &Plan, random: &mut Rng) -> Option<usize> {
 }
 
 fn random_faults(plan: &Plan, random: &mut Rng) -> Vec<RackFault> {
-    let mut faults = vec![RackFault::draw(plan, random)];
+    let mut faults = vec![RackFault::random(plan, random)];
     while random.bool() && faults.len() < 2 {
-        let other = RackFault::draw(plan, random);
-        if faults.iter().all(|fault| fault.goes_with(&other)) {
+        let other = RackFault::random(plan, random);
+        if faults.iter().all(|fault| fault.is_compatible_with(&other)) {
             faults.push(other);
         }
     }
@@ -81,18 +81,19 @@ fn random_faults(plan: &Plan, random: &mut Rng) -> Vec<RackFault> {
     faults
 }
 
-fn predict(cluster: &TestCluster, faults: &[RackFault], at_the_terminal: bool) -> Result<Value> {
+fn predict(cluster: &TestCluster, faults: &[RackFault], also_via_cli: bool) -> Result<Value> {
     let failures = faults.iter().map(RackFault::asked).collect();
     let answer = cluster.collector.what_if(&cluster.rack, failures)?;
     let outcome: Value = serde_json::to_value(&answer)?;
-    if at_the_terminal && RackFault::are_of_one_manner(faults) {
+    if also_via_cli && RackFault::are_of_one_kind(faults) {
         let mut args = vec!["what-if".to_owned(), "--json".to_owned()];
         args.extend(faults.iter().flat_map(RackFault::arguments));
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        let said: Value = serde_json::from_str(&cluster.collector.terminal(&cluster.rack, &args)?)?;
+        let printed: Value =
+            serde_json::from_str(&cluster.collector.terminal(&cluster.rack, &args)?)?;
         ensure!(
-            said == outcome,
-            "the terminal says {said}, the collector {outcome}"
+            printed == outcome,
+            "the terminal says {printed}, the collector {outcome}"
         );
     }
     Ok(outcome)

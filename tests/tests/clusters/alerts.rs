@@ -19,12 +19,12 @@ use super::wanted;
 const FLEET: &str = env!("CARGO_BIN_EXE_fleet");
 /// Time for all effects of a dead switch to appear. Corosync notices last.
 const AFTERWARDS: Duration = Duration::from_secs(25);
-/// A tenth of what is asked for: `QUORATE_KILLS=300 cargo test -p quorate-tests --test clusters alerts -- --ignored` is all of it, `QUORATE_SEED=4` begins elsewhere.
+/// A tenth of the full volume, which is `QUORATE_KILLS=300`. `QUORATE_SEED` sets the seed.
 const KILLS: u64 = 30;
 /// Kills per collector. An incident that recurs often is flapping and stays open for ten minutes.
 const KILLS_A_TIME: u64 = 30;
 /// Like `OVER_WITHIN`, but allows for flapping and for retry delays that grow to minutes.
-const TOLD_WITHIN: Duration = Duration::from_secs(1_200);
+const ALERT_TIMEOUT: Duration = Duration::from_secs(1_200);
 /// An incident is over after 30 s of calm, and its effects first.
 const OVER_WITHIN: Duration = Duration::from_secs(240);
 
@@ -41,25 +41,25 @@ fn webhook(name: &str, hook: &Hook) -> String {
 
 fn expect_log(collector: &Collector, words: &str) {
     let program = collector.program().unwrap();
-    let is_it = |line: &quorate_tests::Line| line.text.contains(words);
-    program.stderr.expect(words, TIMEOUT, is_it).unwrap();
+    let predicate = |line: &quorate_tests::Line| line.text.contains(words);
+    program.stderr.expect(words, TIMEOUT, predicate).unwrap();
 }
 
 /// Checks that the dead switch caused exactly one message, and returns it.
 fn check_dead_switch(hook: &Hook) -> Delivery {
-    let heard = hook.deliveries();
-    let told: Vec<String> = heard.iter().map(|one| one.body.to_string()).collect();
-    assert_eq!(heard.len(), 1, "{told:#?}");
-    assert_eq!(kind(&heard[0]), "opened");
-    let news = heard[0].body["incident"]["headline"].as_str().unwrap();
-    assert_eq!(heard[0].body["incident"]["rule"], "switch-down");
-    assert_eq!(heard[0].body["incident"]["subject"], "switch sw-b");
-    let headline = heard[0].body["summary"].as_str().unwrap();
+    let received = hook.deliveries();
+    let bodies: Vec<String> = received.iter().map(|one| one.body.to_string()).collect();
+    assert_eq!(received.len(), 1, "{bodies:#?}");
+    assert_eq!(kind(&received[0]), "opened");
+    let news = received[0].body["incident"]["headline"].as_str().unwrap();
+    assert_eq!(received[0].body["incident"]["rule"], "switch-down");
+    assert_eq!(received[0].body["incident"]["subject"], "switch sw-b");
+    let headline = received[0].body["summary"].as_str().unwrap();
     let locked: String = headline.chars().take(80).collect();
     assert!(locked.contains(news), "{headline}");
-    let quorum = heard[0].body["quorum"].as_str().unwrap();
+    let quorum = received[0].body["quorum"].as_str().unwrap();
     expect!["OK"].assert_eq(quorum.split_once(',').unwrap().0);
-    heard[0].clone()
+    received[0].clone()
 }
 
 #[test]
@@ -183,24 +183,26 @@ fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
     collector.configure(&rack, &toml).unwrap();
     expect_log(&collector, RELOADED);
     let mut random = fastrand::Rng::with_seed(seed);
-    let _mended = break_and_mend(&rack, &mut collector, &hooks[0], kills, &mut random);
-    let waited = wait_until("the end of all of it to have arrived", TOLD_WITHIN, || {
-        Ok(is_all_told(&collector, &rack).then_some(()))
-    });
+    let _repaired = inject_and_repair(&rack, &mut collector, &hooks[0], kills, &mut random);
+    let waited = wait_until(
+        "the end of all of it to have arrived",
+        ALERT_TIMEOUT,
+        || Ok(all_alerts_delivered(&collector, &rack).then_some(())),
+    );
     if let Err(error) = waited {
         let status = collector.status(&rack).unwrap();
         panic!("seed {seed}: {error}: {status:#}");
     }
-    let heard: Vec<BTreeMap<String, Vec<String>>> = hooks.iter().map(check_order).collect();
-    assert!(heard[0].len() >= 4, "something was told: {heard:?}");
-    for (thread, kinds) in &heard[0] {
+    let received: Vec<BTreeMap<String, Vec<String>>> = hooks.iter().map(check_order).collect();
+    assert!(received[0].len() >= 4, "alerts were sent: {received:?}");
+    for (thread, kinds) in &received[0] {
         let last = kinds.last().map(String::as_str);
         assert_eq!(last, Some("over"), "seed {seed}: {thread}: {kinds:?}");
     }
-    for other in &heard[1..] {
-        assert_eq!(&heard[0], other, "all three heard the same");
+    for other in &received[1..] {
+        assert_eq!(&received[0], other, "all three heard the same");
     }
-    let threads = heard[0].len();
+    let threads = received[0].len();
     let counted = hooks
         .iter()
         .map(|hook| (hook.taken().len(), hook.deliveries().len(), threads));
@@ -208,23 +210,23 @@ fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
 }
 
 /// Whether no alerted incident is open and no delivery is pending.
-fn is_all_told(collector: &Collector, rack: &Rack) -> bool {
+fn all_alerts_delivered(collector: &Collector, rack: &Rack) -> bool {
     let status = collector.status(rack).unwrap();
     let clusters = status["clusters"].as_array().unwrap();
-    let is_told = |incident: &Value| {
+    let is_reported = |incident: &Value| {
         let rule = incident["rule"].as_str().unwrap();
         rule.starts_with("bond-") || rule.starts_with("link-")
     };
     clusters.iter().all(|cluster| {
         let mut incidents = cluster["incidents"].as_array().unwrap().iter();
         let mut receivers = cluster["receivers"].as_array().unwrap().iter();
-        !incidents.any(is_told) && receivers.all(|receiver| receiver["pending"] == 0)
+        !incidents.any(is_reported) && receivers.all(|receiver| receiver["pending"] == 0)
     })
 }
 
 /// Takes ports down in eight clusters while the collector is killed repeatedly. The ports then stay
 /// up for as long as the returned value lives.
-fn break_and_mend(
+fn inject_and_repair(
     rack: &Rack,
     collector: &mut Collector,
     hook: &Hook,
@@ -257,17 +259,17 @@ fn break_and_mend(
         collector.run(rack).unwrap();
     }
     // A warning is sent only after a minute, and the cables are pulled at random.
-    wait_until("four incidents to be told", TOLD_WITHIN, || {
+    wait_until("four incidents to be reported", ALERT_TIMEOUT, || {
         Ok((check_order(hook).len() >= 4).then_some(()))
     })
     .unwrap();
     breaking.signal(Signal::SIGTERM).unwrap();
-    let mended = rack.start(collector.station(), FLEET, &words).unwrap();
+    let repaired = rack.start(collector.station(), FLEET, &words).unwrap();
     // Kill near the time at which the incidents close.
     std::thread::sleep(Duration::from_millis(random.u64(29_000..34_000)));
     collector.kill().unwrap();
     collector.run(rack).unwrap();
-    mended
+    repaired
 }
 
 /// Checks the accepted messages of each thread: it starts with an opening, and only a reopening
@@ -276,9 +278,9 @@ fn check_order(hook: &Hook) -> BTreeMap<String, Vec<String>> {
     let mut bodies: BTreeMap<String, String> = BTreeMap::new();
     for one in hook.deliveries() {
         assert!(!one.key.is_empty());
-        let said = format!("{} {}", kind(&one), one.body["incident"]);
-        let before = bodies.insert(one.key.clone(), said.clone());
-        assert!(before.is_none_or(|before| before == said), "{}", one.key);
+        let label = format!("{} {}", kind(&one), one.body["incident"]);
+        let before = bodies.insert(one.key.clone(), label.clone());
+        assert!(before.is_none_or(|before| before == label), "{}", one.key);
     }
     let mut threads: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for one in hook.taken() {

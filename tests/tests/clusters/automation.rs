@@ -33,7 +33,7 @@ fn block(language: &str) -> &'static str {
 }
 
 fn start_cluster() -> TestCluster {
-    let plan = Plan::new(3, 2).token_ms(TOKEN_MS).playing_boot();
+    let plan = Plan::new(3, 2).token_ms(TOKEN_MS).simulating_boot();
     let external = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
     let toml = format!(
         "{RELAXED_THRESHOLDS}flaps = 1000\n{}{external}",
@@ -75,9 +75,9 @@ fn wait_until_ended(cluster: &TestCluster) -> Value {
 fn wait_for_state(cluster: &TestCluster, node: &str, code: i32, word: &str) {
     let mut last = String::new();
     let came = wait_until(&format!("the answer {word}"), TIMEOUT, || {
-        let said = ask(cluster, &["check", node]);
-        last = text(&said);
-        Ok((said.status.code() == Some(code)).then_some(()))
+        let output = ask(cluster, &["check", node]);
+        last = text(&output);
+        Ok((output.status.code() == Some(code)).then_some(()))
     });
     assert!(came.is_ok(), "{came:?}; the last answer was:\n{last}");
     let first = last.lines().next().unwrap();
@@ -85,20 +85,20 @@ fn wait_for_state(cluster: &TestCluster, node: &str, code: i32, word: &str) {
 }
 
 fn wait_for_reboot(cluster: &TestCluster, node: &str) {
-    let what = format!("{node} to be told to reboot");
+    let what = format!("a reboot request on {node}");
     wait_until(&what, LONGEST, || {
-        Ok(cluster.rack.is_told_to_reboot(node)?.then_some(()))
+        Ok(cluster.rack.is_reboot_requested(node)?.then_some(()))
     })
     .unwrap();
 }
 
-fn nobody_is_told_to_reboot(cluster: &TestCluster) {
+fn assert_no_reboot_requested(cluster: &TestCluster) {
     for node in cluster.rack.nodes() {
-        assert!(!cluster.rack.is_told_to_reboot(node).unwrap(), "{node}");
+        assert!(!cluster.rack.is_reboot_requested(node).unwrap(), "{node}");
     }
 }
 
-/// As cron runs a line of /etc/cron.d: without a terminal, in cron's environment.
+/// Runs a line of /etc/cron.d like cron: without a terminal and in its environment.
 fn cron(cluster: &TestCluster, node: &str) -> Child {
     let line = block("cron");
     // cron turns `%` into a newline.
@@ -122,23 +122,23 @@ fn cron(cluster: &TestCluster, node: &str) -> Child {
 }
 
 /// Writes a script per node that enters its container. A restarted container has a new PID.
-fn doors(rack: &Rack, dir: &Path) {
+fn write_node_wrappers(rack: &Rack, dir: &Path) {
     for node in rack.running() {
         let enter = rack.command(node, "").unwrap();
         let words = enter.get_args().map(|word| word.to_string_lossy());
         let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
         let program = enter.get_program().to_string_lossy();
         let text = format!("#!/bin/sh\nexec {program} {} \"$@\"\n", words.join(" "));
-        let door = dir.join(node);
+        let wrapper = dir.join(node);
         // Write and rename, so that nobody runs a partial script.
         let half = dir.join("half");
         fs::write(&half, text).unwrap();
         fs::set_permissions(&half, fs::Permissions::from_mode(0o755)).unwrap();
-        fs::rename(&half, &door).unwrap();
+        fs::rename(&half, &wrapper).unwrap();
     }
 }
 
-/// The page's playbook, as it goes on these nodes.
+/// The documented playbook, adapted to these nodes.
 fn ansible(dir: &Path, nodes: &[String]) -> Child {
     let python = python::ansible().unwrap();
     let inventory = format!(
@@ -198,19 +198,19 @@ fn nothing_is_restarted_while_somebody_else_has_the_lease(cluster: &TestCluster)
     assert!(text(&by_cron).contains("a disk"), "{}", text(&by_cron));
 
     let dir = tempfile::tempdir().unwrap();
-    doors(&cluster.rack, dir.path());
+    write_node_wrappers(&cluster.rack, dir.path());
     let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
     let by_ansible = ansible(dir.path(), &nodes).wait_with_output().unwrap();
     assert_eq!(by_ansible.status.code(), Some(2), "{}", text(&by_ansible));
-    let said = text(&by_ansible);
-    assert!(said.contains("NO-GO"), "{said}");
+    let output = text(&by_ansible);
+    assert!(output.contains("NO-GO"), "{output}");
     // The first node was refused, and Ansible did not continue with the second.
-    let recap = said.split("PLAY RECAP").nth(1).unwrap();
+    let recap = output.split("PLAY RECAP").nth(1).unwrap();
     assert!(
         recap.contains("pve-01") && !recap.contains("pve-02"),
-        "{said}"
+        "{output}"
     );
-    nobody_is_told_to_reboot(cluster);
+    assert_no_reboot_requested(cluster);
 
     let back = ["maintenance", "end", "pve-03", "--not-rebooted"];
     let ended = ask(cluster, &back);
@@ -239,7 +239,7 @@ fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
     let nodes: Vec<String> = cluster.rack.nodes().take(many).map(str::to_owned).collect();
     wait_for_state(cluster, &nodes[0], 0, "GO");
     let dir = tempfile::tempdir().unwrap();
-    doors(&cluster.rack, dir.path());
+    write_node_wrappers(&cluster.rack, dir.path());
     let by_ansible = ansible(dir.path(), &nodes);
     let mut last = lease(cluster)["number"].as_u64().unwrap();
     for node in &nodes {
@@ -252,10 +252,10 @@ fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
         );
         let others = cluster.rack.nodes().filter(|other| other != node);
         for other in others {
-            assert!(!cluster.rack.is_told_to_reboot(other).unwrap(), "{other}");
+            assert!(!cluster.rack.is_reboot_requested(other).unwrap(), "{other}");
         }
         restart(cluster, node);
-        doors(&cluster.rack, dir.path());
+        write_node_wrappers(&cluster.rack, dir.path());
         last += 1;
     }
     let done = by_ansible.wait_with_output().unwrap();

@@ -42,13 +42,13 @@ fn lose_and_restore(cluster: &mut TestCluster) {
         collector_path(cluster, LOST),
     );
     fs::rename(state, lost).unwrap();
-    let said = cluster
+    let output = cluster
         .collector
         .command(&cluster.rack, &["restore", BACKUP])
         .unwrap();
     expect![[r#"
         Restored /var/lib/quorate/collector from /var/lib/quorate/backup.tar. Make sure that the original collector is stopped, then run `systemctl start quorate-collector`.
-        Events and decisions since the backup are not restored. Nodes with a newer certificate join again within minutes; if one does not, see `journalctl -u quorate-agent` there."#]].assert_eq(said.trim_end());
+        Events and decisions since the backup are not restored. Nodes with a newer certificate join again within minutes; if one does not, see `journalctl -u quorate-agent` there."#]].assert_eq(output.trim_end());
     cluster.collector.run(&cluster.rack).unwrap();
     cluster.wait_for_agents().unwrap();
 }
@@ -65,11 +65,11 @@ fn collector_path(cluster: &TestCluster, path: &str) -> std::path::PathBuf {
 fn check_rows(events: &[v1::StoredEvent]) -> u64 {
     let mut next: BTreeMap<(&str, &[u8]), u64> = BTreeMap::new();
     let mut missing = 0;
-    for kept in events {
-        let event = kept.event.as_ref().unwrap();
-        let key = (kept.node.as_str(), kept.spool_id.as_slice());
+    for stored in events {
+        let event = stored.event.as_ref().unwrap();
+        let key = (stored.node.as_str(), stored.spool_id.as_slice());
         let expected = next.entry(key).or_insert(1);
-        assert_eq!(event.number, *expected, "of {} in its order", kept.node);
+        assert_eq!(event.number, *expected, "of {} in its order", stored.node);
         *expected = 1 + match &event.event {
             Some(Kind::Missing(row)) => {
                 missing += row.count;
@@ -92,11 +92,11 @@ fn restored_collector_resumes_and_reports_gaps() {
     let number = cluster.wait_for_incident(LINK_DOWN, PULLED).unwrap();
     let before = cluster.events().unwrap();
     let incidents = cluster.incidents().unwrap();
-    let said = cluster
+    let output = cluster
         .collector
         .command(&cluster.rack, &["backup", BACKUP])
         .unwrap();
-    let (_size, advice) = said.split_once("). ").unwrap();
+    let (_size, advice) = output.split_once("). ").unwrap();
     expect![[r#"
         It holds the CA's key: keep it secret.
         To restore it into an empty state directory: `quorate-collector restore /var/lib/quorate/backup.tar`"#]].assert_eq(advice.trim_end());
@@ -122,28 +122,29 @@ fn restored_collector_resumes_and_reports_gaps() {
 
     lose_and_restore(&mut cluster);
     let mut history = History::default();
-    history.look(&incidents).unwrap();
-    history.look(&cluster.incidents().unwrap()).unwrap();
+    history.observe(&incidents).unwrap();
+    history.observe(&cluster.incidents().unwrap()).unwrap();
     assert_eq!(
         cluster.wait_for_incident(LINK_DOWN, PULLED).unwrap(),
         number,
         "the incident keeps its number"
     );
     let after = cluster.events().unwrap();
-    let key = |kept: &v1::StoredEvent| (kept.position, kept.node.clone(), kept.event.clone());
-    let (before, kept): (Vec<_>, Vec<_>) = (
+    let key =
+        |stored: &v1::StoredEvent| (stored.position, stored.node.clone(), stored.event.clone());
+    let (before, stored): (Vec<_>, Vec<_>) = (
         before.iter().map(key).collect(),
         after.iter().map(key).collect(),
     );
     assert!(
-        kept.starts_with(&before),
+        stored.starts_with(&before),
         "events from before the backup are restored"
     );
     wait_for_more_events(&cluster);
     cluster.rack.plug_cable(PULLED, 1).unwrap();
     let over = wait_until("the incident to be over", TIMEOUT, || {
         let incidents = cluster.incidents().unwrap();
-        history.look(&incidents)?;
+        history.observe(&incidents)?;
         let incident = incidents.iter().find(|incident| incident.number == number);
         Ok(incident.and_then(|incident| incident.closed_unix_ms))
     });

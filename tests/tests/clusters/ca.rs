@@ -78,8 +78,8 @@ fn ca_rotation_keeps_nodes_enrolled() {
         .unwrap();
     cluster.agents[away].kill().unwrap();
 
-    let said = ca(&cluster, &["rotate"]).unwrap();
-    assert!(said.contains("anna"), "{said}");
+    let output = ca(&cluster, &["rotate"]).unwrap();
+    assert!(output.contains("anna"), "{output}");
     wait_for_not_ready(&cluster, &[AWAY, "anna"]);
     for node in ["pve-01", "pve-02"] {
         assert_eq!(trusted_cas(&cluster, node), 2, "{node}");
@@ -103,8 +103,8 @@ fn ca_rotation_keeps_nodes_enrolled() {
     wait_for_not_ready(&cluster, &[]);
     cluster.wait_for_agents().unwrap();
 
-    let said = ca(&cluster, &["switch"]).unwrap();
-    let (_fingerprint, rest) = said.split_once(' ').unwrap();
+    let output = ca(&cluster, &["switch"]).unwrap();
+    let (_fingerprint, rest) = output.split_once(' ').unwrap();
     expect![[r#"
         signs from now on. Agents renew their certificates within a minute.
         3 tokens of the old CA are no longer valid: make new ones with `quorate-collector token create`. Clusters renew their join files automatically.
@@ -118,7 +118,7 @@ fn ca_rotation_keeps_nodes_enrolled() {
     // Each agent renews by itself, at its own time, and reconnects with the new certificate.
     wait_for_not_ready(&cluster, &[]);
     cluster.wait_for_agents().unwrap();
-    let said = cluster
+    let output = cluster
         .collector
         .command(&cluster.rack, &["backup", BACKUP])
         .unwrap();
@@ -126,7 +126,7 @@ fn ca_rotation_keeps_nodes_enrolled() {
     expect![[r#"
         /var/lib/quorate/backup.tar is a backup of /var/lib/quorate/collector ( bytes). It holds the CA's key: keep it secret.
         To restore it into an empty state directory: `quorate-collector restore /var/lib/quorate/backup.tar`
-    "#]].assert_eq(&said.replace(char::is_numeric, ""));
+    "#]].assert_eq(&output.replace(char::is_numeric, ""));
 
     ca(&cluster, &["retire"]).unwrap();
     wait_for_not_ready(&cluster, &[]);
@@ -157,8 +157,8 @@ fn check_old_file(cluster: &TestCluster, old_file: &[u8]) {
     old["trust_pem"] = new["trust_pem"].clone();
     fs::write(&path, serde_json::to_vec(&old).unwrap()).unwrap();
     assert!(cluster.collector.status(&cluster.rack).is_err());
-    let said = &cluster.collector.program().unwrap().stderr;
-    let refused = said.expect("the refusal", TIMEOUT, |line| {
+    let stderr = &cluster.collector.program().unwrap().stderr;
+    let refused = stderr.expect("the refusal", TIMEOUT, |line| {
         line.text.contains(RefusalReason::OtherCa.sentence())
     });
     refused.unwrap();

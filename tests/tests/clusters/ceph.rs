@@ -103,7 +103,7 @@ fn the_page_asks_ceph_only_for_who_opens_the_node(cluster: &TestCluster) {
 #[test]
 #[ignore = "needs root"]
 fn reboot_verdict_follows_ceph() {
-    let plan = Plan::new(3, 2).token_ms(TOKEN_MS).playing_boot();
+    let plan = Plan::new(3, 2).token_ms(TOKEN_MS).simulating_boot();
     let mut cluster =
         TestCluster::with_config(plan, &format!("{RELAXED_THRESHOLDS}{EXTERNAL}")).unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -113,10 +113,10 @@ fn reboot_verdict_follows_ceph() {
     osd_is_needed(&cluster, true);
     install(&mut cluster, &ceph);
 
-    wait_until("Ceph's no to be told", TIMEOUT, || {
+    wait_until("Ceph's no to be reported", TIMEOUT, || {
         let verdict = check(&cluster);
-        let is_told = kinds(&verdict, "blocker") == ["ceph-not-ok"];
-        Ok(is_told.then_some(()))
+        let is_reported = kinds(&verdict, "blocker") == ["ceph-not-ok"];
+        Ok(is_reported.then_some(()))
     })
     .unwrap();
     let plain = ask(&cluster, &["check", "pve-03"]);
@@ -133,7 +133,7 @@ fn reboot_verdict_follows_ceph() {
 
     // Ceph's refusal is cached for a while and shared by all requests.
     osd_is_needed(&cluster, false);
-    wait_until("Ceph's yes to be told", TIMEOUT, || {
+    wait_until("Ceph's yes to be reported", TIMEOUT, || {
         let verdict = check(&cluster);
         let notes = kinds(&verdict, "note");
         let yes = notes.iter().filter(|kind| *kind == "ceph-ok").count();

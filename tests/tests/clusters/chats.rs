@@ -86,10 +86,10 @@ fn services_accept_all_messages_without_leaking_secrets() {
                 args.extend(["--first", receipt]);
             }
             let output = fakes.test(&args);
-            let said = text(&output);
-            assert!(!said.contains("5ecre7"), "{said}");
+            let printed = text(&output);
+            assert!(!printed.contains("5ecre7"), "{printed}");
             let seen = fakes.services.seen();
-            let ending = said.lines().last().unwrap();
+            let ending = printed.lines().last().unwrap();
             if !output.status.success() {
                 let service = name.trim_end_matches("-hook");
                 endings.insert(
@@ -100,17 +100,21 @@ fn services_accept_all_messages_without_leaking_secrets() {
                 );
                 assert!(
                     receipt.is_empty() && ["changed", "joined"].contains(&kind),
-                    "{said}"
+                    "{printed}"
                 );
-                assert_eq!((output.status.code(), seen.len()), (Some(3), 0), "{said}");
+                assert_eq!(
+                    (output.status.code(), seen.len()),
+                    (Some(3), 0),
+                    "{printed}"
+                );
                 continue;
             }
             assert_eq!(
                 (output.status.code(), seen.len()),
                 (Some(0), 1),
-                "{name} {kind}: {said}"
+                "{name} {kind}: {printed}"
             );
-            assert!(ending.contains(receipt), "{said}");
+            assert!(ending.contains(receipt), "{printed}");
             endings.insert(match *receipt {
                 "" => ending.to_owned(),
                 receipt => ending.replace(receipt, "RECEIPT"),
@@ -130,10 +134,10 @@ fn command_gets_webhook_payload_and_verbatim_arguments() {
     let output = fakes.test(&["command", "--incident", "bond-degraded"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     let seen = fs::read_to_string(fakes.dir.path().join("seen")).unwrap();
-    let (first, told) = seen.split_once('\n').unwrap();
+    let (first, payload) = seen.split_once('\n').unwrap();
     expect!["a b|$HOME|warning WARNING test: this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down"].assert_eq(first);
-    let told: Value = serde_json::from_str(told).unwrap();
-    assert_eq!(told["incident"]["rule"], "bond-degraded");
+    let payload: Value = serde_json::from_str(payload).unwrap();
+    assert_eq!(payload["incident"]["rule"], "bond-degraded");
     fs::write(
         fakes.dir.path().join("page"),
         "#!/bin/sh\necho no pager; exit 7\n",
@@ -150,13 +154,13 @@ fn command_gets_webhook_payload_and_verbatim_arguments() {
 fn errors_name_the_problem_and_list_choices() {
     let fakes = FakeReceivers::start();
     let listed = fakes.test(&[]);
-    let said = text(&listed);
+    let printed = text(&listed);
     expect![[r#"
         RECEIVER         KIND
         slack            slack
         slack-hook       slack"#]]
-    .assert_eq(&said.lines().take(3).collect::<Vec<_>>().join("\n"));
-    assert_eq!(said.lines().count(), 17);
+    .assert_eq(&printed.lines().take(3).collect::<Vec<_>>().join("\n"));
+    assert_eq!(printed.lines().count(), 17);
     let unknown = fakes.test(&["slak"]);
     assert_eq!(unknown.status.code(), Some(3));
     expect![[r#"there is no receiver "slak"; there are: slack, slack-hook, mattermost, mattermost-hook, rocketchat, rocketchat-hook, discord, teams, telegram, matrix, ntfy, gotify, alertmanager, pagerduty, webhook, command"#]].assert_eq(error_of(&text(&unknown)));
@@ -169,15 +173,15 @@ fn errors_name_the_problem_and_list_choices() {
     let row = "[[receiver.webhook]]\nname = 'dead'\nurl = 'http://127.0.0.1:9/5ecre75ecre7'\n";
     fs::write(&dead, row).unwrap();
     let output = alert_test(&dead, None, &["dead"]).unwrap();
-    let said = text(&output);
+    let printed = text(&output);
     assert_eq!(output.status.code(), Some(3));
-    expect!["not delivered: no connection: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(error_of(&said));
-    assert!(!said.contains("5ecre7"), "{said}");
+    expect!["not delivered: no connection: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(error_of(&printed));
+    assert!(!printed.contains("5ecre7"), "{printed}");
 
     let unread = row.replace("'http://127.0.0.1:9/5ecre75ecre7'", "'file:/no/such'");
     fs::write(&dead, unread).unwrap();
-    let said = text(&alert_test(&dead, None, &["dead"]).unwrap());
-    expect![[r#"`url` of receiver "dead" cannot be read from /no/such: No such file or directory (os error 2)"#]].assert_eq(error_of(&said));
+    let printed = text(&alert_test(&dead, None, &["dead"]).unwrap());
+    expect![[r#"`url` of receiver "dead" cannot be read from /no/such: No such file or directory (os error 2)"#]].assert_eq(error_of(&printed));
 }
 
 #[test]
@@ -193,13 +197,13 @@ fn plain_http_works_without_ca_certificates() {
     let with_tls = fakes.dir.path().join("tls.toml");
     let row = "[[receiver.webhook]]\nname = 'tls'\nurl = 'https://127.0.0.1:9/5ecre75ecre7'\n";
     fs::write(&with_tls, row).unwrap();
-    let said = text(&alert_test(&with_tls, Some(&nobody), &["tls"]).unwrap());
-    expect!["not delivered: this system has no CA certificates, install ca-certificates: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(error_of(&said));
+    let printed = text(&alert_test(&with_tls, Some(&nobody), &["tls"]).unwrap());
+    expect!["not delivered: this system has no CA certificates, install ca-certificates: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(error_of(&printed));
 }
 
 #[test]
 #[ignore = "needs root"]
-fn check_config_reads_the_secrets_of_all_receivers_and_counts_them() {
+fn check_config_validates_receivers() {
     let fakes = FakeReceivers::start();
     let check = || {
         let mut command = Command::new(collector_binary().unwrap());
@@ -234,8 +238,8 @@ fn check_config_reads_the_secrets_of_all_receivers_and_counts_them() {
         .assert_eq(complaint().trim_end());
 }
 
-/// The example of the page, with a line below it that calls it.
-fn python_says(body: &Path, headers: [&str; 2], key: &str) -> String {
+/// Runs the signature check from docs/alerts.md and returns its result.
+fn verify_with_python(body: &Path, headers: [&str; 2], key: &str) -> String {
     let page = include_str!("../../../docs/alerts.md");
     let example = page
         .split("```python\n")
@@ -273,11 +277,11 @@ fn documented_python_detects_forged_deliveries() {
     ];
     let body = fakes.dir.path().join("body");
     fs::write(&body, &came.body).unwrap();
-    assert_eq!(python_says(&body, headers, KEY), "True");
+    assert_eq!(verify_with_python(&body, headers, KEY), "True");
     assert_eq!(
-        python_says(&body, headers, "another key, as long as it"),
+        verify_with_python(&body, headers, "another key, as long as it"),
         "False"
     );
     fs::write(&body, came.body.replace("sw-b", "sw-a")).unwrap();
-    assert_eq!(python_says(&body, headers, KEY), "False");
+    assert_eq!(verify_with_python(&body, headers, KEY), "False");
 }

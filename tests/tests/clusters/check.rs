@@ -11,7 +11,7 @@ const TOKEN_MS: u32 = 2_000;
 
 fn check(cluster: &TestCluster, args: &[&str]) -> Output {
     let args = [&["check"], args].concat();
-    cluster.collector.asked(&cluster.rack, &args).unwrap()
+    cluster.collector.cli_output(&cluster.rack, &args).unwrap()
 }
 
 fn text(output: &Output) -> String {
@@ -65,8 +65,8 @@ fn check_explains_unknown_and_no_go() {
         let verdict: Value =
             serde_json::from_slice(&check(&cluster, &["pve-03", "--json"]).stdout)?;
         let blockers = kinds(&verdict, "blocker");
-        let is_told = |kind: &str| blockers.iter().any(|told| told == kind);
-        Ok((is_told("votes-short") && is_told("node-down")).then_some(()))
+        let is_reported = |kind: &str| blockers.iter().any(|blocker| blocker == kind);
+        Ok((is_reported("votes-short") && is_reported("node-down")).then_some(()))
     })
     .unwrap();
     let refused = check(&cluster, &["pve-03"]);

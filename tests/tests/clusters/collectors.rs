@@ -15,7 +15,7 @@ use serde_json::Value;
 const SPEAKER: &str = "pmxcfs";
 
 /// The numbers of the speaker's lines that came last without a gap, in the collector's order.
-fn heard(collector: &Collector, rack: &Rack) -> Vec<u64> {
+fn received(collector: &Collector, rack: &Rack) -> Vec<u64> {
     let events = collector.events(rack, CLUSTER_ID).unwrap().into_iter();
     let lines = events.filter_map(|kept| match kept.event?.event? {
         Kind::JournalJson(json) => spoken(&json, SPEAKER).unwrap(),
@@ -33,8 +33,8 @@ fn cluster(collector: &Collector, rack: &Rack) -> Value {
 fn wait_for_agent(collector: &Collector, rack: &Rack) {
     wait_until("the agent to be connected", TIMEOUT, || {
         let cluster = cluster(collector, rack);
-        let is_heard = cluster["nodes"][0]["agent_state"] == "connected";
-        Ok(is_heard.then_some(()))
+        let is_connected = cluster["nodes"][0]["agent_state"] == "connected";
+        Ok(is_connected.then_some(()))
     })
     .unwrap();
 }
@@ -42,7 +42,7 @@ fn wait_for_agent(collector: &Collector, rack: &Rack) {
 fn wait_for_lines(collector: &Collector, rack: &Rack, expect: &[u64]) {
     let mut last = Vec::new();
     let all = wait_until("all lines to arrive", TIMEOUT, || {
-        last = heard(collector, rack);
+        last = received(collector, rack);
         Ok((last == expect).then_some(()))
     });
     assert!(all.is_ok(), "{all:?}: {last:?} instead of {expect:?}");
@@ -50,7 +50,7 @@ fn wait_for_lines(collector: &Collector, rack: &Rack, expect: &[u64]) {
 
 #[test]
 #[ignore = "needs root"]
-fn one_collector_gets_everything_and_a_second_is_refused() {
+fn agent_refuses_a_second_collector() {
     let mut rack = Rack::new(2, 1).unwrap();
     give_cluster_id(&rack, CLUSTER_ID).unwrap();
     let mut collector = Collector::start(&mut rack, 1).unwrap();
@@ -76,14 +76,14 @@ fn one_collector_gets_everything_and_a_second_is_refused() {
     // The collector is down while more is logged: the agent resumes where it stopped.
     let speaker = Speaker::start(&rack, &node, SPEAKER).unwrap();
     wait_until("the first line", TIMEOUT, || {
-        Ok((!heard(&collector, &rack).is_empty()).then_some(()))
+        Ok((!received(&collector, &rack).is_empty()).then_some(()))
     })
     .unwrap();
     collector.kill().unwrap();
-    let said = &agent.program().unwrap().stderr;
+    let stderr = &agent.program().unwrap().stderr;
     let status = tonic::Status::from_error(Box::new(std::fmt::Error));
     let lost = BrokenOff::from_status(&status).unwrap().to_string();
-    let broke = said.expect("what happened", TIMEOUT, |line| line.text.contains(&lost));
+    let broke = stderr.expect("what happened", TIMEOUT, |line| line.text.contains(&lost));
     let broke = broke.unwrap().text;
     assert!(!broke.contains("h2"), "{broke}");
     let lines = speaker.stop().unwrap();

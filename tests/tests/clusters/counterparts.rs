@@ -23,7 +23,7 @@ struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -49,9 +49,9 @@ fn config(dir: &Path, kind: &str, keys: &str) -> PathBuf {
 #[track_caller]
 fn delivered(config: &Path, roots: Option<&Path>, args: &[&str]) -> String {
     let output = alert_test(config, roots, &[&["ops"], args].concat()).unwrap();
-    let said = text(&output);
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    said
+    let printed = text(&output);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    printed
 }
 
 /// Fetches JSON. Returns `None` if the server does not answer yet.
@@ -64,7 +64,7 @@ fn curl(args: &[&str]) -> Option<Value> {
     serde_json::from_slice(&output.stdout).ok()
 }
 
-/// Debian's Alertmanager, and the receiver that speaks to it.
+/// Debian's Alertmanager, and a receiver configured for it.
 struct Alertmanager {
     config: PathBuf,
     url: String,
@@ -129,14 +129,14 @@ impl Alertmanager {
 #[ignore = "needs root"]
 fn alertmanager_fires_and_resolves() {
     let alertmanager = Alertmanager::start();
-    let tell = |kind| {
+    let send = |kind| {
         delivered(
             &alertmanager.config,
             None,
             &["--incident", "bond-degraded", "--kind", kind],
         )
     };
-    tell("opened");
+    send("opened");
     alertmanager.wait(&["warning"]);
     let alert = alertmanager.alerts().remove(0);
     assert_eq!(alert["labels"]["alertname"], "bond-degraded");
@@ -144,9 +144,9 @@ fn alertmanager_fires_and_resolves() {
     let description = alert["annotations"]["description"].as_str().unwrap();
     assert!(description.contains("ip link show eno2"), "{alert}");
     // A reminder does not create a second alert.
-    tell("reminder");
+    send("reminder");
     alertmanager.wait(&["warning"]);
-    tell("over");
+    send("over");
     alertmanager.wait(&[]);
 }
 
@@ -168,7 +168,7 @@ fn escalation_stays_one_alert_in_alertmanager() {
     alertmanager.wait(&["critical"]);
 }
 
-/// A CA, and a certificate of it for `localhost`, as files.
+/// Files with a CA and a certificate that it issued for `localhost`.
 fn certificates(dir: &Path) -> (PathBuf, PathBuf, PathBuf) {
     let mut of_ca = CertificateParams::new(Vec::new()).unwrap();
     of_ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -246,13 +246,13 @@ fn header<'a>(mail: &'a str, name: &str) -> &'a str {
 }
 
 #[track_caller]
-/// Gives the errors for a wrong password and for an unknown recipient.
+/// Returns the errors for a wrong password and for an unknown recipient.
 fn check_mail(security: &str) -> String {
     let server = MailServer::start(security);
     let roots = Some(server.roots.as_path());
     let config = server.config(security, PASSWORD, "'ops@example.com', 'night@example.com'");
-    let said = delivered(&config, roots, &[]);
-    assert!(!said.contains(PASSWORD), "{said}");
+    let output = delivered(&config, roots, &[]);
+    assert!(!output.contains(PASSWORD), "{output}");
     delivered(&config, roots, &["--kind", "over"]);
     let (opened, over) = (server.mail(1), server.mail(2));
     assert_eq!(
@@ -278,13 +278,13 @@ fn check_mail(security: &str) -> String {
     );
 
     let wrong = server.config(security, "another one", "'ops@example.com'");
-    let said = text(&alert_test(&wrong, roots, &["ops"]).unwrap());
-    let bad_login = error_of(&said).to_owned();
+    let output = text(&alert_test(&wrong, roots, &["ops"]).unwrap());
+    let bad_login = error_of(&output).to_owned();
     let nobody = server.config(security, PASSWORD, "'nobody@example.com'");
-    let said = text(&alert_test(&nobody, roots, &["ops"]).unwrap());
-    let errors = format!("{bad_login}\n{}", error_of(&said));
+    let output = text(&alert_test(&nobody, roots, &["ops"]).unwrap());
+    let errors = format!("{bad_login}\n{}", error_of(&output));
     // The system does not trust the server's CA.
-    let said = text(
+    let output = text(
         &alert_test(
             &server.config(security, PASSWORD, "'ops@example.com'"),
             None,
@@ -293,8 +293,8 @@ fn check_mail(security: &str) -> String {
         .unwrap(),
     );
     assert!(
-        error_of(&said).to_lowercase().contains("certificate"),
-        "{said}"
+        error_of(&output).to_lowercase().contains("certificate"),
+        "{output}"
     );
     assert!(!server.dir.path().join("3.eml").exists());
     errors
@@ -316,7 +316,7 @@ fn mail_uses_implicit_tls() {
         not delivered, and would not be tried again: answered 550: no such user here"#]].assert_eq(&check_mail("tls"));
 }
 
-/// A server of HTTPS that speaks 1.2 and nothing newer, and answers everything with 204.
+/// An HTTPS server that supports only TLS 1.2 and answers every request with 204.
 const OLD_TLS: &str = "
 import http.server, ssl, sys
 class Answer(http.server.BaseHTTPRequestHandler):
@@ -335,7 +335,7 @@ server.serve_forever()
 
 #[test]
 #[ignore = "needs root"]
-fn a_service_that_speaks_no_newer_tls_than_1_2_is_told_if_it_is_trusted() {
+fn trusted_tls_1_2_server_receives_alerts() {
     let dir = tempfile::tempdir().unwrap();
     let (roots, certificate, key) = certificates(dir.path());
     let mut server = Command::new("python3");
@@ -356,8 +356,8 @@ fn a_service_that_speaks_no_newer_tls_than_1_2_is_told_if_it_is_trusted() {
         &format!("url = 'https://localhost:{}/hook'", port.trim()),
     );
     delivered(&config, Some(&roots), &[]);
-    let said = text(&alert_test(&config, None, &["ops"]).unwrap());
-    expect!["not delivered: no connection: client error (Connect): invalid peer certificate: UnknownIssuer"].assert_eq(error_of(&said));
+    let output = text(&alert_test(&config, None, &["ops"]).unwrap());
+    expect!["not delivered: no connection: client error (Connect): invalid peer certificate: UnknownIssuer"].assert_eq(error_of(&output));
 }
 
 /// A homeserver, with an account that is in a room.
@@ -452,24 +452,24 @@ impl Matrix {
 
     /// The newest first.
     fn messages(&self) -> Vec<Value> {
-        let said = self.get("messages?dir=b&limit=20&filter={\"types\":[\"m.room.message\"]}");
-        said["chunk"].as_array().unwrap().clone()
+        let output = self.get("messages?dir=b&limit=20&filter={\"types\":[\"m.room.message\"]}");
+        output["chunk"].as_array().unwrap().clone()
     }
 }
 
 #[test]
 #[ignore = "needs root"]
-fn a_message_in_a_room_is_seen_replied_to_and_edited() {
+fn matrix_message_is_posted_replied_to_and_edited() {
     let matrix = Matrix::start();
     let keys = format!(
         "homeserver = '{}'\ntoken = '{}'\nroom_id = '{}'",
         matrix.url, matrix.token, matrix.room
     );
     let config = config(matrix.dir.path(), "matrix", &keys);
-    let said = delivered(&config, None, &[]);
-    assert!(!said.contains(&matrix.token), "{said}");
-    let receipt = said.trim_end().rsplit(' ').next().unwrap();
-    assert!(receipt.starts_with('$'), "{said}");
+    let output = delivered(&config, None, &[]);
+    assert!(!output.contains(&matrix.token), "{output}");
+    let receipt = output.trim_end().rsplit(' ').next().unwrap();
+    assert!(receipt.starts_with('$'), "{output}");
     let seen = matrix.messages();
     assert_eq!(seen.len(), 1);
     assert_eq!(seen[0]["event_id"], receipt);
@@ -507,7 +507,7 @@ fn a_message_in_a_room_is_seen_replied_to_and_edited() {
     expect!["not delivered: the first message no longer exists; a real alert would be sent as a new message"].assert_eq(error_of(&gone));
 
     let wrong = keys.replace(&matrix.token, "syt_no_token");
-    let said = text(
+    let output = text(
         &alert_test(
             &self::config(matrix.dir.path(), "matrix", &wrong),
             None,
@@ -517,5 +517,5 @@ fn a_message_in_a_room_is_seen_replied_to_and_edited() {
     );
     // The homeserver's own words follow the code.
     expect!["not delivered; it would be tried again: answered "]
-        .assert_eq(error_of(&said).split_once("401").unwrap().0);
+        .assert_eq(error_of(&output).split_once("401").unwrap().0);
 }

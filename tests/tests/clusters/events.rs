@@ -14,7 +14,7 @@ const LINKS: usize = 2;
 const SPEAKER: &str = "pmxcfs";
 const KILLS: usize = 5;
 
-/// A command of the terminal, running in the collector's container.
+/// Starts a `quorate` command in the collector's container.
 fn start_cli(cluster: &TestCluster, args: &[&str]) -> Program {
     let (identity, _) = cluster.collector.operator(&cluster.rack).unwrap();
     let args = [args, &["--json", "--identity", identity]].concat();
@@ -44,20 +44,20 @@ fn ways(cluster: &Value) -> BTreeMap<String, usize> {
     ways
 }
 
-/// What a follower printed so far.
+/// A running `quorate events -f` and its output so far.
 struct Followed {
     program: Program,
     lines: Vec<Value>,
 }
 
 impl Followed {
-    /// Waits until it has printed what is wanted.
-    fn wait(&mut self, what: &str, is_there: impl Fn(&[Value]) -> bool) {
+    /// Waits until the output satisfies `condition`.
+    fn wait(&mut self, what: &str, condition: impl Fn(&[Value]) -> bool) {
         let there = wait_until(what, TIMEOUT, || {
             let text = self.program.stdout.rest();
             let lines = text.lines().map(serde_json::from_str);
             self.lines.extend(lines.collect::<Result<Vec<Value>, _>>()?);
-            Ok(is_there(&self.lines).then_some(()))
+            Ok(condition(&self.lines).then_some(()))
         });
         let (count, last) = (self.lines.len(), self.lines.last());
         assert!(
@@ -73,15 +73,15 @@ impl Followed {
 }
 
 /// The numbers of the speakers' lines, node by node.
-fn heard(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
-    let mut heard: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+fn received(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
+    let mut received: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for line in lines.iter().filter(|line| line["source"] == SPEAKER) {
         let sentence = line["sentence"].as_str().unwrap();
         let number = sentence.rsplit(' ').next().unwrap().parse().unwrap();
         let node = line["node"].as_str().unwrap().to_owned();
-        heard.entry(node).or_default().push(number);
+        received.entry(node).or_default().push(number);
     }
-    heard
+    received
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn watchdog_alarm_opens_incident_before_reset() {
     says.args(["--identifier", "watchdog-mux", "echo", alarm]);
     assert!(says.status().unwrap().success());
     cluster
-        .wait_for_status("the alarm to be told", |status| {
+        .wait_for_status("the alarm to be reported", |status| {
             let incidents = status["incidents"].to_string();
             incidents.contains("ha-watchdog-expiring")
         })
@@ -110,7 +110,7 @@ fn follower_gets_each_event_once_despite_kills() {
         program: start_cli(&cluster, &["events", "-f", "-n", "all"]),
         lines: Vec::new(),
     };
-    // The first notice says that it follows.
+    // The first notice confirms that it is following.
     followed.next_notice();
     let mut back = Vec::new();
     for _ in 0..KILLS {
@@ -131,12 +131,12 @@ fn follower_gets_each_event_once_despite_kills() {
         .collect();
     let last = |lines: &[Value]| -> BTreeMap<String, u64> {
         let last = |(node, numbers): (String, Vec<u64>)| Some((node, *numbers.last()?));
-        heard(lines).into_iter().filter_map(last).collect()
+        received(lines).into_iter().filter_map(last).collect()
     };
     followed.wait("the last event of each speaker", |lines| {
         last(lines) == written
     });
-    for (node, numbers) in heard(&followed.lines) {
+    for (node, numbers) in received(&followed.lines) {
         let expected: Vec<u64> = (1..=written[&node]).collect();
         assert_eq!(numbers, expected, "each line of {node} once, in order");
     }

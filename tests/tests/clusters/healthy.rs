@@ -16,7 +16,7 @@ const SECONDS: u64 = 60;
 /// Current output that a healthy cluster should not produce.
 fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
     let asked = |args: &[&str]| {
-        let output = cluster.collector.asked(&cluster.rack, args).unwrap();
+        let output = cluster.collector.cli_output(&cluster.rack, args).unwrap();
         String::from_utf8(output.stdout).unwrap()
     };
     let (verdict, screen) = (asked(&["check", node]), asked(&["status"]));
@@ -37,7 +37,7 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
 
 #[test]
 #[ignore = "needs root"]
-fn a_healthy_cluster_is_go_and_known_every_second() {
+fn healthy_cluster_is_always_go() {
     let cluster = gate::start_cluster().unwrap();
     let names: Vec<String> = cluster.rack.running().map(str::to_owned).collect();
     let mut last = Vec::new();

@@ -33,15 +33,15 @@ fn curl(rack: &Rack, node: &str, args: &[&str]) -> Output {
 /// Returns the body, and the status code with the content type.
 fn ask(cluster: &TestCluster, path: &str, more: &[&str]) -> (String, String) {
     let url = format!("{COLLECTOR}/{path}");
-    let told = ["--write-out", "\n%{http_code} %{content_type}", &url];
+    let write_out = ["--write-out", "\n%{http_code} %{content_type}", &url];
     let output = curl(
         &cluster.rack,
         cluster.collector.station(),
-        &[more, &told].concat(),
+        &[more, &write_out].concat(),
     );
-    let said = String::from_utf8(output.stdout).unwrap();
-    let (body, told) = said.rsplit_once('\n').unwrap();
-    (body.to_owned(), told.to_owned())
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let (body, status_line) = printed.rsplit_once('\n').unwrap();
+    (body.to_owned(), status_line.to_owned())
 }
 
 /// Runs `promtool check metrics` on the text and returns its complaints.
@@ -53,10 +53,10 @@ fn complaints(text: &str) -> String {
     let mut input = running.stdin.take().unwrap();
     input.write_all(text.as_bytes()).unwrap();
     drop(input);
-    said(&running.wait_with_output().unwrap())
+    output_text(&running.wait_with_output().unwrap())
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     let both = [output.stdout.as_slice(), &output.stderr].concat();
     let code = output.status.code();
     let code = code.filter(|code| *code != 0);
@@ -101,20 +101,20 @@ fn answers_by_itself(cluster: &TestCluster) {
     let outside = curl(&cluster.rack, "pve-01", &[&elsewhere]);
     assert_eq!(outside.status.code(), Some(NOBODY_LISTENS));
 
-    let (alive, told) = ask(cluster, "healthz", &[]);
-    assert_eq!(told, "200 text/plain; charset=utf-8", "{alive}");
-    let (ready, told) = ask(cluster, "readyz", &[]);
-    assert_eq!(told, "200 text/plain; charset=utf-8", "{ready}");
-    let (_, told) = ask(cluster, "readyz", &["--request", "POST"]);
-    assert!(told.starts_with("405 "), "{told}");
-    let (what, told) = ask(cluster, "", &[]);
+    let (alive, status_line) = ask(cluster, "healthz", &[]);
+    assert_eq!(status_line, "200 text/plain; charset=utf-8", "{alive}");
+    let (ready, status_line) = ask(cluster, "readyz", &[]);
+    assert_eq!(status_line, "200 text/plain; charset=utf-8", "{ready}");
+    let (_, status_line) = ask(cluster, "readyz", &["--request", "POST"]);
+    assert!(status_line.starts_with("405 "), "{status_line}");
+    let (what, status_line) = ask(cluster, "", &[]);
     assert!(
-        told.starts_with("404 ") && what.contains("/metrics"),
+        status_line.starts_with("404 ") && what.contains("/metrics"),
         "{what}"
     );
 
-    let (plain, told) = ask(cluster, "metrics", &[]);
-    assert_eq!(told, "200 text/plain; version=0.0.4; charset=utf-8");
+    let (plain, status_line) = ask(cluster, "metrics", &[]);
+    assert_eq!(status_line, "200 text/plain; version=0.0.4; charset=utf-8");
     assert_eq!(complaints(&plain), "", "{plain}");
     assert!(plain.contains("\nquorate_cluster_votes{"), "{plain}");
 }
@@ -147,11 +147,11 @@ fn api(cluster: &TestCluster, path: &str, more: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
-/// What a query gives.
+/// Returns the result of a Prometheus query.
 fn query(cluster: &TestCluster, query: &str) -> Value {
     let query = format!("query={query}");
-    let said = api(cluster, "query", &["--get", "--data-urlencode", &query]);
-    said["data"]["result"].clone()
+    let output = api(cluster, "query", &["--get", "--data-urlencode", &query]);
+    output["data"]["result"].clone()
 }
 
 /// Waits until the query returns this single value.
@@ -195,7 +195,7 @@ fn check_values(cluster: &TestCluster) {
 
     // A verdict is counted as what it is.
     let check = ["check", "pve-01", "--json"];
-    let checked = cluster.collector.asked(&cluster.rack, &check).unwrap();
+    let checked = cluster.collector.cli_output(&cluster.rack, &check).unwrap();
     let verdict: Value = serde_json::from_slice(&checked.stdout).unwrap();
     let answer = verdict["answer"].as_str().unwrap();
     let counted = format!("quorate_verdicts_total{{answer=\"{answer}\"}}");
@@ -229,8 +229,8 @@ fn promtool(dir: &Path, args: &[&str]) -> String {
         .current_dir(dir)
         .output();
     let output = output.unwrap();
-    assert!(output.status.success(), "{}", said(&output));
-    said(&output)
+    assert!(output.status.success(), "{}", output_text(&output));
+    output_text(&output)
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn all_ask(rack: &Rack, collector: &Collector) -> Vec<Asker> {
     let ask = |asker: usize| {
         let reason = format!("asker {asker}");
         let args = begin(nodes[asker % nodes.len()], &reason);
-        let mut command = collector.asking(rack, &args).unwrap();
+        let mut command = collector.cli_command(rack, &args).unwrap();
         let process = command.stdout(Stdio::piped()).spawn().unwrap();
         Asker { reason, process }
     };
@@ -64,16 +64,16 @@ fn all_ask(rack: &Rack, collector: &Collector) -> Vec<Asker> {
 }
 
 /// The numbers of the leases that were reported as granted.
-fn told(askers: Vec<Asker>) -> Vec<u64> {
-    let mut told = Vec::new();
+fn granted_leases(askers: Vec<Asker>) -> Vec<u64> {
+    let mut granted = Vec::new();
     for asker in askers {
         let answer = json(&asker.process.wait_with_output().unwrap());
         if answer["outcome"]["status"] == "done" {
             assert_eq!(answer["lease"]["reason"], asker.reason.as_str());
-            told.push(answer["lease"]["number"].as_u64().unwrap());
+            granted.push(answer["lease"]["number"].as_u64().unwrap());
         }
     }
-    told
+    granted
 }
 
 fn give_up(cluster: &TestCluster, lease: &Value) {
@@ -86,7 +86,7 @@ fn give_up(cluster: &TestCluster, lease: &Value) {
 /// exist, but a granted lease may go unreported.
 #[test]
 #[ignore = "needs root"]
-fn never_two_get_it_whenever_the_collector_is_killed() {
+fn lease_stays_exclusive_across_collector_kills() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     fastrand::seed(wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..)));
     let (mut given, mut silently) = (0, 0);
@@ -96,17 +96,17 @@ fn never_two_get_it_whenever_the_collector_is_killed() {
         sleep(Duration::from_millis(fastrand::u64(0..400)));
         cluster.collector.kill().unwrap();
         cluster.collector.run(&cluster.rack).unwrap();
-        let told = told(askers);
-        assert!(told.len() <= 1, "{told:?}");
+        let granted = granted_leases(askers);
+        assert!(granted.len() <= 1, "{granted:?}");
         cluster.wait_until_seen().unwrap();
         let held = held(&cluster);
-        if let Some(number) = told.first() {
+        if let Some(number) = granted.first() {
             let lease = held.as_ref().unwrap();
             assert_eq!(lease["number"], *number);
         }
         if let Some(lease) = held {
             given += 1;
-            silently += usize::from(told.is_empty());
+            silently += usize::from(granted.is_empty());
             give_up(&cluster, &lease);
         }
     }
@@ -129,10 +129,10 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
     assert_eq!(held(&cluster), None);
 
     for _ in 0..wanted("QUORATE_ROUNDS").unwrap_or(ROUNDS) {
-        let told = told(all_ask(&cluster.rack, &cluster.collector));
-        assert_eq!(told.len(), 1, "{told:?}");
+        let granted = granted_leases(all_ask(&cluster.rack, &cluster.collector));
+        assert_eq!(granted.len(), 1, "{granted:?}");
         let lease = held(&cluster).unwrap();
-        assert_eq!(lease["number"], told[0]);
+        assert_eq!(lease["number"], granted[0]);
         give_up(&cluster, &lease);
     }
 
@@ -165,7 +165,7 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
         Ok(held(&cluster).filter(|lease| lease["state"] == "departed"))
     })
     .unwrap();
-    wait_until("what its leaving means to be told", TIMEOUT, || {
+    wait_until("what its leaving means to be reported", TIMEOUT, || {
         let rules = ["node-in-maintenance", "corosync-node-left"];
         let Some([planned, left]) = both(&cluster, rules) else {
             return Ok(None);
@@ -179,8 +179,11 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
 
 /// The incidents of these two rules, if both exist.
 fn both(cluster: &TestCluster, rules: [&str; 2]) -> Option<[Value; 2]> {
-    let told = json(&ask(cluster, &["incidents", "--all", "--json"]));
-    let all = told["clusters"][0]["incidents"].as_array().unwrap().clone();
+    let listing = json(&ask(cluster, &["incidents", "--all", "--json"]));
+    let all = listing["clusters"][0]["incidents"]
+        .as_array()
+        .unwrap()
+        .clone();
     let of = |rule: &str| all.iter().find(|one| one["rule"] == rule).cloned();
     Some([of(rules[0])?, of(rules[1])?])
 }
@@ -233,7 +236,7 @@ fn switch_lease_suppresses_alerts_until_switch_returns() {
 
 #[test]
 #[ignore = "needs root"]
-fn guard_refuses_waits_and_says_how_it_ended() {
+fn guard_refuses_waits_and_reports_its_outcome() {
     let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let guard = |args: &[&str]| {
         let args = [&["guard", "pve-03"], args].concat();
@@ -254,7 +257,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
         &["maintenance", "break", "pve-02", "--reason", "done"],
     );
 
-    // It runs, and the node never reboots: the lease stays and keeps the next one back.
+    // The command runs but the node never reboots, so the lease stays and blocks the next one.
     let args = ["--override", "pve-03", "--for", "4s", "--json", "--", "sh"];
     let stays = guard(&[&args[..], &["-c", "exit 5"]].concat());
     assert_eq!(code(&stays), Some(70), "{}", text(&stays));
@@ -289,7 +292,7 @@ fn guard_refuses_waits_and_says_how_it_ended() {
         "sleep",
         "60",
     ];
-    let mut command = cluster.collector.asking(&cluster.rack, &args).unwrap();
+    let mut command = cluster.collector.cli_command(&cluster.rack, &args).unwrap();
     let process = command
         .stdout(Stdio::null())
         .stderr(Stdio::piped())

@@ -54,7 +54,7 @@ use serde_json::Value;
 
 /// An operator's command.
 fn ask(cluster: &TestCluster, args: &[&str]) -> Output {
-    cluster.collector.asked(&cluster.rack, args).unwrap()
+    cluster.collector.cli_output(&cluster.rack, args).unwrap()
 }
 
 fn json(output: &Output) -> Value {

@@ -102,9 +102,9 @@ fn non_root_user_is_refused() {
     let mut command = cluster.rack.command("pve-01", "setpriv").unwrap();
     command.args(["--reuid", "65534", "--regid", "65534", "--clear-groups"]);
     command.env("HOME", "/run").env_remove("QUORATE_IDENTITY");
-    let said = command.args([&binary, "status"]).output().unwrap();
-    assert_eq!(said.status.code(), Some(3), "{}", text(&said));
-    expect!["error: there is no /run/.config/quorate/identity.json and no /etc/quorate/identity.json, and only root can ask the agent at /run/quorate/agent.sock"].assert_eq(text(&said).trim_end());
+    let output = command.args([&binary, "status"]).output().unwrap();
+    assert_eq!(output.status.code(), Some(3), "{}", text(&output));
+    expect!["error: there is no /run/.config/quorate/identity.json and no /etc/quorate/identity.json, and only root can ask the agent at /run/quorate/agent.sock"].assert_eq(text(&output).trim_end());
 }
 
 /// The command checks whether the guard can be enabled on a machine (systemd, UPS); this test only
@@ -123,7 +123,7 @@ fn reboot_guard_requests_a_verdict() {
     expect!["The reboot guard is off."].assert_eq(status().trim_end());
     run("touch", &["/var/lib/quorate/agent/guard-reboot"]);
     let answered = wait_until("a verdict", TIMEOUT, || {
-        Ok(Some(status()).filter(|said| said.contains("UNKNOWN")))
+        Ok(Some(status()).filter(|output| output.contains("UNKNOWN")))
     });
     expect![[r#"
         The reboot guard is on: the agent blocks reboots of this node while the verdict is NO-GO.

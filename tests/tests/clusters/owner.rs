@@ -43,9 +43,9 @@ fn root_acts_as_the_state_directory_owner() {
     fs::write(&token, "xoxb-0123456789").unwrap();
     fs::set_permissions(&token, fs::Permissions::from_mode(0o600)).unwrap();
     let unread = collector(dir.path(), &["check-config"]);
-    let said = String::from_utf8_lossy(&unread.stderr).into_owned();
-    assert_eq!(unread.status.code(), Some(3), "{said}");
-    assert!(said.contains("Permission denied"), "{said}");
+    let stderr = String::from_utf8_lossy(&unread.stderr).into_owned();
+    assert_eq!(unread.status.code(), Some(3), "{stderr}");
+    assert!(stderr.contains("Permission denied"), "{stderr}");
     chown(&token, None, Some(NOBODY)).unwrap();
     fs::set_permissions(&token, fs::Permissions::from_mode(0o640)).unwrap();
     assert!(collector(dir.path(), &["check-config"]).status.success());

@@ -55,14 +55,14 @@ fn log_in(cluster: &TestCluster, browser: &Browser) {
 #[test]
 #[ignore = "needs root"]
 fn open_page_stays_current() {
-    let plan = Plan::new(3, 2).playing_boot();
+    let plan = Plan::new(3, 2).simulating_boot();
     let toml = format!("{RELAXED_THRESHOLDS}\n{}", declaration(&plan));
     let mut cluster = TestCluster::with_config(plan, &toml).unwrap();
     let browser = Browser::open(&cluster.rack, cluster.collector.station()).unwrap();
     log_in(&cluster, &browser);
     wait_for(&browser, "a verdict", &is_any_go());
     every_page_is_whole(&browser);
-    says_what_the_terminal_says(&cluster, &browser);
+    check_page_matches_cli(&cluster, &browser);
 
     maintenance_is_begun_and_ended(&cluster, &browser);
     a_cut_cable_is_shown_and_acknowledged(&mut cluster, &browser);
@@ -115,7 +115,7 @@ fn open_page_stays_current() {
     );
 }
 
-/// Nothing is refused by the browser, and nobody is kept out.
+/// Checks that the browser logs no errors and finds no accessibility violations.
 fn every_page_is_whole(browser: &Browser) {
     for page in [
         "/",
@@ -162,7 +162,7 @@ const THINGS: &[(&str, [&str; 2])] = &[
 ];
 
 /// Whatever fails, one or three at once.
-fn says_what_the_terminal_says(cluster: &TestCluster, browser: &Browser) {
+fn check_page_matches_cli(cluster: &TestCluster, browser: &Browser) {
     let mut random = fastrand::Rng::with_seed(50);
     for _ in 0..50 {
         let count = random.usize(1..=3);
@@ -322,7 +322,7 @@ fn a_wall_and_a_page_without_script_keep_no_old_verdict(cluster: &TestCluster, b
 
     browser.allow_script(false).unwrap();
     browser.go_to(&format!("{PAGE}/")).unwrap();
-    // As a reload that hangs leaves it.
+    // The state that a hanging reload leaves behind.
     wait_for(
         browser,
         "a verdict without script",

@@ -21,7 +21,7 @@ fn python_client_enrols_streams_and_queries() {
     client.args(["--token", &invitation.token, "--operator", operator]);
     client.args(["--version", env!("CARGO_PKG_VERSION")]);
     let output = client.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
     python::check(&serde_json::from_slice(&output.stdout).unwrap()).unwrap();
 }

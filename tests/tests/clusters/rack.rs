@@ -37,7 +37,7 @@ fn carrier(rack: &Rack, node: &str, card: &str) -> bool {
 
 #[test]
 #[ignore = "needs root"]
-fn the_nodes_of_a_rack_form_one_quorate_cluster() {
+fn rack_forms_one_quorate_cluster() {
     let rack = Rack::new(5, 2).unwrap();
     assert_eq!(rack.nodes().count(), 5);
     let rings: BTreeSet<String> = rack
@@ -87,7 +87,7 @@ fn cable_and_switch_failures_take_links_down() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_node_without_power_is_missing_until_it_has_power_again() {
+fn powered_off_node_leaves_and_rejoins() {
     let mut rack = Rack::new(3, 1).unwrap();
     fs::write(rack.path("pve-02", "/etc/kept").unwrap(), "on disk").unwrap();
     fs::write(rack.path("pve-02", "/run/lost").unwrap(), "in memory").unwrap();
@@ -103,7 +103,7 @@ fn a_node_without_power_is_missing_until_it_has_power_again() {
 
 #[test]
 #[ignore = "needs root"]
-fn corosync_can_be_stopped_killed_frozen_and_started_again() {
+fn corosync_can_be_stopped_killed_frozen_and_restarted() {
     let rack = Rack::new(3, 1).unwrap();
     rack.stop_corosync("pve-03").unwrap();
     assert_eq!(rack.membership("pve-03").unwrap(), None);
@@ -130,7 +130,7 @@ fn corosync_can_be_stopped_killed_frozen_and_started_again() {
 
 #[test]
 #[ignore = "needs root"]
-fn addresses_and_mtu_are_those_of_the_card() {
+fn address_and_mtu_changes_reach_the_interface() {
     let rack = Rack::new(1, 1).unwrap();
     let shown = || {
         let ip = rack.command("pve-01", "ip").unwrap();
@@ -204,8 +204,8 @@ fn namespaces(inits: &[String]) -> BTreeSet<String> {
     inits.iter().flat_map(of).collect()
 }
 
-/// Processes that live in one of these namespaces, with the time of their start: the kernel gives the numbers of both again, and
-/// other racks stand beside this one. A process that has ended and was not waited for lives in none.
+/// Returns the processes in these namespaces with their start times, because the kernel reuses
+/// IDs and other racks run in parallel. A zombie is in no namespace.
 fn processes_in(namespaces: &BTreeSet<String>) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir("/proc").unwrap() {
@@ -289,7 +289,7 @@ fn racks_run_concurrently_and_in_sequence() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_station_is_on_every_switch_and_its_cables_can_be_pulled() {
+fn station_is_cabled_to_every_switch() {
     let mut rack = Rack::new(1, 2).unwrap();
     rack.add_station("collector").unwrap();
     for link in 0..2 {
@@ -307,7 +307,7 @@ fn a_station_is_on_every_switch_and_its_cables_can_be_pulled() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_node_has_a_journal_that_its_agent_follows() {
+fn agent_follows_the_node_journal() {
     let rack = Rack::new(1, 1).unwrap();
     let _journal = Journal::start(&rack, "pve-01").unwrap();
     let speaker = Speaker::start(&rack, "pve-01", "pmxcfs").unwrap();

@@ -64,27 +64,27 @@ fn lines(cluster: &TestCluster) -> Vec<String> {
 /// that nothing else was reported.
 #[track_caller]
 fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Incident {
-    let is_it = |incident: &v1::Incident| {
+    let predicate = |incident: &v1::Incident| {
         incident.rule == rule && incident.subject_label() == subject && incident.cause.is_none()
     };
-    let told = wait_until("the failure to be told of", TIMEOUT, || {
-        Ok(incidents(cluster).iter().any(is_it).then_some(()))
+    let reported = wait_until("the failure to be reported", TIMEOUT, || {
+        Ok(incidents(cluster).iter().any(predicate).then_some(()))
     });
     thread::sleep(AFTERMATH);
     let all = lines(cluster);
     eprintln!("{rule} {subject}\n{}", all.join("\n"));
-    assert!(told.is_ok(), "{told:?}");
+    assert!(reported.is_ok(), "{reported:?}");
     let mut roots = incidents(cluster)
         .into_iter()
         .filter(|incident| incident.cause.is_none());
     let (one, none) = (roots.next().unwrap(), roots.next());
-    assert!(is_it(&one) && none.is_none(), "{all:#?}");
+    assert!(predicate(&one) && none.is_none(), "{all:#?}");
     one
 }
 
 #[test]
 #[ignore = "needs root"]
-fn a_mute_switch_is_one_incident_of_its_network() {
+fn mute_switch_is_one_network_incident() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.mute_switch(1).unwrap();
     expect_one_cause(&cluster, "corosync-network-down", "corosync network 1");
@@ -92,16 +92,19 @@ fn a_mute_switch_is_one_incident_of_its_network() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_cable_that_passes_one_way_only_is_one_incident_of_its_node() {
+fn one_way_cable_is_one_node_incident() {
     let cluster = start_cluster(4, 2);
     cluster.rack.deafen("pve-03", 1).unwrap();
-    let told = expect_one_cause(&cluster, "corosync-link-down", "pve-03");
-    assert!(told.text().to_string().contains("link 1"), "{told:#?}");
+    let reported = expect_one_cause(&cluster, "corosync-link-down", "pve-03");
+    assert!(
+        reported.text().to_string().contains("link 1"),
+        "{reported:#?}"
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
-fn a_dead_switch_is_named() {
+fn dead_switch_is_named() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.kill_switch(1).unwrap();
     expect_one_cause(&cluster, "switch-down", "switch sw-1");
@@ -117,7 +120,7 @@ fn dead_switch_is_named_despite_carrying_agent_streams() {
 
 #[test]
 #[ignore = "needs root"]
-fn swapped_cables_are_one_incident_of_their_node() {
+fn swapped_cables_are_one_node_incident() {
     let cluster = start_cluster(4, 2);
     cluster.rack.swap_cables("pve-03", 0, 1).unwrap();
     expect_one_cause(&cluster, "corosync-node-left", "pve-03");

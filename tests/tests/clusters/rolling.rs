@@ -21,7 +21,7 @@ const LONGEST: Duration = Duration::from_secs(300);
 fn guard(cluster: &TestCluster, node: &str, planned: &str) -> Child {
     let mark = format!("/run/reboot-{node}");
     let args = ["guard", node, "--for", planned, "--", "touch", &mark];
-    let mut command = cluster.collector.asking(&cluster.rack, &args).unwrap();
+    let mut command = cluster.collector.cli_command(&cluster.rack, &args).unwrap();
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let guard = command.spawn().unwrap();
     let mark = cluster
@@ -46,7 +46,7 @@ fn code(output: &Output) -> Option<i32> {
 }
 
 /// Checks that maintenance on another node is refused.
-fn nobody_else_may(cluster: &TestCluster, node: &str) {
+fn assert_others_are_refused(cluster: &TestCluster, node: &str) {
     let args = [
         "maintenance",
         "begin",
@@ -55,7 +55,7 @@ fn nobody_else_may(cluster: &TestCluster, node: &str) {
         "impatience",
         "--json",
     ];
-    let refused = cluster.collector.asked(&cluster.rack, &args).unwrap();
+    let refused = cluster.collector.cli_output(&cluster.rack, &args).unwrap();
     assert_eq!(code(&refused), Some(2), "{}", text(&refused));
     assert!(text(&refused).contains("lease-held"), "{}", text(&refused));
 }
@@ -63,9 +63,9 @@ fn nobody_else_may(cluster: &TestCluster, node: &str) {
 /// All nodes with power but this one are quorate.
 fn all_others_are_quorate(cluster: &TestCluster, node: &str) {
     for other in cluster.rack.running().filter(|other| *other != node) {
-        if let Some(said) = cluster.rack.membership(other).unwrap() {
+        if let Some(membership) = cluster.rack.membership(other).unwrap() {
             assert!(
-                said.quorate,
+                membership.quorate,
                 "{other} lost its quorum while {node} was restarted"
             );
         }
@@ -96,9 +96,9 @@ fn rolling_restart_stops_at_a_missing_node() {
         let next = &nodes[(place + 1) % nodes.len()];
         let guard = guard(&cluster, node, "10m");
         // The node keeps voting for a while, but the others must still wait.
-        nobody_else_may(&cluster, next);
+        assert_others_are_refused(&cluster, next);
         cluster.restart(node).unwrap();
-        nobody_else_may(&cluster, next);
+        assert_others_are_refused(&cluster, next);
         let ended = end_of(guard, &cluster, node);
         assert_eq!(code(&ended), Some(0), "{node}: {}", text(&ended));
         eprintln!(
@@ -113,5 +113,5 @@ fn rolling_restart_stops_at_a_missing_node() {
     let ended = end_of(guard, &cluster, lost);
     assert_eq!(code(&ended), Some(70), "{}", text(&ended));
     assert!(text(&ended).contains(lost.as_str()), "{}", text(&ended));
-    nobody_else_may(&cluster, &nodes[0]);
+    assert_others_are_refused(&cluster, &nodes[0]);
 }

@@ -88,11 +88,11 @@ fn agent_drops_privileges_answers_root_and_cleans_up() {
 fn killed_agent_keeps_its_spool() {
     let rack = Rack::new(1, 1).unwrap();
     let spool = |rack: &Rack| {
-        let told = wait_until("the state of the spool", TIMEOUT, || {
+        let reported = wait_until("the state of the spool", TIMEOUT, || {
             let id = ask(rack, "report")["agent"]["known"]["spool"]["id"].clone();
             Ok(id.as_str().map(str::to_owned))
         });
-        told.unwrap()
+        reported.unwrap()
     };
     let agent = start(&rack);
     let before = spool(&rack);
@@ -187,9 +187,9 @@ fn lldpd_is_read_without_root_privileges() {
     .unwrap();
     let _agent = start(&rack);
     // Only one group can run `lldpcli`, and only another can open the socket.
-    let said = wait_until("an answer of lldpd", TIMEOUT, || {
+    let output = wait_until("an answer of lldpd", TIMEOUT, || {
         let lldp = ask(&rack, "report")["lldp"].clone();
         Ok(lldp["known"].is_array().then_some(lldp))
     });
-    assert!(said.is_ok(), "{}", ask(&rack, "report")["lldp"]);
+    assert!(output.is_ok(), "{}", ask(&rack, "report")["lldp"]);
 }

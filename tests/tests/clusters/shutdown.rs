@@ -12,17 +12,17 @@ use quorate_tests::{Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
 const QUIET_FOR: Duration = Duration::from_secs(20);
 
 fn wait_for_incident(cluster: &TestCluster, rule: RuleId) {
-    let is_it = |incident: &v1::Incident| incident.rule == rule.name;
+    let predicate = |incident: &v1::Incident| incident.rule == rule.name;
     wait_until(rule.name, TIMEOUT, || {
         let status = cluster.collector.cluster(&cluster.rack, false)?;
-        Ok(status.incidents.iter().any(is_it).then_some(()))
+        Ok(status.incidents.iter().any(predicate).then_some(()))
     })
     .unwrap();
 }
 
 /// Builds a cluster with a webhook for critical alerts, and shuts pve-01 down in an orderly way.
 fn shut_down_one_of(nodes: usize) -> (TestCluster, Hook) {
-    let mut cluster = TestCluster::start(Plan::new(nodes, 2).playing_boot()).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(nodes, 2).simulating_boot()).unwrap();
     let init = cluster.rack.init(cluster.collector.station()).unwrap();
     let hook = Hook::listen(init, |_| Reply::Status(200)).unwrap();
     // A busy machine can make corosync slow, which is no part of this.

@@ -14,18 +14,21 @@ const TOKEN_MS: u32 = 2_000;
 
 #[track_caller]
 fn check(output: &Output, code: i32, word: &str, subject: &str) {
-    let said = text(output);
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    assert!(said.starts_with(word) && said.contains(subject), "{said}");
+    let printed = text(output);
+    assert_eq!(output.status.code(), Some(code), "{printed}");
+    assert!(
+        printed.starts_with(word) && printed.contains(subject),
+        "{printed}"
+    );
 }
 
-/// Waits until the first open incident without a cause satisfies `is_so`.
-fn incident(cluster: &TestCluster, is_so: impl Fn(&Value) -> bool) -> Value {
+/// Waits until the first open incident without a cause satisfies `condition`.
+fn incident(cluster: &TestCluster, condition: impl Fn(&Value) -> bool) -> Value {
     wait_until("an incident", TIMEOUT, || {
-        let told = json(&ask(cluster, &["incidents", "--json"]));
-        let all = told["clusters"][0]["incidents"].as_array().unwrap();
+        let listing = json(&ask(cluster, &["incidents", "--json"]));
+        let all = listing["clusters"][0]["incidents"].as_array().unwrap();
         let mut open = all.iter().filter(|one| one["cause"].is_null());
-        Ok(open.find(|one| is_so(one)).cloned())
+        Ok(open.find(|one| condition(one)).cloned())
     })
     .unwrap()
 }
@@ -53,9 +56,9 @@ fn acknowledgement_and_silence_last_until_ended() {
 
     cluster.collector.kill().unwrap();
     cluster.collector.run(&cluster.rack).unwrap();
-    let said = incident(&cluster, |one| one["number"] == open["number"]);
-    assert_eq!(said["acknowledgement"]["reason"], "on it", "{said:#}");
-    assert_eq!(said["silence"]["id"], 1, "{said:#}");
+    let output = incident(&cluster, |one| one["number"] == open["number"]);
+    assert_eq!(output["acknowledgement"]["reason"], "on it", "{output:#}");
+    assert_eq!(output["silence"]["id"], 1, "{output:#}");
     let shown = ask(&cluster, &["status"]);
     let shown = text(&shown)
         .split_whitespace()

@@ -57,8 +57,8 @@ fn wait_for_overflows(spool: &Path) {
     .unwrap();
 }
 
-/// The numbers of the speaker's lines in the collector's order, and how many events are said to be missing.
-fn heard(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
+/// Returns the speaker's line numbers in the collector's order, and the count of missing events.
+fn received(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
     let (mut lines, mut missing) = (Vec::new(), 0);
     for kept in collector.events(rack, CLUSTER_ID).unwrap() {
         match kept.event.unwrap().event {
@@ -72,7 +72,7 @@ fn heard(collector: &Collector, rack: &Rack) -> (Vec<u64>, u64) {
 
 #[test]
 #[ignore = "needs root"]
-fn a_stopped_collector_does_not_grow_the_agent_and_loses_only_what_is_counted() {
+fn stopped_collector_bounds_agent_memory_and_counts_losses() {
     let mut rack = Rack::new(1, 1).unwrap();
     give_cluster_id(&rack, CLUSTER_ID).unwrap();
     let collector = Collector::start(&mut rack, 1).unwrap();
@@ -84,7 +84,7 @@ fn a_stopped_collector_does_not_grow_the_agent_and_loses_only_what_is_counted() 
     agent.start(&rack).unwrap();
     let speaker = Speaker::start_hurried(&rack, &node, SPEAKER).unwrap();
     wait_until("the first lines to arrive", TIMEOUT, || {
-        Ok((heard(&collector, &rack).0.len() > 100).then_some(()))
+        Ok((received(&collector, &rack).0.len() > 100).then_some(()))
     })
     .unwrap();
 
@@ -109,7 +109,7 @@ fn a_stopped_collector_does_not_grow_the_agent_and_loses_only_what_is_counted() 
         .unwrap();
     let (mut lines, mut missing) = (Vec::new(), 0);
     let all = wait_until("the last line to arrive", TIMEOUT, || {
-        (lines, missing) = heard(&collector, &rack);
+        (lines, missing) = received(&collector, &rack);
         Ok((lines.last() == Some(&last)).then_some(()))
     });
     assert!(all.is_ok(), "{all:?}: {:?} of {last}", lines.last());

@@ -1,7 +1,8 @@
 //! Compares `what-if` with real corosync: predicts a failure, injects it, and checks every node's
 //! membership and quorum.
 //!
-//! `QUORATE_FAILURES` says how many are played, `QUORATE_SEED` which; docs/testing.md names the full volume. Needs root,
+//! `QUORATE_FAILURES` sets the number of failures and `QUORATE_SEED` the seed; docs/testing.md has
+//! the full volume. Needs root,
 //! corosync, iproute2 and util-linux.
 use quorate_tests::truth;
 
@@ -21,5 +22,5 @@ fn what_if_predicts_real_failures() {
     let tally = truth::run(seed, failures, at_once, &|line| eprintln!("{line}")).unwrap();
     eprintln!("{tally}");
     assert_eq!(tally.disagreements, Vec::<String>::new(), "seed {seed}");
-    assert_eq!(tally.agreed + tally.not_foretold, failures);
+    assert_eq!(tally.agreed + tally.unpredicted, failures);
 }

@@ -4,4 +4,4 @@
 //! Needs root, systemd's systemd-analyze, e2fsprogs and util-linux.
 mod files;
 mod frozen;
-mod told;
+mod notify;

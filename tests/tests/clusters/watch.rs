@@ -1,4 +1,4 @@
-//! What happens to a node of the rack is printed by `quorate-agent watch --json` on it, with the right fact.
+//! `quorate-agent watch --json` prints each change on a node with the right fact.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::time::Duration;
@@ -14,25 +14,25 @@ use serde_json::Value;
 use crate::{ANY, has_sentence};
 
 const NODE: &str = "pve-02";
-/// Where nobody else lives; the agent's first sign of life is that it tells of this one.
+/// An unused address. The agent is ready once it reports this address.
 const PROBE: &str = "10.99.0.1/24";
 /// Long enough for any deadline of the agent to pass while corosync stands still.
 const FROZEN: Duration = Duration::from_secs(6);
 
-/// An agent that watches, and all that it has said.
+/// A watching agent and its output so far.
 struct Watch {
     agent: Program,
-    said: Vec<Value>,
-    /// What was said before it is not looked at any more.
+    lines: Vec<Value>,
+    /// Lines before this index are ignored.
     since: usize,
 }
 
 impl Watch {
-    /// Comes back when the agent has told of a first change: from here on it tells of each.
+    /// Returns once the agent has reported a first change. It misses none after that.
     fn start(rack: &Rack) -> Self {
         let mut watch = Self {
             agent: rack.agent(NODE, &["watch", "--json"]).unwrap(),
-            said: Vec::new(),
+            lines: Vec::new(),
             since: 0,
         };
         wait_until("the agent to watch", TIMEOUT, || {
@@ -40,17 +40,17 @@ impl Watch {
             std::thread::sleep(Duration::from_millis(200));
             rack.remove_address(NODE, 0, PROBE)?;
             watch.listen(Duration::from_millis(200));
-            Ok((!watch.said.is_empty()).then_some(()))
+            Ok((!watch.lines.is_empty()).then_some(()))
         })
         .unwrap();
         watch.forget();
         watch
     }
 
-    /// Only what is said from now on counts.
+    /// Ignores the output so far.
     fn forget(&mut self) {
         self.listen(Duration::ZERO);
-        self.since = self.said.len();
+        self.since = self.lines.len();
     }
 
     /// Takes a line if one comes within the time, and those that came before it.
@@ -59,30 +59,35 @@ impl Watch {
         let Ok(line) = line else { return false };
         let json = line.json();
         assert!(json.is_some(), "no JSON: {}", line.text);
-        self.said.extend(json);
+        self.lines.extend(json);
         while self.listen(Duration::ZERO) {}
         true
     }
 
     /// Waits for a line, in whatever order the lines come.
     #[track_caller]
-    fn expect(&mut self, what: &str, is_it: impl Fn(&Value) -> bool) {
+    fn expect(&mut self, what: &str, predicate: impl Fn(&Value) -> bool) {
         let seen = wait_until(what, TIMEOUT, || {
             self.listen(Duration::from_millis(100));
-            Ok(self.said.iter().skip(self.since).any(&is_it).then_some(()))
+            Ok(self
+                .lines
+                .iter()
+                .skip(self.since)
+                .any(&predicate)
+                .then_some(()))
         });
-        let said: Vec<String> = self
-            .said
+        let lines: Vec<String> = self
+            .lines
             .iter()
             .skip(self.since)
             .map(Value::to_string)
             .collect();
         assert!(
             seen.is_ok(),
-            "no line says {what}; said were:\n{}",
-            said.join("\n")
+            "no line reports {what}; the output was:\n{}",
+            lines.join("\n")
         );
-        for line in &self.said {
+        for line in &self.lines {
             check_form(line);
         }
     }
@@ -160,7 +165,7 @@ fn became(line: &Value, path: &str, after: &Value) -> bool {
 }
 
 fn changes<'a>(line: &'a Value, path: &'a str) -> impl Iterator<Item = &'a Value> {
-    let is_there = move |change: &&Value| {
+    let condition = move |change: &&Value| {
         let whole = change["path"].as_str().unwrap_or_default();
         whole
             .strip_suffix(path)
@@ -170,7 +175,7 @@ fn changes<'a>(line: &'a Value, path: &'a str) -> impl Iterator<Item = &'a Value
         .as_array()
         .into_iter()
         .flatten()
-        .filter(is_there)
+        .filter(condition)
 }
 
 #[test]
@@ -204,7 +209,7 @@ fn dead_switch_drops_carrier_but_mute_switch_only_links() {
     rack.mute_switch(1).unwrap();
     watch.expect_link(1, false);
     let lost = |line: &Value| line["family"] == "links" && became(line, "carrier", &false.into());
-    assert!(!watch.said.iter().skip(watch.since).any(lost));
+    assert!(!watch.lines.iter().skip(watch.since).any(lost));
 }
 
 #[test]

@@ -70,7 +70,7 @@ fn boot_and_say(cluster: &mut TestCluster, number: usize, lines: &str) -> Journa
 #[test]
 #[ignore = "needs root"]
 fn each_restart_has_its_cause() {
-    let mut cluster = TestCluster::start(Plan::new(NODES.len(), 1).playing_boot()).unwrap();
+    let mut cluster = TestCluster::start(Plan::new(NODES.len(), 1).simulating_boot()).unwrap();
     for (number, (node, end, begin, cause)) in NODES.into_iter().enumerate() {
         cluster.agents[number].kill().unwrap();
         drop(boot_and_say(&mut cluster, number, end));
@@ -92,7 +92,7 @@ fn each_restart_has_its_cause() {
             .iter()
             .map(|line| line["sentence"].as_str().unwrap());
         assert!(
-            sentences.any(|said| said.starts_with(&expected)),
+            sentences.any(|sentence| sentence.starts_with(&expected)),
             "{story:#}"
         );
     }

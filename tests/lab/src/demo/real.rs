@@ -46,7 +46,7 @@ struct RealCluster {
 
 impl DemoCluster for RealCluster {
     fn ask(&self, words: &[&str]) -> Result<Command> {
-        self.collector.asking(&self.rack, words)
+        self.collector.cli_command(&self.rack, words)
     }
 
     fn reachable(&self, address: &str) -> String {
@@ -153,7 +153,7 @@ fn message(scene: &RealCluster, number: usize) -> Result<Delivery> {
 }
 
 fn set() -> Result<RealCluster> {
-    let plan = Plan::new(NODES, LINKS).playing_boot();
+    let plan = Plan::new(NODES, LINKS).simulating_boot();
     let site = format!("{RELAXED_THRESHOLDS}\n{}{DECLARED}", declaration(&plan));
     let mut rack = Rack::build(plan)?;
     give_cluster_id(&rack, CLUSTER)?;

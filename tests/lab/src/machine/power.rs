@@ -79,7 +79,7 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
 fn shown(history: &mut History, log: &str) -> anyhow::Result<usize> {
     let polls = log.lines().filter_map(watch::read);
     polls
-        .map(|look| history.look(&look))
+        .map(|look| history.observe(&look))
         .try_fold(0, |count, look| look.map(|()| count + 1))
 }
 

@@ -12,7 +12,7 @@ pub(super) fn run(args: &Truth) -> Result<()> {
     println!("{tally}");
     if !tally.disagreements.is_empty() {
         bail!(
-            "{} failures were foretold wrongly: {}",
+            "{} failures were predicted wrongly: {}",
             tally.disagreements.len(),
             tally.disagreements.join("; ")
         );

@@ -3,7 +3,7 @@
 //! synopses and prose.
 //!
 //! Needs root, corosync, iproute2, util-linux, python3 and socat.
-mod stand;
+mod environment;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use quorate_collector::ledger::LedgerError;
 use quorate_tests::documents::{Documented, commands};
 
-use stand::{LEDGER, Stand};
+use environment::{Environment, LEDGER};
 
 /// Commands that no rack can run, by how they begin, and the file that runs them instead.
 const ELSEWHERE: [(&str, &str); 7] = [
@@ -69,7 +69,7 @@ fn is_for_a_rack(documented: &Documented) -> bool {
 #[test]
 #[ignore = "needs root"]
 fn every_documented_command_is_covered() {
-    let told: BTreeSet<PathBuf> = [ASKED.as_slice(), &OPERATED]
+    let covered: BTreeSet<PathBuf> = [ASKED.as_slice(), &OPERATED]
         .concat()
         .iter()
         .map(PathBuf::from)
@@ -77,7 +77,7 @@ fn every_documented_command_is_covered() {
     for documented in commands(workspace()).unwrap() {
         let is_run = documented.is_synopsis()
             || !is_for_a_rack(&documented)
-            || told.contains(&documented.file);
+            || covered.contains(&documented.file);
         assert!(is_run, "nobody runs {documented}");
     }
     for (_, file) in ELSEWHERE {
@@ -88,19 +88,19 @@ fn every_documented_command_is_covered() {
 #[test]
 #[ignore = "needs root"]
 fn documented_setup_and_queries_work() {
-    let mut stand = Stand::build().unwrap();
+    let mut environment = Environment::build().unwrap();
     let (set_up, asked): (Vec<_>, Vec<_>) = to_run(&ASKED).into_iter().partition(is_set_up);
     let is_later = |one: &Documented| PULLED.iter().any(|begin| one.command.starts_with(begin));
     let (pulled, asked): (Vec<_>, Vec<_>) = asked.into_iter().partition(is_later);
-    stand.run_all(&set_up).unwrap();
-    stand.others_join().unwrap();
-    stand.wait_for_all().unwrap();
-    stand.make_operator("anna").unwrap();
-    stand.have_a_receiver("ops").unwrap();
-    stand.run_all(&asked).unwrap();
-    stand.have_an_incident().unwrap();
+    environment.run_all(&set_up).unwrap();
+    environment.others_join().unwrap();
+    environment.wait_for_all().unwrap();
+    environment.make_operator("anna").unwrap();
+    environment.have_a_receiver("ops").unwrap();
+    environment.run_all(&asked).unwrap();
+    environment.have_an_incident().unwrap();
 
-    stand.run_all(&pulled).unwrap();
+    environment.run_all(&pulled).unwrap();
     assert!(
         asked.len() + pulled.len() >= 30,
         "only {} commands were run",
@@ -120,28 +120,28 @@ fn is_set_up(documented: &Documented) -> bool {
 #[test]
 #[ignore = "needs root"]
 fn documented_operations_work() {
-    let mut stand = Stand::build().unwrap();
+    let mut environment = Environment::build().unwrap();
     let all = to_run(&OPERATED);
     let joined = all
         .iter()
         .position(|one| one.command.starts_with("quorate-agent join"));
     let (set_up, later) = all.split_at(joined.unwrap() + 1);
-    stand.run_all(set_up).unwrap();
-    stand.others_join().unwrap();
-    stand.wait_for_all().unwrap();
+    environment.run_all(set_up).unwrap();
+    environment.others_join().unwrap();
+    environment.wait_for_all().unwrap();
     for documented in later {
         if documented.command == "cd /var/lib/quorate/collector" {
-            newer_form(&mut stand);
+            newer_form(&mut environment);
         }
-        stand.run(documented).unwrap();
+        environment.run(documented).unwrap();
     }
-    stand.wait_for_all().unwrap();
+    environment.wait_for_all().unwrap();
 }
 
 /// Leaves the state as a newer collector would: a copy of the old ledger, and a ledger with an
 /// unknown schema version, which this collector refuses.
-fn newer_form(stand: &mut Stand) {
-    let form = stand
+fn newer_form(environment: &mut Environment) {
+    let form = environment
         .ledger("print(c.execute('PRAGMA user_version').fetchone()[0])")
         .unwrap();
     let form: u32 = form.trim().parse().unwrap();
@@ -149,14 +149,17 @@ fn newer_form(stand: &mut Stand) {
     let raise = format!(
         "c.execute('VACUUM INTO \"{LEDGER}.form-{form}\"'); c.execute('PRAGMA user_version = {newer}'); c.commit()"
     );
-    stand.ledger(&raise).unwrap();
-    let said = stand.refused_start().unwrap();
+    environment.ledger(&raise).unwrap();
+    let output = environment.refused_start().unwrap();
     let why = LedgerError::Newer {
         path: LEDGER.into(),
         found: newer.into(),
         known: form.into(),
     };
-    assert!(said.contains(&why.to_string()), "{said}");
-    assert!(said.contains(&format!("ledger.db.form-{form}")), "{said}");
-    stand.fill_in("form-N", &format!("form-{form}"));
+    assert!(output.contains(&why.to_string()), "{output}");
+    assert!(
+        output.contains(&format!("ledger.db.form-{form}")),
+        "{output}"
+    );
+    environment.fill_in("form-N", &format!("form-{form}"));
 }

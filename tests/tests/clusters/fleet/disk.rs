@@ -11,16 +11,17 @@ use quorate_collector::keeper::{LEDGER_FAILS, LEDGER_IS_BACK};
 use quorate_collector::ledger::LedgerError;
 use quorate_tests::{Program, TIMEOUT, wait_until};
 
-use super::harness::{FleetHarness, Kept, Spool, acknowledged, is};
+use super::harness::{FleetHarness, Spool, Stored, acknowledged, is};
 use crate::{ANY, has_sentence};
 
 const AGENTS: usize = 4;
 /// Enrolled, and not started.
 const SILENT: &str = "pve-05";
-/// The agents write about one of these a second. It must not fill up by itself, however slow the machine is.
+/// The agents write about one MiB a second. The disk must not fill up before the test fills it,
+/// however slow the machine is.
 const DISK_MIB: u32 = 256;
 /// Within seconds, this rate exceeds the queue in front of the ledger.
-const TELL: [&str; 3] = ["--events-per-second", "400", "--print-acks"];
+const SEND_EVENTS: [&str; 3] = ["--events-per-second", "400", "--print-acks"];
 
 fn not_written() -> String {
     let why = ANY.to_string();
@@ -32,8 +33,8 @@ fn not_taken() -> String {
     FleetFinding::EventsNotTaken { node, count: ANY }.to_string()
 }
 
-/// It is known what the disk has when it takes no more.
-fn is_told_while_nothing_can_be_kept(harness: &FleetHarness) {
+/// Checks that the status stays current and reports the failure while nothing can be stored.
+fn check_storage_failure_is_reported(harness: &FleetHarness) {
     harness.wait_for_finding(&not_written(), true);
     for (service, serves) in [
         ("", false),
@@ -49,19 +50,19 @@ fn is_told_while_nothing_can_be_kept(harness: &FleetHarness) {
     }
     assert_eq!(answered(harness, "readyz"), "503");
     assert_eq!(answered(harness, "healthz"), "200");
-    let kept = harness.kept();
-    assert_eq!(kept.len(), AGENTS, "what was kept can be read");
+    let stored = harness.stored();
+    assert_eq!(stored.len(), AGENTS, "what was kept can be read");
     harness.wait_for_finding(&not_taken(), true);
-    assert_eq!(harness.kept(), kept, "nothing more is kept");
+    assert_eq!(harness.stored(), stored, "nothing more is kept");
     assert!(
         harness.are_connected(AGENTS),
         "the collector watches from memory"
     );
-    let said = harness.collector.program().unwrap().stderr.rest();
-    let times = said.matches(LEDGER_FAILS).count();
+    let stderr = harness.collector.program().unwrap().stderr.rest();
+    let times = stderr.matches(LEDGER_FAILS).count();
     assert_eq!(
         times, 1,
-        "it is logged once, and not at every attempt: {said}"
+        "it is logged once, and not at every attempt: {stderr}"
     );
 }
 
@@ -83,18 +84,18 @@ fn answered(harness: &FleetHarness, path: &str) -> String {
 
 /// Checks that all acknowledged events are on disk, and returns what is stored.
 #[track_caller]
-fn check_acknowledged_is_kept(harness: &FleetHarness, fleet: &Program) -> Kept {
+fn check_acknowledged_is_stored(harness: &FleetHarness, fleet: &Program) -> Stored {
     let heard = acknowledged(&fleet.stdout.rest());
-    let kept = harness.kept();
+    let stored = harness.stored();
     for (spool, up_to) in &heard {
-        assert!(kept[spool].1 >= *up_to, "{spool:?}: {up_to} {kept:?}");
+        assert!(stored[spool].1 >= *up_to, "{spool:?}: {up_to} {stored:?}");
     }
-    kept
+    stored
 }
 
 /// For each spool, the sequence number `events` after the last stored one.
-fn later(kept: &Kept, events: u64) -> BTreeMap<Spool, u64> {
-    let spools = kept.iter();
+fn later(stored: &Stored, events: u64) -> BTreeMap<Spool, u64> {
+    let spools = stored.iter();
     spools
         .map(|(spool, (_, last))| (spool.clone(), last + events))
         .collect()
@@ -103,10 +104,10 @@ fn later(kept: &Kept, events: u64) -> BTreeMap<Spool, u64> {
 /// Stops the agents once their earlier events are acknowledged, and checks that these are on disk.
 fn check_exactly_once(harness: &FleetHarness, fleet: &Program, before: &BTreeMap<Spool, u64>) {
     let caught_up = wait_until("all to be kept", TIMEOUT, || {
-        let kept = harness.kept();
+        let stored = harness.stored();
         let is_behind =
-            |(spool, up_to): (&_, &u64)| kept.get(spool).is_none_or(|(_, last)| last < up_to);
-        Ok((kept.len() == AGENTS && !before.iter().any(is_behind)).then_some(()))
+            |(spool, up_to): (&_, &u64)| stored.get(spool).is_none_or(|(_, last)| last < up_to);
+        Ok((stored.len() == AGENTS && !before.iter().any(is_behind)).then_some(()))
     });
     caught_up.unwrap();
     fleet.signal(Signal::SIGTERM).unwrap();
@@ -118,23 +119,23 @@ fn check_exactly_once(harness: &FleetHarness, fleet: &Program, before: &BTreeMap
 fn full_disk_loses_no_acknowledged_event() {
     let (harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS + 1);
-    let fleet = harness.start(AGENTS, &TELL);
+    let fleet = harness.start(AGENTS, &SEND_EVENTS);
     wait_until("events to be kept", TIMEOUT, || {
-        Ok((harness.kept().len() == AGENTS).then_some(()))
+        Ok((harness.stored().len() == AGENTS).then_some(()))
     })
     .unwrap();
     disk.fill(&harness.rack).unwrap();
-    is_told_while_nothing_can_be_kept(&harness);
-    let kept = check_acknowledged_is_kept(&harness, &fleet);
+    check_storage_failure_is_reported(&harness);
+    let stored = check_acknowledged_is_stored(&harness, &fleet);
     let revoke = ["node", "revoke", SILENT];
     harness.collector.command(&harness.rack, &revoke).unwrap();
     disk.make_room(&harness.rack).unwrap();
     harness.wait_for_finding(&not_written(), false);
     assert!(harness.collector.is_serving(&harness.rack, "").unwrap());
     harness.wait_for_finding(&not_taken(), false);
-    check_exactly_once(&harness, &fleet, &later(&kept, 4_000));
-    let said = harness.collector.program().unwrap().stderr.rest();
-    assert!(said.contains(LEDGER_IS_BACK), "{said}");
+    check_exactly_once(&harness, &fleet, &later(&stored, 4_000));
+    let stderr = harness.collector.program().unwrap().stderr.rest();
+    assert!(stderr.contains(LEDGER_IS_BACK), "{stderr}");
 }
 
 #[test]
@@ -142,17 +143,17 @@ fn full_disk_loses_no_acknowledged_event() {
 fn collector_starts_on_full_disk_and_recovers() {
     let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS);
-    let fleet = harness.start(AGENTS, &TELL);
+    let fleet = harness.start(AGENTS, &SEND_EVENTS);
     disk.fill(&harness.rack).unwrap();
     harness.wait_for_finding(&not_written(), true);
     harness.collector.kill().unwrap();
     harness.collector.run(&harness.rack).unwrap();
     harness.wait_for_connected(AGENTS);
     harness.wait_for_finding(&not_written(), true);
-    let kept = check_acknowledged_is_kept(&harness, &fleet);
+    let stored = check_acknowledged_is_stored(&harness, &fleet);
     disk.make_room(&harness.rack).unwrap();
     harness.wait_for_finding(&not_written(), false);
-    check_exactly_once(&harness, &fleet, &later(&kept, 2_000));
+    check_exactly_once(&harness, &fleet, &later(&stored, 2_000));
 }
 
 #[test]
@@ -160,13 +161,13 @@ fn collector_starts_on_full_disk_and_recovers() {
 fn failed_disk_loses_no_acknowledged_event() {
     let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS);
-    let fleet = harness.start(AGENTS, &TELL);
+    let fleet = harness.start(AGENTS, &SEND_EVENTS);
     wait_until("events to be kept", TIMEOUT, || {
-        Ok((harness.kept().len() == AGENTS).then_some(()))
+        Ok((harness.stored().len() == AGENTS).then_some(()))
     })
     .unwrap();
     disk.fail(&harness.rack).unwrap();
-    is_told_while_nothing_can_be_kept(&harness);
+    check_storage_failure_is_reported(&harness);
     let heard = acknowledged(&fleet.stdout.rest());
     harness.collector.kill().unwrap();
     disk.put_back(&harness.rack).unwrap();
@@ -180,9 +181,9 @@ fn failed_disk_loses_no_acknowledged_event() {
 fn collector_starts_on_failed_disk_and_recovers() {
     let (mut harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS);
-    let fleet = harness.start(AGENTS, &TELL);
+    let fleet = harness.start(AGENTS, &SEND_EVENTS);
     wait_until("events to be kept", TIMEOUT, || {
-        Ok((harness.kept().len() == AGENTS).then_some(()))
+        Ok((harness.stored().len() == AGENTS).then_some(()))
     })
     .unwrap();
     // A clean shutdown removes the WAL, without which SQLite cannot open a read-only database.
@@ -204,7 +205,7 @@ fn collector_starts_on_failed_disk_and_recovers() {
 fn damaged_ledger_stops_acks_but_not_monitoring() {
     let mut harness = FleetHarness::new();
     harness.enrol(AGENTS);
-    harness.fleet(AGENTS, 3, &TELL);
+    harness.fleet(AGENTS, 3, &SEND_EVENTS);
     harness.collector.kill().unwrap();
     let ledger = harness.collector.state(&harness.rack, "ledger.db").unwrap();
     let _ = std::fs::remove_file(ledger.with_extension("db-wal"));
@@ -213,7 +214,7 @@ fn damaged_ledger_stops_acks_but_not_monitoring() {
     bytes[100..middle].fill(b'x');
     std::fs::write(&ledger, &bytes).unwrap();
     harness.collector.run(&harness.rack).unwrap();
-    let fleet = harness.start(AGENTS, &TELL);
+    let fleet = harness.start(AGENTS, &SEND_EVENTS);
     let (path, what) = (ANY.to_string().into(), ANY.to_string());
     let damaged = LedgerError::Damaged { path, what }.to_string();
     harness.wait_for_finding(&damaged, true);
@@ -222,16 +223,16 @@ fn damaged_ledger_stops_acks_but_not_monitoring() {
     assert!(!harness.collector.is_serving(&harness.rack, "").unwrap());
     let heard = fleet.stdout.rest();
     assert!(acknowledged(&heard).is_empty(), "{heard}");
-    let said = harness.collector.program().unwrap().stderr.rest();
-    assert!(has_sentence(&said, &damaged), "{said}");
+    let stderr = harness.collector.program().unwrap().stderr.rest();
+    assert!(has_sentence(&stderr, &damaged), "{stderr}");
     assert_eq!(std::fs::read(&ledger).unwrap(), bytes);
     // Following the advice fixes the problem.
     harness.collector.kill().unwrap();
     std::fs::rename(&ledger, ledger.with_extension("damaged")).unwrap();
     harness.collector.run(&harness.rack).unwrap();
     harness.wait_for_finding(&not_written(), false);
-    wait_until("the agents to tell again", TIMEOUT, || {
-        Ok((harness.kept().len() == AGENTS).then_some(()))
+    wait_until("the agents to send events again", TIMEOUT, || {
+        Ok((harness.stored().len() == AGENTS).then_some(()))
     })
     .unwrap();
 }

@@ -17,8 +17,8 @@ const CLUSTER: &str = "f1ee7000-0000-4000-8000-000000000000";
 const FLAPPING: &str = "pve-01";
 /// Events that each quiet agent sends before the flood ends.
 const EVENTS_WANTED: u64 = 100;
-/// What the mailbox and the socket of one stream hold, several times over.
-const MOST_GROWN_MIB: u64 = 96;
+/// Several times the capacity of the mailbox and socket of one stream.
+const MAX_GROWTH_MIB: u64 = 96;
 
 fn rss_mib(collector: &Program) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", collector.pid())).unwrap();
@@ -61,15 +61,15 @@ fn carrier(harness: &FleetHarness, link: usize) -> Option<bool> {
 fn flapping_agent_does_not_delay_others() {
     let harness = FleetHarness::new();
     harness.enrol(AGENTS);
-    let tell = ["--events-per-second", "20", "--print-acks"];
+    let send_events = ["--events-per-second", "20", "--print-acks"];
     // Baseline: acknowledgements in the same time without a flood.
-    let calm = harness.fleet(AGENTS, 10, &tell);
+    let calm = harness.fleet(AGENTS, 10, &send_events);
     let calm: Vec<String> = calm.iter().map(Value::to_string).collect();
     let calm = by_node(&calm.join("\n"));
     let collector = harness.collector.program().unwrap();
     let before_mib = rss_mib(collector);
     let flood = ["--flap", "--flap-for", "10"];
-    let fleet = harness.start(AGENTS, &[&tell[..], &flood[..]].concat());
+    let fleet = harness.start(AGENTS, &[&send_events[..], &flood[..]].concat());
     let (mut most_mib, mut lines) = (before_mib, String::new());
     let over = wait_until("the flood to be over", TIMEOUT, || {
         most_mib = most_mib.max(rss_mib(collector));
@@ -92,7 +92,7 @@ fn flapping_agent_does_not_delay_others() {
     }
     let grown_mib = most_mib - before_mib;
     assert!(
-        grown_mib <= MOST_GROWN_MIB,
+        grown_mib <= MAX_GROWTH_MIB,
         "{before_mib} MiB, and {most_mib} in the flood"
     );
     let last = rest.lines().next().unwrap();

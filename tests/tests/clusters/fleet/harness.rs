@@ -14,7 +14,7 @@ const PER_CLUSTER: usize = 16;
 /// Cluster, node, and the spool's id.
 pub(crate) type Spool = (String, String, String);
 /// For each spool, the count of stored events and the last sequence number.
-pub(crate) type Kept = BTreeMap<Spool, (u64, u64)>;
+pub(crate) type Stored = BTreeMap<Spool, (u64, u64)>;
 
 /// A real collector without real agents. The `fleet` program simulates them.
 pub(crate) struct FleetHarness {
@@ -47,7 +47,7 @@ impl FleetHarness {
         }
     }
 
-    /// Starts simulated agents that go on until they are told to end, and waits until all are answered.
+    /// Starts simulated agents that run until SIGTERM, and waits until each has had a reply.
     pub(crate) fn start(&self, agents: usize, more: &[&str]) -> Program {
         let words = self.words(agents, more);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -66,7 +66,7 @@ impl FleetHarness {
         all.map(|word| (*word).to_owned()).collect()
     }
 
-    /// Runs simulated agents for some seconds; gives the lines that they printed.
+    /// Runs simulated agents for some seconds and returns their output.
     pub(crate) fn fleet(&self, agents: usize, seconds: u32, more: &[&str]) -> Vec<Value> {
         let seconds = seconds.to_string();
         let mut words = self.words(agents, more);
@@ -77,8 +77,8 @@ impl FleetHarness {
     fn lines(&self, words: &[String]) -> Vec<Value> {
         let mut command = self.rack.command(self.collector.station(), FLEET).unwrap();
         let output = command.args(words).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{stderr}");
         let text = String::from_utf8(output.stdout).unwrap();
         let lines = text.lines().map(|line| serde_json::from_str(line).unwrap());
         lines.collect()
@@ -99,7 +99,7 @@ impl FleetHarness {
     }
 
     /// The events that the collector has stored.
-    pub(crate) fn kept(&self) -> Kept {
+    pub(crate) fn stored(&self) -> Stored {
         let (operator, _) = self.collector.operator(&self.rack).unwrap();
         assert!(Path::new(operator).is_absolute());
         let lines = self.lines(&["--audit".to_owned(), operator.to_owned()]);
@@ -117,18 +117,18 @@ impl FleetHarness {
     }
 
     /// Waits until the status contains this sentence, or no longer does.
-    pub(crate) fn wait_for_finding(&self, sentence: &str, is_said: bool) {
+    pub(crate) fn wait_for_finding(&self, sentence: &str, is_present: bool) {
         let mut last = Value::Null;
-        let found = wait_until("the status to say it", TIMEOUT, || {
+        let found = wait_until("the finding", TIMEOUT, || {
             last = self.collector.status(&self.rack)?;
             let mut findings = last["clusters"][0]["findings"]
                 .as_array()
                 .into_iter()
                 .flatten();
             let found = findings.any(|one| has_sentence(one.as_str().unwrap(), sentence));
-            Ok((found == is_said).then_some(()))
+            Ok((found == is_present).then_some(()))
         });
-        assert!(found.is_ok(), "{sentence} ({is_said}): {last:#}");
+        assert!(found.is_ok(), "{sentence} ({is_present}): {last:#}");
     }
 
     pub(crate) fn wait_for_connected(&self, agents: usize) {
@@ -138,7 +138,7 @@ impl FleetHarness {
         all.unwrap();
     }
 
-    /// Whether the collector calls this many nodes connected.
+    /// Whether the collector reports this many nodes as connected.
     pub(crate) fn are_connected(&self, agents: usize) -> bool {
         let status = self.collector.status(&self.rack).unwrap();
         let clusters = status["clusters"].as_array().unwrap().iter();

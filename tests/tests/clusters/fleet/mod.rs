@@ -34,10 +34,10 @@ fn agents_enrol_and_acknowledged_events_are_stored() {
     let summary = second.last().unwrap();
     assert_eq!(summary["errors"], json!({}), "{summary}");
     assert!(summary["deltas"].as_u64() > Some(0), "{summary}");
-    let kept = harness.kept();
+    let stored = harness.stored();
     assert!(of(&second, "ack").count() > 0, "{summary}");
     for ack in of(&second, "ack") {
-        let last = kept.get(&spool(ack)).map(|(_, last)| *last);
+        let last = stored.get(&spool(ack)).map(|(_, last)| *last);
         assert!(last >= ack["up_to"].as_u64(), "{ack}: {last:?}");
     }
 }
@@ -55,13 +55,13 @@ fn agents_reconnect_without_loss_or_duplicates() {
     fleet.signal(Signal::SIGTERM).unwrap();
     let summary = fleet.expect_line("summary", is("summary")).unwrap();
     let summary = summary.json().unwrap();
-    let kept: u64 = harness.kept().values().map(|(count, _)| count).sum();
-    assert!(Some(kept) >= summary["events_kept"].as_u64(), "{summary}");
+    let stored: u64 = harness.stored().values().map(|(count, _)| count).sum();
+    assert!(Some(stored) >= summary["events_kept"].as_u64(), "{summary}");
 }
 
 #[test]
 #[ignore = "needs root"]
-fn an_agent_that_speaks_as_another_node_is_refused() {
+fn agent_claiming_another_node_is_refused() {
     let harness = FleetHarness::new();
     harness.enrol(1);
     let lines = harness.fleet(1, 3, &["--claim-node", "pve-02"]);
@@ -85,11 +85,11 @@ fn agents_outside_the_version_window_are_refused() {
     let own: Vec<u64> = own.map(|number| number.parse().unwrap()).collect();
     let (major, minor) = (own[0], own[1]);
     let taken = minor.saturating_sub(2)..=minor + 1;
-    for said in minor.saturating_sub(3)..=minor + 2 {
-        let version = format!("{major}.{said}.0");
+    for output in minor.saturating_sub(3)..=minor + 2 {
+        let version = format!("{major}.{output}.0");
         let lines = harness.fleet(1, 3, &["--agent-version", &version]);
         let summary = lines.last().unwrap();
-        let is_taken = taken.contains(&said);
+        let is_taken = taken.contains(&output);
         assert_eq!(summary["welcomed"] == 1, is_taken, "{version}: {summary}");
         let errors = summary["errors"].to_string();
         let is_named = errors.contains(&version) && errors.contains(env!("CARGO_PKG_VERSION"));

@@ -24,9 +24,9 @@ fn check_time(harness: &FleetHarness) -> Duration {
     for _ in 0..CHECKS {
         let output = harness
             .collector
-            .asked(&harness.rack, &["check", "pve-01", "--json"]);
-        let said = String::from_utf8(output.unwrap().stdout).unwrap();
-        assert!(said.contains("\"sentence\""), "{said}");
+            .cli_output(&harness.rack, &["check", "pve-01", "--json"]);
+        let printed = String::from_utf8(output.unwrap().stdout).unwrap();
+        assert!(printed.contains("\"sentence\""), "{printed}");
     }
     began.elapsed() / CHECKS
 }
@@ -87,8 +87,8 @@ fn stolen_key_attacks_do_not_affect_others() {
     );
     assert_eq!(summary["errors"], serde_json::json!({}), "{summary}");
     assert_eq!(summary["events_not_made"], 0, "{summary}");
-    // `kept` asserts that no spool has a gap.
-    harness.kept();
+    // `stored` asserts that no spool has a gap.
+    harness.stored();
     assert!(stormy <= calm * SLOWER, "{calm:?}, and {stormy:?}");
     assert!(peak_mib < memory_max_mib() / 2, "{peak_mib} MiB");
 }

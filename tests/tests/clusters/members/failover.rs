@@ -69,7 +69,7 @@ impl MemberFault {
     }
 }
 
-/// Three people ask three members at once, each for another node. Gives who got a lease.
+/// Requests leases for three nodes from three members at once. Returns the granted ones.
 fn race(site: &MemberSite, members: [usize; 3]) -> Vec<&'static str> {
     let asking = members
         .into_iter()
@@ -125,7 +125,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
         thread::sleep(PAUSE.saturating_sub(struck.elapsed()));
     }
     fault.set(site, victim, false);
-    // It has missed the lease.
+    // This member has missed the lease.
     let other_node = NODES.into_iter().find(|node| *node != holders[0]).unwrap();
     let check = site.ask(victim, &["check", other_node]);
     assert!(check.status.code().unwrap() >= 2, "{}", text(&check));
@@ -158,7 +158,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
 
 #[test]
 #[ignore = "needs root"]
-fn never_two_leases_each_event_once_each_alert_at_least_once() {
+fn failover_preserves_leases_events_and_alerts() {
     let (rounds, seed) = (
         wanted("QUORATE_ROUNDS").unwrap_or(5),
         wanted("QUORATE_SEED").unwrap_or(1),
@@ -183,7 +183,7 @@ fn never_two_leases_each_event_once_each_alert_at_least_once() {
         eprintln!("{fault:?}: {times:.1?}");
         (decided, heard) = (decided.max(times.0), heard.max(times.1));
     }
-    let (events, alerts) = site.all_is_kept_and_told(&fleet);
+    let (events, alerts) = site.check_events_and_alerts(&fleet);
     println!(
         "{rounds} rounds: never two leases, {events} events once, {alerts} alerts arrived; at most {decided:.1?} without a decider, {heard:.1?} without agents"
     );

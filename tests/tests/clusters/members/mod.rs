@@ -38,12 +38,12 @@ fn database_outage_allows_alerts_but_no_leases() {
     assert_eq!(site::next_state(&fleet)["events_kept"], acknowledged);
     site.postgres.run("start 1").unwrap();
     wait("a GO", || site.check() <= 1);
-    site.all_is_kept_and_told(&fleet);
+    site.check_events_and_alerts(&fleet);
 }
 
 #[test]
 #[ignore = "needs root"]
-fn members_share_identities_and_the_database_cannot_invent_one() {
+fn members_share_identities_and_reject_forged_ones() {
     let site = MemberSite::build(2);
     let (rack, first, second) = (&site.cluster.rack, site.member(0), site.member(1));
     eprintln!("{}", text(&second.asked(rack, &["status"]).unwrap()));

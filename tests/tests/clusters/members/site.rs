@@ -1,4 +1,5 @@
-//! A collector with a real cluster that moves to PostgreSQL and gets more members, as docs/collector.md says.
+//! A collector with a real cluster. It moves to PostgreSQL and gains members, following
+//! docs/collector.md.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output, Stdio};
@@ -23,13 +24,13 @@ pub(super) struct MemberSite {
 }
 
 #[track_caller]
-pub(super) fn wait(what: &str, mut is_so: impl FnMut() -> bool) {
+pub(super) fn wait(what: &str, mut condition: impl FnMut() -> bool) {
     let ask = || {
-        let is_so = is_so();
-        if !is_so {
+        let condition = condition();
+        if !condition {
             std::thread::sleep(std::time::Duration::from_millis(200));
         }
-        Ok(is_so.then_some(()))
+        Ok(condition.then_some(()))
     };
     wait_until(what, TIMEOUT, ask).unwrap();
 }
@@ -45,7 +46,7 @@ pub(super) fn next_state(fleet: &Program) -> Value {
 
 impl MemberSite {
     pub(super) fn build(members: usize) -> Self {
-        let plan = Plan::new(3, 2).token_ms(5_000).playing_boot();
+        let plan = Plan::new(3, 2).token_ms(5_000).simulating_boot();
         let toml = format!(
             "{RELAXED_THRESHOLDS}{}[[dependency]]\nservice = \"collector\"\non = \"external\"\n",
             declaration(&plan)
@@ -146,7 +147,7 @@ impl MemberSite {
     fn asking(&self, member: usize, words: &[&str]) -> Command {
         let mut command = self
             .member(member)
-            .asking(&self.cluster.rack, words)
+            .cli_command(&self.cluster.rack, words)
             .unwrap();
         command
             .args([
@@ -161,7 +162,7 @@ impl MemberSite {
     }
 
     pub(super) fn ask(&self, member: usize, words: &[&str]) -> Output {
-        self.asking(member, words).output().unwrap()
+        self.cli_command(member, words).output().unwrap()
     }
 
     pub(super) fn status(&self) -> Value {
@@ -178,7 +179,7 @@ impl MemberSite {
     }
 
     pub(super) fn wait_for_agents(&self, asked: usize) {
-        wait("the agents to be heard", || {
+        wait("the agents to connect", || {
             let status = json(&self.ask(asked, &["status", "--json"]));
             let nodes = status["clusters"][0]["nodes"]
                 .as_array()
@@ -197,7 +198,7 @@ impl MemberSite {
 
     /// Exit code 0 or 1: a lease was given.
     pub(super) fn asking_to_begin(&self, member: usize, node: &str) -> Command {
-        self.asking(
+        self.cli_command(
             member,
             &["maintenance", "begin", node, "--reason", "a test"],
         )
@@ -209,7 +210,7 @@ impl MemberSite {
 
     /// Checks that each event is stored once and each alert arrived under its key. Returns both
     /// counts.
-    pub(super) fn all_is_kept_and_told(&self, fleet: &Program) -> (u64, usize) {
+    pub(super) fn check_events_and_alerts(&self, fleet: &Program) -> (u64, usize) {
         let made = next_state(fleet)["events_made"].as_u64();
         let state = fleet
             .expect_line("all events kept", |line| {
@@ -236,13 +237,13 @@ impl MemberSite {
         );
 
         let (mut wanted, mut missing) = (BTreeSet::new(), Vec::new());
-        let told = wait_until("all alerts", TIMEOUT, || {
+        let delivered = wait_until("all alerts", TIMEOUT, || {
             wanted = self.decided_alerts();
             let arrived: BTreeSet<String> = self.alerts().into_iter().map(|one| one.key).collect();
             missing = wanted.difference(&arrived).cloned().collect();
             Ok((missing.is_empty() && !wanted.is_empty()).then_some(()))
         });
-        assert!(told.is_ok(), "{missing:?} of {}", wanted.len());
+        assert!(delivered.is_ok(), "{missing:?} of {}", wanted.len());
         (kept, wanted.len())
     }
 

@@ -37,13 +37,15 @@ fn settings(name: &str) -> BTreeMap<String, Vec<String>> {
 
 /// In tenths, as `systemd-analyze security` counts it.
 fn exposure(path: &Path) -> u32 {
-    let said = Command::new("systemd-analyze")
+    let output = Command::new("systemd-analyze")
         .args(["security", "--offline=yes", "--no-pager"])
         .arg(path)
         .output()
         .unwrap();
-    let said = String::from_utf8(said.stdout).unwrap();
-    let line = said.lines().find(|line| line.contains("Overall exposure"));
+    let output = String::from_utf8(output.stdout).unwrap();
+    let line = output
+        .lines()
+        .find(|line| line.contains("Overall exposure"));
     let number = line.unwrap().rsplit(": ").next().unwrap();
     let number = number.split_whitespace().next().unwrap().replace('.', "");
     number.parse().unwrap()
@@ -63,13 +65,13 @@ fn systemd_understands_every_unit() {
         fs::write(dir.path().join(name), text).unwrap();
     }
     for name in UNITS {
-        let said = Command::new("systemd-analyze")
+        let output = Command::new("systemd-analyze")
             .args(["verify", "--man=no", "--recursive-errors=no"])
             .arg(dir.path().join(name))
             .output()
             .unwrap();
-        let words = String::from_utf8_lossy(&said.stderr);
-        assert!(said.status.success(), "{name}: {words}");
+        let words = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{name}: {words}");
         let of_it = words.lines().find(|line| line.contains(name));
         assert_eq!(of_it, None, "{words}");
     }
@@ -115,7 +117,7 @@ fn agent_unit_has_no_setting_that_hides_data() {
     ] {
         assert_eq!(agent.get(key), None, "{key}");
     }
-    let is = |key: &str, value: &str| agent[key].iter().any(|said| said == value);
+    let is = |key: &str, value: &str| agent[key].iter().any(|output| output == value);
     assert!(is("OOMPolicy", "continue") && is("TimeoutStopSec", "10"));
     assert!(is("CapabilityBoundingSet", "CAP_NET_ADMIN"));
     assert!(is(
@@ -142,7 +144,7 @@ fn agent_and_join_units_can_write_etc_pve() {
 
 #[test]
 #[ignore = "needs root"]
-fn the_collector_has_no_capability_and_sees_which_machine_it_is_on() {
+fn collector_unit_has_no_capabilities_and_can_identify_its_machine() {
     let collector = settings("quorate-collector.service");
     assert_eq!(collector["CapabilityBoundingSet"], [""]);
     for key in ["ProcSubset", "PrivateNetwork", "IPAddressDeny"] {
@@ -175,15 +177,15 @@ fn decide(root: &Path) -> Option<String> {
         .env("QUORATE_ROOT", root)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success() && said.is_empty(), "{said}");
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success() && stderr.is_empty(), "{stderr}");
     let file = "etc/systemd/system/quorate-agent.service.d/50-quorate-lldp.conf";
     fs::read_to_string(root.join(file)).ok()
 }
 
 #[test]
 #[ignore = "needs root"]
-fn the_agent_is_in_the_group_of_lldpd_only_where_there_is_one() {
+fn agent_joins_lldpd_group_only_if_it_exists() {
     let with = "root:x:0:\nadm:x:4:\n_lldpd:x:107:\n";
     let without = "root:x:0:\nadm:x:4:\n";
     assert_eq!(decide(lldp_root(without, false).path()), None);
@@ -213,8 +215,8 @@ fn addition_for_pve(root: &Path) -> Option<String> {
         .env("QUORATE_ROOT", root)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success() && said.is_empty(), "{said}");
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success() && stderr.is_empty(), "{stderr}");
     let file = "run/systemd/system/quorate-agent.service.d/00-quorate-pve.conf";
     fs::read_to_string(root.join(file)).ok()
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::told::{Running, Systemd, WATCHDOG, collector, init};
+use super::notify::{Running, Systemd, WATCHDOG, collector, init};
 
 /// A file with an ext4 on it, mounted for this test.
 struct Disk {
@@ -44,8 +44,8 @@ impl Drop for Disk {
 
 fn run(command: &mut Command) {
     let done = command.output().unwrap();
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success(), "{command:?}: {said}");
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success(), "{command:?}: {stderr}");
 }
 
 #[test]
@@ -61,19 +61,19 @@ fn frozen_disk_makes_collector_unready_but_not_exit() {
 
     disk.stands_still();
     let running = Running::start(command);
-    let told = systemd.hear(WATCHDOG).concat();
-    assert!(!told.contains("READY"), "{told}");
+    let notifications = systemd.receive_for(WATCHDOG).concat();
+    assert!(!notifications.contains("READY"), "{notifications}");
     disk.goes_on();
     systemd.expect("READY=1");
-    systemd.expect_signs(WATCHDOG);
+    systemd.expect_pings(WATCHDOG);
 
     disk.stands_still();
-    // Somebody writes: a token, beside the running collector, which looks at the same file.
+    // Creating a token writes to the file that the running collector reads.
     let mut writes = collector(dir.path(), &state, &["token", "create"]);
     let writes = std::thread::spawn(move || writes.output().unwrap());
-    systemd.expect_signs(WATCHDOG * 3);
+    systemd.expect_pings(WATCHDOG * 3);
     disk.goes_on();
     assert!(writes.join().unwrap().status.success());
-    systemd.expect_signs(WATCHDOG);
+    systemd.expect_pings(WATCHDOG);
     running.ends_well();
 }

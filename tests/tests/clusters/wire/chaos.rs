@@ -21,8 +21,8 @@ const LONGEST_PAUSE_MS: u64 = 1_500;
 const PULLED: &str = "corosync-link-down";
 /// A flapping incident closes only after ten calm minutes.
 const CALM: Duration = Duration::from_secs(700);
-/// Families whose facts hold still once the cluster does. Their measures never do: `facts::measure` names them, and nothing
-/// else is left out.
+/// Families whose facts are stable in a stable cluster. Only their measurements (`facts::measure`)
+/// are excluded from the comparison.
 const COMPARED: &[Family] = &[
     Family::Bonds,
     Family::Links,
@@ -45,7 +45,7 @@ pub(crate) struct Chaos {
     pulled: Option<Pulled>,
 }
 
-/// A cable that stays pulled over kills, and the incident that tells of it.
+/// A cable that stays pulled across kills, and its incident.
 struct Pulled {
     node: String,
     link: usize,
@@ -96,7 +96,7 @@ impl Chaos {
         };
         let pulled = self.pulled.as_ref();
         if pulled.is_some_and(|pulled| pulled.node == station && pulled.link == link) {
-            // It is cut already, and is not to be plugged in yet.
+            // The cable is already pulled and must stay so.
             self.pause();
         } else if who > self.cluster.agents.len() {
             self.cluster.rack.kill_switch(link).unwrap();
@@ -109,7 +109,7 @@ impl Chaos {
         }
     }
 
-    /// Pulls a cable, for as long as it is not plugged in again, and waits for its incident.
+    /// Pulls a cable until `plug` is called, and waits for its incident.
     pub(crate) fn pull(&mut self) {
         let link = self.random.usize(0..LINKS);
         let node = self.random.usize(0..self.cluster.agents.len());
@@ -121,7 +121,7 @@ impl Chaos {
             link,
             incident,
         });
-        self.look();
+        self.observe();
     }
 
     pub(crate) fn plug(&mut self) {
@@ -134,13 +134,18 @@ impl Chaos {
     }
 
     /// Compares the incidents with those seen earlier and with the pulled cable.
-    pub(crate) fn look(&mut self) -> Vec<v1::Incident> {
+    pub(crate) fn observe(&mut self) -> Vec<v1::Incident> {
         let incidents = self.cluster.incidents().unwrap();
-        self.history.look(&incidents).unwrap();
+        self.history.observe(&incidents).unwrap();
         if let Some(pulled) = &self.pulled {
-            let told = incidents.iter().find(|told| told.number == pulled.incident);
-            let told = told.unwrap();
-            assert_eq!(told.closed_unix_ms, None, "its cable is pulled: {told:?}");
+            let incident = incidents
+                .iter()
+                .find(|incident| incident.number == pulled.incident);
+            let incident = incident.unwrap();
+            assert_eq!(
+                incident.closed_unix_ms, None,
+                "its cable is pulled: {incident:?}"
+            );
         }
         incidents
     }
@@ -149,15 +154,15 @@ impl Chaos {
     pub(crate) fn check_incidents(&mut self) {
         let mut open = Vec::new();
         let over = wait_until("the incidents to be over", CALM, || {
-            open = self.look();
-            open.retain(|told| told.closed_unix_ms.is_none() && told.rule == PULLED);
+            open = self.observe();
+            open.retain(|incident| incident.closed_unix_ms.is_none() && incident.rule == PULLED);
             Ok(open.is_empty().then_some(()))
         });
         assert!(over.is_ok(), "{over:?}: {open:#?}");
     }
 
-    /// Ends the speakers, and gives for each node how many lines it wrote.
-    pub(crate) fn silence(&mut self) -> BTreeMap<String, u64> {
+    /// Stops the speakers and returns the number of lines that each node wrote.
+    pub(crate) fn stop_speakers(&mut self) -> BTreeMap<String, u64> {
         let nodes = self
             .cluster
             .agents
@@ -171,11 +176,11 @@ impl Chaos {
     }
 
     pub(crate) fn check_events(&self, written: &BTreeMap<String, u64>) {
-        let mut heard = BTreeMap::new();
+        let mut received = BTreeMap::new();
         let complete = wait_until("all events to arrive", TIMEOUT, || {
-            heard = self.heard();
+            received = self.received();
             let is_complete = written.iter().all(|(node, lines)| {
-                let last = heard.get(node).and_then(|heard| heard.last());
+                let last = received.get(node).and_then(|received| received.last());
                 *lines == 0 || last == Some(lines)
             });
             Ok(is_complete.then_some(()))
@@ -184,7 +189,7 @@ impl Chaos {
         for (node, lines) in written {
             let expected: Vec<u64> = (1..=*lines).collect();
             assert_eq!(
-                heard.get(node),
+                received.get(node),
                 Some(&expected),
                 "of {node} each line comes once, in order"
             );
@@ -194,50 +199,50 @@ impl Chaos {
     /// Checks that each line of a flood is stored once, in order, after the earlier lines.
     pub(crate) fn check_flood(
         &self,
-        told: &BTreeMap<String, u64>,
+        earlier: &BTreeMap<String, u64>,
         lines: u64,
         mut meanwhile: impl FnMut(),
     ) {
-        let mut heard = BTreeMap::new();
+        let mut received = BTreeMap::new();
         let expected = |before: u64| (1..=before).chain(1..=lines).collect::<Vec<_>>();
         let complete = wait_until("the flood to arrive", TIMEOUT, || {
             meanwhile();
-            heard = self.heard();
-            let mut all = told.iter();
+            received = self.received();
+            let mut all = earlier.iter();
             let is_complete = all.all(|(node, before)| {
-                let heard = heard.get(node).map_or(0, Vec::len) as u64;
-                heard >= before + lines
+                let received = received.get(node).map_or(0, Vec::len) as u64;
+                received >= before + lines
             });
             Ok(is_complete.then_some(()))
         });
         assert!(complete.is_ok(), "{complete:?}");
-        for (node, before) in told {
-            assert_eq!(heard.get(node), Some(&expected(*before)), "of {node}");
+        for (node, before) in earlier {
+            assert_eq!(received.get(node), Some(&expected(*before)), "of {node}");
         }
     }
 
     /// The numbers of the speakers' lines, node by node, in the collector's order.
-    fn heard(&self) -> BTreeMap<String, Vec<u64>> {
-        let mut heard: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+    fn received(&self) -> BTreeMap<String, Vec<u64>> {
+        let mut received: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         let mut keys = BTreeMap::new();
         let mut place = 0;
-        for kept in self.cluster.events().unwrap() {
-            assert!(kept.position > place, "places go up");
-            place = kept.position;
-            let event = kept.event.unwrap();
-            let key = (kept.node.clone(), kept.spool_id, event.number);
-            let before = keys.insert(key.clone(), kept.position);
+        for stored in self.cluster.events().unwrap() {
+            assert!(stored.position > place, "places go up");
+            place = stored.position;
+            let event = stored.event.unwrap();
+            let key = (stored.node.clone(), stored.spool_id, event.number);
+            let before = keys.insert(key.clone(), stored.position);
             assert_eq!(before, None, "{key:?} is there twice");
             let Some(Kind::JournalJson(json)) = event.event else {
                 let is_lost = matches!(event.event, Some(Kind::Missing(_)));
-                assert!(!is_lost, "events of {} are missing", kept.node);
+                assert!(!is_lost, "events of {} are missing", stored.node);
                 continue;
             };
             if let Some(number) = spoken(&json, SPEAKER).unwrap() {
-                heard.entry(kept.node).or_default().push(number);
+                received.entry(stored.node).or_default().push(number);
             }
         }
-        heard
+        received
     }
 
     pub(crate) fn check_state(&self) {
@@ -278,7 +283,7 @@ impl Chaos {
     }
 }
 
-/// The same of the agent's own snapshot.
+/// Like `known_facts`, from the agent's own snapshot.
 fn own_facts(report: &Value) -> BTreeMap<&'static str, Value> {
     let value = |family: &Family| {
         let reading = &report[family.key()];

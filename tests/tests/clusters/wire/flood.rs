@@ -12,12 +12,12 @@ use super::chaos::{Chaos, NODES, SPEAKER};
 const LINES: u64 = 1_000;
 const LINK: usize = 1;
 const ROOT: (&str, &str) = ("corosync-network-down", "corosync network 1");
-/// Eight reports, eight thousand lines on their way, and what they are written with; a mailbox alone may hold 5 MiB.
-const MOST_GROWN_KIB: u64 = 64 << 10;
+/// Room for eight reports, 8,000 lines in flight and write buffers. One mailbox can hold 5 MiB.
+const MAX_GROWTH_KIB: u64 = 64 << 10;
 /// Time for the incidents from cluster formation to close.
 const SETTLED: Duration = Duration::from_secs(300);
 
-/// The memory that is the collector's own, its share of what it shares included.
+/// Returns the collector's proportional set size.
 fn pss_kib(collector: &Program) -> u64 {
     let rollup =
         std::fs::read_to_string(format!("/proc/{}/smaps_rollup", collector.pid())).unwrap();
@@ -39,9 +39,9 @@ fn open(incidents: &[v1::Incident]) -> Vec<&v1::Incident> {
 fn log_flood_is_one_incident_in_bounded_memory() {
     let mut chaos = Chaos::start(1);
     chaos.cluster.rack.wait_for_cluster().unwrap();
-    let told = chaos.silence();
-    chaos.check_events(&told);
-    let calm = wait_until("what the start left to be over", SETTLED, || {
+    let earlier = chaos.stop_speakers();
+    chaos.check_events(&earlier);
+    let calm = wait_until("the incidents from startup to close", SETTLED, || {
         let incidents = chaos.cluster.incidents()?;
         let is_over = open(&incidents)
             .iter()
@@ -65,9 +65,9 @@ fn log_flood_is_one_incident_in_bounded_memory() {
         let speaker = Speaker::start_flood(&chaos.cluster.rack, node, SPEAKER, LINES).unwrap();
         chaos.speakers.push(speaker);
     }
-    let (mut most_kib, mut last) = (before_kib, Vec::new());
+    let (mut peak_kib, mut last) = (before_kib, Vec::new());
     let one = wait_until("one cause", TIMEOUT, || {
-        most_kib = most_kib.max(pss_kib(chaos.cluster.collector.program()?));
+        peak_kib = peak_kib.max(pss_kib(chaos.cluster.collector.program()?));
         last = chaos.cluster.incidents()?;
         let new = open(&last)
             .into_iter()
@@ -83,19 +83,19 @@ fn log_flood_is_one_incident_in_bounded_memory() {
     for speaker in &chaos.speakers {
         speaker.wait_for_all().unwrap();
     }
-    let written = chaos.silence();
+    let written = chaos.stop_speakers();
     assert!(written.values().all(|lines| *lines == LINES), "{written:?}");
-    chaos.check_flood(&told, LINES, || {
-        most_kib = most_kib.max(pss_kib(chaos.cluster.collector.program().unwrap()))
+    chaos.check_flood(&earlier, LINES, || {
+        peak_kib = peak_kib.max(pss_kib(chaos.cluster.collector.program().unwrap()))
     });
     let after_kib = pss_kib(chaos.cluster.collector.program().unwrap());
-    most_kib = most_kib.max(after_kib);
+    peak_kib = peak_kib.max(after_kib);
     assert!(
-        most_kib <= before_kib + MOST_GROWN_KIB,
-        "{before_kib} KiB before, and {most_kib} in the flood"
+        peak_kib <= before_kib + MAX_GROWTH_KIB,
+        "{before_kib} KiB before, and {peak_kib} in the flood"
     );
     eprintln!(
-        "{NODES} nodes, {LINES} lines each: one cause, every line once; PSS {before_kib} KiB before, {most_kib} at most, \
+        "{NODES} nodes, {LINES} lines each: one cause, every line once; PSS {before_kib} KiB before, {peak_kib} at most, \
          {after_kib} after"
     );
 }

@@ -3,7 +3,8 @@
 //! matches the nodes. Cables stay pulled across several kills. Each has one incident, which is
 //! never lost or duplicated and closes only after the cable is plugged in.
 //!
-//! `QUORATE_RESTARTS` says how often the collector is killed, and as often an agent; docs/testing.md names the full volume.
+//! `QUORATE_RESTARTS` sets how often the collector and an agent are killed; docs/testing.md has the
+//! full volume.
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 mod chaos;
 mod flood;
@@ -14,7 +15,7 @@ use chaos::{Chaos, NODES};
 const RESTARTS: u64 = 20;
 /// Rounds between waits for all agents to reconnect. Without them nothing would make progress.
 const ROUNDS_BETWEEN_RESTS: u64 = 5;
-/// A cable is pulled for so many rounds, and in between all are in for one.
+/// A cable stays pulled for this many rounds, followed by one round with all plugged in.
 const ROUNDS_PULLED: u64 = 3;
 
 #[test]
@@ -36,13 +37,13 @@ fn every_event_and_incident_survives_kills_exactly_once() {
             0 => chaos.plug(),
             _ => {}
         }
-        chaos.look();
+        chaos.observe();
         if round % ROUNDS_BETWEEN_RESTS == 0 {
             chaos.cluster.wait_for_agents().unwrap();
         }
     }
     chaos.plug();
-    let written = chaos.silence();
+    let written = chaos.stop_speakers();
     chaos.cluster.rack.wait_for_cluster().unwrap();
     chaos.cluster.wait_for_agents().unwrap();
     chaos.check_events(&written);

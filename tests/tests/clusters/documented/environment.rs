@@ -27,7 +27,7 @@ const NODES: usize = 3;
 const SYNCED_EVERY: Duration = Duration::from_millis(20);
 const LINKS: usize = 2;
 const TOKEN_MS: u32 = 2_000;
-/// As the documents call them; there is a third machine wherever a collector moves to.
+/// Machine names from the documents. A spare machine is the target when a collector moves.
 const COLLECTOR: &str = "collector";
 const OTHER: &str = "other";
 const NODE: &str = "pve-01";
@@ -38,7 +38,7 @@ const CONFIG: &str = "/etc/quorate/collector.toml";
 const HOME: &str = "/run/home";
 const IDENTITY: &str = "/run/home/.config/quorate/identity.json";
 const JOIN_FILE: &str = "/etc/pve/priv/quorate/join.json";
-/// Beside programs of the system, in every container.
+/// The directory for installed programs, in every container.
 const BIN: &str = "/run/documented";
 const SSH: &str = "#!/bin/sh\nexit 0\n";
 /// Commands that run until interrupted. They get Ctrl-C after a while and must have printed
@@ -54,7 +54,7 @@ const HAPPENS: &str =
 /// The exit code of timeout(1) when it stopped the command.
 const STOPPED: i32 = 124;
 
-pub(super) struct Stand {
+pub(super) struct Environment {
     rack: Rack,
     /// The programs that the units run, by machine and name.
     running: BTreeMap<(String, String), Program>,
@@ -67,9 +67,9 @@ pub(super) struct Stand {
     collector: &'static str,
 }
 
-impl Stand {
+impl Environment {
     pub(super) fn build() -> Result<Self> {
-        let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS).playing_boot();
+        let plan = Plan::new(NODES, LINKS).token_ms(TOKEN_MS).simulating_boot();
         let dependency = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
         let site = format!("{}{dependency}", declaration(&plan));
         let mut rack = Rack::build(plan)?;
@@ -77,7 +77,7 @@ impl Stand {
         rack.add_station(COLLECTOR)?;
         rack.add_station(OTHER)?;
         rack.wait_for_cluster()?;
-        let stand = Self {
+        let environment = Self {
             rack,
             running: BTreeMap::new(),
             filled_in: Vec::new(),
@@ -85,13 +85,13 @@ impl Stand {
             site,
             collector: COLLECTOR,
         };
-        for place in stand.places() {
-            stand.furnish(&place)?;
+        for place in environment.places() {
+            environment.furnish(&place)?;
         }
-        stand.write(COLLECTOR, CONFIG, &stand.site)?;
-        stand.write(OTHER, CONFIG, &stand.site)?;
-        stand.name_collector(COLLECTOR)?;
-        Ok(stand)
+        environment.write(COLLECTOR, CONFIG, &environment.site)?;
+        environment.write(OTHER, CONFIG, &environment.site)?;
+        environment.name_collector(COLLECTOR)?;
+        Ok(environment)
     }
 
     fn places(&self) -> Vec<String> {
@@ -116,7 +116,7 @@ impl Stand {
         let home = self.rack.path(place, HOME)?;
         fs::create_dir_all(&home)?;
         std::os::unix::fs::symlink(workspace().join("facts"), home.join("facts"))?;
-        // Proxmox VE has it always.
+        // Always present on Proxmox VE.
         fs::create_dir_all(self.rack.path(place, "/etc/pve/priv")?)?;
         Ok(())
     }
@@ -145,7 +145,7 @@ impl Stand {
         self.filled_in.push((words.to_owned(), here.to_owned()));
     }
 
-    /// Has Python do this with `c`, the collector's ledger.
+    /// Runs Python code with `c` connected to the collector's ledger.
     pub(super) fn ledger(&self, program: &str) -> Result<String> {
         let mut python = self.rack.command(COLLECTOR, "python3")?;
         let open = format!("import sqlite3; c = sqlite3.connect('{LEDGER}'); ");
@@ -211,9 +211,9 @@ impl Stand {
             return Ok(());
         }
         let output = if command == "quorate-collector ca show" {
-            self.until_no_node_is_named(place, command)?
+            self.repeat_until_nodes_are_ready(place, command)?
         } else if follows(command) {
-            // On a healthy cluster nothing happens by itself.
+            // A healthy cluster produces no events.
             let mut happens = self.rack.command(NODE, "sh")?;
             let mut happens = happens.args(["-c", HAPPENS]).spawn()?;
             let output = self.shell(place, command);
@@ -223,7 +223,7 @@ impl Stand {
             self.shell(place, command)?
         };
         let code = output.status.code();
-        let said = String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat())
+        let printed = String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat())
             .into_owned();
         let is_fine = if command.starts_with("quorate check") {
             // Any verdict counts as success.
@@ -233,16 +233,16 @@ impl Stand {
         } else {
             code == Some(0)
         };
-        ensure!(is_fine, "exit code {code:?}:\n{said}");
-        self.learn(place, command, &said)
+        ensure!(is_fine, "exit code {code:?}:\n{printed}");
+        self.remember_output(place, command, &printed)
     }
 
     /// Repeats the command until all nodes are ready.
-    fn until_no_node_is_named(&self, place: &str, command: &str) -> Result<Output> {
+    fn repeat_until_nodes_are_ready(&self, place: &str, command: &str) -> Result<Output> {
         wait_until("all nodes to be ready", TIMEOUT, || {
             let output = self.shell(place, command)?;
-            let said = String::from_utf8_lossy(&output.stdout);
-            Ok((!said.contains(NODES_BEGIN)).then_some(output))
+            let printed = String::from_utf8_lossy(&output.stdout);
+            Ok((!printed.contains(NODES_BEGIN)).then_some(output))
         })
     }
 
@@ -264,9 +264,9 @@ impl Stand {
     }
 
     /// Remembers output that a person would copy into later commands.
-    fn learn(&mut self, place: &str, command: &str, said: &str) -> Result<()> {
+    fn remember_output(&mut self, place: &str, command: &str, output: &str) -> Result<()> {
         if command.starts_with("quorate-collector init") {
-            let mut words = said.split_whitespace();
+            let mut words = output.split_whitespace();
             let token = words.find(|word| word.starts_with("quorate1_"));
             let token = token.context("init printed no token")?.to_owned();
             self.filled_in
@@ -281,7 +281,7 @@ impl Stand {
             )?;
         }
         if command.starts_with("quorate-collector restore") {
-            // As the document says there: the other machine has the old one's name, and the old one does not run any more.
+            // As documented, the new machine takes over the name, and the old one is stopped.
             self.systemctl(COLLECTOR, "stop quorate-collector")?;
             self.collector = OTHER;
             self.name_collector(OTHER)?;
@@ -379,15 +379,15 @@ impl Stand {
             is_over.store(true, Ordering::Relaxed);
             output
         })?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{node} does not join: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{node} does not join: {stderr}");
         Ok(())
     }
 
     /// Waits until root on a node sees all nodes.
     pub(super) fn wait_for_all(&self) -> Result<()> {
         let mut last = String::new();
-        let all = wait_until("all nodes to be heard", TIMEOUT, || {
+        let all = wait_until("all nodes to connect", TIMEOUT, || {
             let output = self.shell(NODE, "quorate status --json")?;
             last = String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat())
                 .into_owned();
@@ -424,10 +424,10 @@ impl Stand {
         Ok(())
     }
 
-    /// A receiver of this name, which takes everything.
+    /// Adds a receiver with this name that accepts every alert.
     pub(super) fn have_a_receiver(&self, name: &str) -> Result<()> {
         let receiver = format!(
-            "[[receiver.command]]\nname = \"{name}\"\nprogram = \"/usr/bin/tee\"\narguments = [\"/run/told\"]\n"
+            "[[receiver.command]]\nname = \"{name}\"\nprogram = \"/usr/bin/tee\"\narguments = [\"/run/alerts\"]\n"
         );
         self.write(COLLECTOR, CONFIG, &format!("{}{receiver}", self.site))
     }

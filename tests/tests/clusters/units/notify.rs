@@ -15,10 +15,10 @@ use nix::unistd::Pid;
 use quorate_collector::serve::LISTENING_ON;
 use quorate_tests::{TIMEOUT, agent_binary, collector_binary, is_agent_ready};
 
-/// As if the unit said `WatchdogSec=3`: a sign of life is due every second.
+/// Equivalent to `WatchdogSec=3`: a ping is due every second.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(3);
 
-/// The socket that stands for systemd's.
+/// A stand-in for systemd's notification socket.
 pub(crate) struct Systemd {
     socket: UnixDatagram,
     path: PathBuf,
@@ -49,40 +49,41 @@ impl Systemd {
 
     /// Waits for `word`. Returns all notifications up to and including it.
     pub(crate) fn expect(&self, word: &str) -> Vec<String> {
-        let (begun, mut came) = (Instant::now(), Vec::new());
+        let (begun, mut received) = (Instant::now(), Vec::new());
         loop {
             let left = TIMEOUT.saturating_sub(begun.elapsed());
-            let Some(told) = self.next(left) else {
-                panic!("{word} did not come, but {came:?}");
+            let Some(notification) = self.next(left) else {
+                panic!("{word} did not come, but {received:?}");
             };
-            came.push(told);
-            if came[came.len() - 1].contains(word) {
-                return came;
+            received.push(notification);
+            if received[received.len() - 1].contains(word) {
+                return received;
             }
         }
     }
 
     /// The status after a whole round of the program's loop, counted from now.
     fn current_status(&self) -> String {
-        let mut came: Vec<String> = std::iter::from_fn(|| self.next(Duration::ZERO)).collect();
-        came.extend(self.expect("WATCHDOG=1"));
-        came.extend(self.expect("WATCHDOG=1"));
-        came.into_iter()
-            .rfind(|told| told.starts_with("STATUS="))
+        let mut received: Vec<String> = std::iter::from_fn(|| self.next(Duration::ZERO)).collect();
+        received.extend(self.expect("WATCHDOG=1"));
+        received.extend(self.expect("WATCHDOG=1"));
+        received
+            .into_iter()
+            .rfind(|notification| notification.starts_with("STATUS="))
             .unwrap()
     }
 
-    /// All that comes within that time.
-    pub(crate) fn hear(&self, during: Duration) -> Vec<String> {
-        let (begun, mut came) = (Instant::now(), Vec::new());
+    /// Returns all notifications that arrive within this time.
+    pub(crate) fn receive_for(&self, during: Duration) -> Vec<String> {
+        let (begun, mut received) = (Instant::now(), Vec::new());
         while begun.elapsed() < during {
-            came.extend(self.next(during.saturating_sub(begun.elapsed())));
+            received.extend(self.next(during.saturating_sub(begun.elapsed())));
         }
-        came
+        received
     }
 
     /// Checks that watchdog pings keep arriving in time.
-    pub(crate) fn expect_signs(&self, during: Duration) {
+    pub(crate) fn expect_pings(&self, during: Duration) {
         let begun = Instant::now();
         while begun.elapsed() < during {
             let last = Instant::now();
@@ -94,7 +95,7 @@ impl Systemd {
     /// Checks that watchdog pings stop.
     fn expect_silence(&self) {
         let begun = Instant::now();
-        while !self.hear(WATCHDOG).is_empty() {
+        while !self.receive_for(WATCHDOG).is_empty() {
             assert!(begun.elapsed() < TIMEOUT, "it goes on");
         }
     }
@@ -123,9 +124,9 @@ impl Running {
         }
     }
 
-    fn wait_for_line(&mut self, is_it: impl Fn(&str) -> bool) -> String {
+    fn wait_for_line(&mut self, predicate: impl Fn(&str) -> bool) -> String {
         let mut lines = (&mut self.errors).lines().map(Result::unwrap);
-        lines.find(|line| is_it(line)).unwrap()
+        lines.find(|line| predicate(line)).unwrap()
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
@@ -134,7 +135,7 @@ impl Running {
     }
 
     /// Fills the unread stderr pipe, so that the next write blocks.
-    fn stop_its_mouth(&self) {
+    fn block_stderr(&self) {
         let path = format!("/proc/self/fd/{}", self.writer.as_raw_fd());
         let mut filler: File = OpenOptions::new()
             .write(true)
@@ -164,7 +165,7 @@ fn write(path: &Path, text: &str) {
     fs::write(path, text).unwrap();
 }
 
-/// An agent of its own on this machine; it reads what there is.
+/// An agent that runs directly on this machine.
 fn agent(dir: &Path) -> Command {
     let state = dir.join("state");
     let config = dir.join("agent.toml");
@@ -194,8 +195,8 @@ pub(crate) fn collector(dir: &Path, state: &Path, words: &[&str]) -> Command {
 pub(crate) fn init(dir: &Path, state: &Path) {
     let made = collector(dir, state, &["init", "--address", "127.0.0.1"]).output();
     let made = made.unwrap();
-    let said = String::from_utf8_lossy(&made.stderr);
-    assert!(made.status.success(), "{said}");
+    let stderr = String::from_utf8_lossy(&made.stderr);
+    assert!(made.status.success(), "{stderr}");
 }
 
 #[test]
@@ -219,9 +220,9 @@ fn agent_notifies_ready_watchdog_and_stopping() {
     running.wait_for_line(is_agent_ready);
     expect!["STATUS=Watching this node; not enrolled with any collector"]
         .assert_eq(systemd.current_status().trim_end());
-    systemd.expect_signs(WATCHDOG);
+    systemd.expect_pings(WATCHDOG);
 
-    // A second one on the same spool is never ready.
+    // A second agent on the same spool never becomes ready.
     let second_dir = tempfile::tempdir().unwrap();
     let second = Systemd::new(second_dir.path());
     let mut command = agent(dir.path());
@@ -229,7 +230,7 @@ fn agent_notifies_ready_watchdog_and_stopping() {
     let mut second_running = Running::start(command);
     assert_eq!(second_running.child.wait().unwrap().code(), Some(3));
     assert_eq!(
-        second.hear(Duration::from_millis(100)),
+        second.receive_for(Duration::from_millis(100)),
         Vec::<String>::new()
     );
 
@@ -248,8 +249,8 @@ fn blocked_agent_stops_watchdog_pings() {
     let mut running = Running::start(command);
     running.wait_for_line(is_agent_ready);
     systemd.current_status();
-    systemd.expect_signs(WATCHDOG);
-    running.stop_its_mouth();
+    systemd.expect_pings(WATCHDOG);
+    running.block_stderr();
     // Logging this error blocks the agent's main thread.
     write(&dir.path().join("state/enrolment"), "no directory");
     systemd.expect_silence();
@@ -275,7 +276,7 @@ fn collector_notifies_ready_reloading_and_stopping() {
     let line = running.wait_for_line(|line| line.contains(LISTENING_ON));
     let address = line.trim().rsplit(' ').next().unwrap();
     std::net::TcpStream::connect(address).unwrap();
-    systemd.expect_signs(WATCHDOG);
+    systemd.expect_pings(WATCHDOG);
 
     running.signal(Signal::SIGHUP);
     let reloading = systemd.expect("RELOADING=1");
@@ -309,16 +310,16 @@ fn failed_or_blocked_collector_does_not_notify() {
     systemd.runs(&mut command);
     let mut running = Running::start(command);
     assert_eq!(running.child.wait().unwrap().code(), Some(3));
-    let told = systemd.hear(Duration::from_millis(100)).concat();
-    assert!(!told.contains("READY"), "{told}");
+    let notification = systemd.receive_for(Duration::from_millis(100)).concat();
+    assert!(!notification.contains("READY"), "{notification}");
 
     init(dir.path(), &state);
     let mut command = collector(dir.path(), &state, &["run"]);
     systemd.runs(&mut command);
     let running = Running::start(command);
     systemd.expect("READY=1");
-    systemd.expect_signs(WATCHDOG);
-    running.stop_its_mouth();
+    systemd.expect_pings(WATCHDOG);
+    running.block_stderr();
     // Logging the reload blocks.
     running.signal(Signal::SIGHUP);
     systemd.expect_silence();
